@@ -202,7 +202,7 @@ pub enum RequestBody {
         advertised: Option<Arc<str>>,
         /// The leader's timing, unless the receiver is known to have the same.
         #[serde(default)]
-        timing: Option<Box<Timing>>,
+        timing: Option<Arc<Timing>>,
     },
     /// Campaign now, I have given up my lease (dissertation §3.10).
     TimeoutNow,

@@ -183,7 +183,7 @@ impl Maker {
                 rank: self.chance().then(|| self.byte()),
                 election: self.context(),
                 advertised: self.chance().then(|| "http://a:8080".into()),
-                timing: self.chance().then(|| Box::new(self.timing())),
+                timing: self.chance().then(|| Arc::new(self.timing())),
             },
             3 => RequestBody::TimeoutNow,
             _ => RequestBody::Resign,

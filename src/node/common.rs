@@ -30,7 +30,8 @@ const PATIENCE_MAX: u32 = 16;
 pub(super) struct Common {
     pub(super) config: Config,
     /// The timing in force: that of the leader of the term, or else the configured one (E10).
-    pub(super) timing: Timing,
+    /// Heartbeats that tell of it share it.
+    pub(super) timing: Arc<Timing>,
     /// What this node says of itself in every message.
     pub(super) identity: Arc<Identity>,
     /// Term, vote and record as decided in memory; the disk may be behind (S12).
@@ -178,7 +179,7 @@ impl Common {
             rng: Xoshiro256PlusPlus::seed_from_u64(seed),
             hard,
             drift_ppm: config.timing.drift_ppm,
-            timing: config.timing.clone(),
+            timing: Arc::new(config.timing.clone()),
             config,
         }
     }

@@ -60,7 +60,7 @@ pub(super) struct AppendEntries {
     pub(super) committed: Option<RecordId>,
     pub(super) rank: Option<u8>,
     pub(super) election: TraceContext,
-    pub(super) timing: Option<Box<Timing>>,
+    pub(super) timing: Option<Arc<Timing>>,
 }
 
 /// Waiting for a leader.

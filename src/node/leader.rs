@@ -9,6 +9,7 @@ mod idle;
 mod membership;
 mod state;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -345,11 +346,11 @@ impl Leader {
     pub(super) fn change_pace(&mut self, common: &mut Common, heartbeat: Duration) {
         let configured = common.own_timing();
         let timing = configured.paced(heartbeat.min(configured.heartbeat));
-        if timing == common.timing || timing.validate().is_err() {
+        if timing == *common.timing || timing.validate().is_err() {
             return;
         }
         self.promise = timing.promise;
-        common.timing = timing;
+        common.timing = Arc::new(timing);
         common.emit(EventKind::PaceChanged {
             heartbeat: common.timing.heartbeat,
             promise: common.timing.promise,

@@ -6,6 +6,7 @@
 //!
 //! How far clocks may drift is no matter of who leads: the largest bound that was heard holds.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::common::Common;
@@ -17,13 +18,13 @@ impl Common {
     /// goes by what it is configured for, and knows whether this node has the same. Returns whether
     /// the timing is another one now.
     pub(super) fn follow_timing(&mut self, has_same: bool, told: Option<&Timing>) -> bool {
-        let untold = if has_same { &self.config.timing } else { &self.timing };
+        let untold = if has_same { &self.config.timing } else { &*self.timing };
         let leaders = told.unwrap_or(untold);
         self.drift_ppm = self.drift_ppm.max(leaders.drift_ppm);
-        if *leaders == self.timing {
+        if *leaders == *self.timing {
             return false;
         }
-        self.timing = leaders.clone();
+        self.timing = Arc::new(leaders.clone());
         true
     }
 
@@ -42,7 +43,7 @@ impl Common {
 
     /// This node leads, and its own timing is that of the term.
     pub(super) fn lead_with_own_timing(&mut self) {
-        self.timing = self.own_timing();
+        self.timing = Arc::new(self.own_timing());
     }
 
     /// The disk remembers the longest promise that may be in force, since a restart has to wait for

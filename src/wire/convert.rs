@@ -111,7 +111,7 @@ fn read_append(body: proto::AppendEntries) -> Result<RequestBody, WireError> {
         rank: body.rank.map(|rank| small(rank, "rank")).transpose()?,
         election: context_from_wire(body.election),
         advertised: Some(&*body.advertised).filter(|text| !text.is_empty()).map(Into::into),
-        timing: body.timing.map(|timing| Box::new(timing.into())),
+        timing: body.timing.map(|timing| Arc::new(timing.into())),
     })
 }
 

@@ -5,6 +5,7 @@ use hustings::config::Timing;
 use hustings::event::EventKind;
 use hustings::message::{Reason, ReplyBody, Request, RequestBody, RequestKind, Verdict};
 use hustings::node::{Input, Output};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Four times the default times.
@@ -19,7 +20,7 @@ fn heartbeat(a: &mut Bench, timing: &Timing, told: bool) -> Output {
     let mut body = append_entries(None, None);
     if let RequestBody::AppendEntries { promise, timing: tells, .. } = &mut body {
         *promise = timing.promise;
-        *tells = told.then(|| Box::new(timing.clone()));
+        *tells = told.then(|| Arc::new(timing.clone()));
     }
     a.ask(&b, 1, body)
 }
@@ -188,7 +189,7 @@ fn who_followed_a_quick_leader_campaigns_without_hurry() {
     let b = a.peer("b");
     let mut body = append_entries(None, None);
     if let RequestBody::AppendEntries { timing, .. } = &mut body {
-        *timing = Some(Box::new(quick.clone()));
+        *timing = Some(Arc::new(quick.clone()));
     }
     a.ask(&b, 1, body);
     assert_eq!(a.node.timing(), &quick);

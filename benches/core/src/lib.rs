@@ -3,8 +3,9 @@
 
 use std::collections::VecDeque;
 use std::fmt::Debug;
+use std::time::Duration;
 
-use hustings::config::{Config, Timing};
+use hustings::config::Config;
 use hustings::event::{CallId, EventKind, Role};
 use hustings::message::{Message, Request, RequestBody};
 use hustings::node::{Input, Node, Output};
@@ -85,11 +86,20 @@ impl Cluster {
         self.elect();
     }
 
+    /// The leader sends heartbeats at this interval from now on, and everybody goes by it.
+    pub fn change_pace(&mut self, heartbeat: Duration) {
+        let leader = self.leader().expect("a leader");
+        self.step(leader, Input::Pace(heartbeat));
+        self.settle();
+        let follows = |node: &Node| node.timing().heartbeat == heartbeat;
+        assert!(self.nodes.iter().all(follows), "the pace has changed");
+    }
+
     /// A round of heartbeats: the leader's tick, each follower's answer, the leader's taking of
     /// them.
     pub fn heartbeat_round(&mut self) {
         let leader = self.leader().expect("a leader");
-        self.now = self.now + Timing::default().heartbeat;
+        self.now = self.now + self.nodes[leader].timing().heartbeat;
         self.step(leader, Input::Heartbeat);
         self.settle();
     }

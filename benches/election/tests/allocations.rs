@@ -1,5 +1,7 @@
 //! `cargo test -p hustings-benches -- --nocapture`: the steady state allocates nothing.
 
+use std::time::Duration;
+
 use allocation_counter::measure;
 use hustings::event::CallId;
 use hustings::node::{Input, Output};
@@ -43,6 +45,16 @@ fn a_round_of_heartbeats_allocates_nothing_at_the_leader_either() {
         "round of heartbeats, 3 members: {} allocations in {ROUNDS} rounds",
         spent.count_total
     );
+    assert_eq!(spent.count_total, 0);
+}
+
+/// Each of these heartbeats carries the timing.
+#[test]
+fn a_round_at_a_changed_pace_allocates_nothing() {
+    let mut cluster = Cluster::led(3);
+    cluster.change_pace(Duration::from_millis(15));
+    (0..10).for_each(|_| cluster.heartbeat_round());
+    let spent = measure(|| (0..ROUNDS).for_each(|_| cluster.heartbeat_round()));
     assert_eq!(spent.count_total, 0);
 }
 

@@ -84,8 +84,8 @@ impl Leader {
             rank: self.followers.rank_of(to, common.hard.last(), common.now),
             election: TraceContext::NONE,
             advertised: None,
-            timing: (!to.has_same_timing || common.timing != common.config.timing)
-                .then(|| Box::new(common.timing.clone())),
+            timing: (!to.has_same_timing || *common.timing != common.config.timing)
+                .then(|| common.timing.clone()),
         }
     }
 }
