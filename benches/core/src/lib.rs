@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use hustings::config::Config;
 use hustings::event::{CallId, EventKind, Role};
-use hustings::message::{Message, Request, RequestBody};
+use hustings::message::{Message, Reply, Request, RequestBody};
 use hustings::node::{Input, Node, Output};
 use hustings::record::HardState;
 use hustings::types::{ClusterId, DiskId, Incarnation, NodeId, Time, TraceContext};
@@ -128,6 +128,19 @@ impl Cluster {
             self.step(follower, Input::Request { call, request, context, peer: None });
             assert!(self.flying.pop_back().is_some(), "it is answered");
         }
+    }
+
+    /// A follower's answer to the newest heartbeat, and the leader, for measuring one step alone.
+    #[must_use]
+    pub fn acknowledgement(&mut self) -> (Time, Reply, &mut Node) {
+        // Until the leader is exclusive, and remembers as many rounds as it ever will.
+        (0..20).for_each(|_| self.heartbeat_round());
+        let (now, request, follower) = self.heartbeat();
+        let (call, context, mut out) = (CallId(1), TraceContext::NONE, Output::default());
+        follower.step(now, Input::Request { call, request, context, peer: None }, &mut out);
+        let (_, reply) = out.replies.pop().expect("an answer");
+        assert!(reply.verdict.is_granted(), "it is acknowledged");
+        (now, reply, self.idle_leader().1)
     }
 
     fn take_heartbeat(&mut self) -> (Request, TraceContext) {

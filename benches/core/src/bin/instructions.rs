@@ -8,6 +8,7 @@ use std::fmt::Write as _;
 use std::hint::black_box;
 use std::io::{self, ErrorKind, Write as _};
 use std::process::{Command, ExitCode};
+use std::time::Duration;
 
 use hustings::event::CallId;
 use hustings::node::{Input, Output};
@@ -19,10 +20,13 @@ type Failure = Box<dyn std::error::Error>;
 type Repeat = fn(u64);
 
 const COUNTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/instructions.txt");
-const REPEATED: [(&str, Repeat); 4] = [
+const REPEATED: [(&str, Repeat); 7] = [
     ("a tick of a leader, nothing due", tick),
     ("a heartbeat at a follower", heartbeat),
+    ("an acknowledgement at the leader", acknowledgement),
+    ("what a driver asks a leader after each step", views),
     ("a round of heartbeats, 3 members", round),
+    ("a round at a changed pace, 3 members", paced_round),
     ("an election, 3 members", election),
 ];
 const TIMES: u64 = 500;
@@ -84,8 +88,32 @@ fn heartbeat(times: u64) {
     }
 }
 
+fn acknowledgement(times: u64) {
+    let (mut cluster, mut out) = (Cluster::led(3), Output::default());
+    let (now, reply, node) = cluster.acknowledgement();
+    for _ in 0..times {
+        node.step(black_box(now), Input::Reply(reply.clone()), &mut out);
+        out.clear();
+    }
+}
+
+fn views(times: u64) {
+    let mut cluster = Cluster::led(3);
+    let (_, node) = cluster.idle_leader();
+    for _ in 0..times {
+        let node = black_box(&*node);
+        black_box((node.deadline(), node.quorum_contact(), node.lease(), node.timing().margin()));
+    }
+}
+
 fn round(times: u64) {
     let mut cluster = Cluster::led(3);
+    (0..times).for_each(|_| cluster.heartbeat_round());
+}
+
+fn paced_round(times: u64) {
+    let mut cluster = Cluster::led(3);
+    cluster.change_pace(Duration::from_millis(15));
     (0..times).for_each(|_| cluster.heartbeat_round());
 }
 
