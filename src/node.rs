@@ -118,11 +118,12 @@ impl Node {
     }
 
     /// Takes one input at `now`, and appends to `out`. Total: no input makes it fail or panic.
+    #[expect(clippy::needless_pass_by_value, reason = "an input happens once")]
     pub fn step(&mut self, now: Time, input: Input, out: &mut Output) {
         std::mem::swap(&mut self.common.out, out);
         self.common.now = self.common.now.max(now);
         self.check_quorum(&input);
-        self.handle(input);
+        self.handle(&input);
         self.stop_if_free();
         self.common.write_changes();
         std::mem::swap(&mut self.common.out, out);
@@ -161,31 +162,32 @@ impl Node {
         }
     }
 
-    fn handle(&mut self, input: Input) {
+    /// An input is large, and is read where it lies.
+    fn handle(&mut self, input: &Input) {
         let common = &mut self.common;
         let next = match (&mut self.role, input) {
-            (Role::Stopped(_), input) => return self.refuse_when_stopped(&input),
+            (Role::Stopped(_), input) => return self.refuse_when_stopped(input),
 
             (_, Input::Tick) => return self.tick(),
             (_, Input::Request { call, request, context, peer }) => {
-                return self.receive_request(call, request, context, peer.as_ref());
+                return self.receive_request(*call, request, *context, peer.as_ref());
             }
-            (_, Input::Reply(reply)) => return self.receive_reply(&reply),
+            (_, Input::Reply(reply)) => return self.receive_reply(reply),
             (_, Input::CallFailed { id, to, error }) => {
-                return self.receive_call_failed(id, &to, error);
+                return self.receive_call_failed(*id, to, error.clone());
             }
-            (_, Input::Persisted(write)) => return self.receive_persisted(write),
+            (_, Input::Persisted(write)) => return self.receive_persisted(*write),
             (_, Input::PersistFailed(write, error)) => {
-                return self.receive_persist_failed(write, error);
+                return self.receive_persist_failed(*write, error.clone());
             }
-            (_, Input::PeerConnected(peer)) => return common.receive_peer_connected(&peer),
-            (_, Input::PeerClosed(peer)) => return common.receive_peer_closed(&peer),
+            (_, Input::PeerConnected(peer)) => return common.receive_peer_connected(peer),
+            (_, Input::PeerClosed(peer)) => return common.receive_peer_closed(peer),
             (_, Input::PeerLost { peer, refused }) => {
-                return self.receive_peer_lost(&peer, refused);
+                return self.receive_peer_lost(peer, *refused);
             }
             (_, Input::WorkEnded) => return self.end_work(),
             (_, Input::SetWillingness(willingness, why)) => {
-                return self.change_willingness(willingness, why);
+                return self.change_willingness(*willingness, why.clone());
             }
             (_, Input::Shutdown) => return self.shut_down(),
 
@@ -195,24 +197,24 @@ impl Node {
                 leader.transfer(common, to.as_ref(), TransferCause::Api)
             }
             (Role::Leader(leader), Input::Resign) => leader.revoke(common, Revocation::Resigning),
-            (Role::Leader(leader), Input::Revoke(cause)) => leader.revoke(common, cause),
+            (Role::Leader(leader), Input::Revoke(cause)) => leader.revoke(common, *cause),
             (Role::Leader(leader), Input::DrainExpired) => leader.expire_drain(common),
             (Role::Leader(leader), Input::WorkStarted) => return leader.start_work(common),
             (Role::Leader(leader), Input::Heartbeat) => return leader.send_heartbeats(common),
             (Role::Leader(leader), Input::Proclaim(value)) => {
-                return leader.proclaim(common, value);
+                return leader.proclaim(common, value.clone());
             }
             (Role::Leader(leader), Input::AddMember(node)) => {
-                return leader.begin_change(common, Change::Add, &node);
+                return leader.begin_change(common, Change::Add, node);
             }
             (Role::Leader(leader), Input::RemoveMember(node)) => {
-                return leader.begin_change(common, Change::Remove, &node);
+                return leader.begin_change(common, Change::Remove, node);
             }
             (Role::Leader(leader), Input::AskPromise(promise)) => {
-                return leader.ask_promise(common, promise);
+                return leader.ask_promise(common, *promise);
             }
             (Role::Leader(leader), Input::Pace(heartbeat)) => {
-                return leader.change_pace(common, heartbeat);
+                return leader.change_pace(common, *heartbeat);
             }
 
             // An order for another role, and a pause that has been told already.

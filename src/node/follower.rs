@@ -53,14 +53,14 @@ impl Cause {
 
 /// A leader's heartbeat, or a record of its.
 #[derive(Debug)]
-pub(super) struct AppendEntries {
+pub(super) struct AppendEntries<'a> {
     /// How long this node is to refuse the leader's rivals.
     pub(super) promise: Duration,
-    pub(super) record: Option<Arc<Record>>,
+    pub(super) record: Option<&'a Arc<Record>>,
     pub(super) committed: Option<RecordId>,
     pub(super) rank: Option<u8>,
     pub(super) election: TraceContext,
-    pub(super) timing: Option<Arc<Timing>>,
+    pub(super) timing: Option<&'a Timing>,
 }
 
 /// Waiting for a leader.
@@ -236,26 +236,26 @@ impl Follower {
     pub(super) fn receive_append_entries(
         &mut self,
         common: &mut Common,
+        leader: &Instance,
         request: OpenRequest,
-        append: &AppendEntries,
+        append: &AppendEntries<'_>,
     ) {
-        let leader = request.sender();
         let has_same_timing = request.from.timing == common.identity.timing;
-        if common.follow_timing(has_same_timing, append.timing.as_deref())
+        if common.follow_timing(has_same_timing, append.timing)
             && let Some(known) = &mut self.leader
         {
             known.timeout = common.draw_election_timeout();
         }
-        self.follow(common, &leader, append);
+        self.follow(common, leader, append);
         common.renew_disk();
         // The leader may speak of the record that this node holds, or of the one that it sends.
         common.learn_committed(append.committed);
-        if let Some(record) = &append.record {
+        if let Some(record) = append.record {
             common.accept_record(record, &request);
             common.learn_committed(append.committed);
         }
         common.admit_disk();
-        let promised = promise(common, &leader, append.promise);
+        let promised = promise(common, leader, append.promise);
         if common.storage.has_failed() {
             let body = common.append_reply(promised);
             return common.answer(&request, Verdict::Refused(Reason::StorageError), body);
@@ -270,7 +270,7 @@ impl Follower {
 
     /// The leader is in contact. The next campaign comes an election timeout from now, in the order
     /// of the ranks that the leader gives.
-    fn follow(&mut self, common: &mut Common, leader: &Instance, append: &AppendEntries) {
+    fn follow(&mut self, common: &mut Common, leader: &Instance, append: &AppendEntries<'_>) {
         if !self.leader.as_ref().is_some_and(|known| known.instance.is(leader)) {
             self.follow_new_leader(common, leader, append.election);
         }

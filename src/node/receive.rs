@@ -24,17 +24,17 @@ impl Node {
     pub(super) fn receive_request(
         &mut self,
         call: CallId,
-        request: Request,
+        request: &Request,
         context: TraceContext,
         peer: Option<&NodeId>,
     ) {
-        let mut open = OpenRequest::new(call, &request, self.common.now);
-        open.announced = self.common.announce_request(call, &request, context);
-        if let Err((reason, alarm)) = self.admit_request(&request, peer) {
+        let mut open = OpenRequest::new(call, request, self.common.now);
+        open.announced = self.common.announce_request(call, request, context);
+        if let Err((reason, alarm)) = self.admit_request(request, peer) {
             if let Some(alarm) = alarm {
                 self.common.alarm(alarm, Some(request.from.node.clone()));
             }
-            open.from_member = self.common.is_from_member(&request, peer);
+            open.from_member = self.common.is_from_member(request, peer);
             return self.common.refuse(&open, reason);
         }
         self.common.remember_start(&request.from);
@@ -46,18 +46,19 @@ impl Node {
                 self.bootstrap.ask_back(&mut self.common, &request.from);
                 self.receive_pre_vote(&open, last);
             }
-            RequestBody::RequestVote { last, transfer } => {
-                self.receive_request_vote(open, last, transfer);
+            RequestBody::RequestVote { last, ref transfer } => {
+                self.receive_request_vote(open, last, transfer.clone());
             }
             RequestBody::AppendEntries {
                 promise,
-                record,
+                ref record,
                 committed,
                 rank,
                 election,
-                timing,
+                ref timing,
                 ..
             } => {
+                let (record, timing) = (record.as_ref(), timing.as_deref());
                 let append = AppendEntries { promise, record, committed, rank, election, timing };
                 self.receive_append_entries(open, &append);
             }
@@ -76,8 +77,9 @@ impl Node {
     }
 
     /// Paper §5.2: a leader of the current term or a later one is followed, whatever this node was.
-    fn receive_append_entries(&mut self, request: OpenRequest, append: &AppendEntries) {
-        if let Err(reason) = self.check_leader(&request.sender(), request.term) {
+    fn receive_append_entries(&mut self, request: OpenRequest, append: &AppendEntries<'_>) {
+        let leader = request.sender();
+        if let Err(reason) = self.check_leader(&leader, request.term) {
             let body = self.common.append_reply(Duration::ZERO);
             return self.common.answer(&request, Verdict::Refused(reason), body);
         }
@@ -88,15 +90,13 @@ impl Node {
             Role::PreCandidate(pre_candidate) => {
                 pre_candidate.end(&mut self.common, Outcome::Superseded, None)
             }
-            Role::Candidate(candidate) => {
-                candidate.lose_to(&mut self.common, request.sender().node)
-            }
+            Role::Candidate(candidate) => candidate.lose_to(&mut self.common, leader.node.clone()),
             _ => Next::Stay,
         };
         self.enter(next);
         let Role::Follower(follower) = &mut self.role else { return };
         let held = self.common.hard.last();
-        follower.receive_append_entries(&mut self.common, request, append);
+        follower.receive_append_entries(&mut self.common, &leader, request, append);
         if self.common.hard.last() != held {
             // The leader's record answers whatever was claimed of newer ones.
             self.claims = Claims::default();
