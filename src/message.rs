@@ -71,6 +71,7 @@ impl Identity {
 
     /// The parts that a promise is made to.
     #[must_use]
+    #[inline]
     pub fn instance(&self) -> Instance {
         Instance {
             node: self.node.clone(),
@@ -99,6 +100,7 @@ impl Instance {
     /// Whether both are one start of one node on one disk. Lives are compared where both are known:
     /// a member of an earlier release says none, and repeats none.
     #[must_use]
+    #[inline]
     pub fn is(&self, other: &Instance) -> bool {
         let lives = self.start_id == other.start_id
             || self.start_id == StartId(0)

@@ -59,6 +59,7 @@ impl Promises {
 
     /// Promises `length` from `now` to this leader. A promise to another leader stays in force.
     /// Returns false, and promises nothing, if this leader has resigned in that term.
+    #[inline]
     pub fn give(&mut self, now: Time, to: &Instance, term: Term, length: Duration) -> bool {
         if self.has_resigned(to, term) {
             return false;
@@ -92,6 +93,7 @@ impl Promises {
 
     /// Whether that leader has resigned in that term.
     #[must_use]
+    #[inline]
     pub fn has_resigned(&self, to: &Instance, term: Term) -> bool {
         self.released.as_ref().is_some_and(|(who, when)| who.is(to) && *when == term)
     }

@@ -54,6 +54,7 @@ pub(super) struct Claims {
 impl Claims {
     /// Whether the sender is a member by the record that this node holds, and what it sends can be
     /// judged by that record.
+    #[inline]
     pub(super) fn check(&self, common: &Common, request: &Request) -> Result<(), Doubt> {
         let by = &request.from.node;
         let (claimed, record) = match &request.body {

@@ -197,6 +197,7 @@ impl Common {
     }
 
     /// Every event leaves here, with the state after the change that it tells of.
+    #[inline]
     pub(super) fn emit(&mut self, kind: EventKind) {
         let event = Event {
             at: self.now,
@@ -231,6 +232,7 @@ impl Common {
     }
 
     /// Sends a request without an event: heartbeats and questions that repeat without end.
+    #[inline]
     pub(super) fn send(&mut self, to: NodeId, term: Term, body: RequestBody) -> RequestId {
         let id = self.next_request;
         self.next_request.0 += 1;

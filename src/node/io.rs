@@ -111,6 +111,7 @@ pub struct Output {
 
 impl Output {
     /// Empties it and keeps its memory: the steady state allocates nothing.
+    #[inline]
     pub fn clear(&mut self) {
         self.persist = None;
         self.events.clear();

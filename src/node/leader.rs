@@ -142,6 +142,7 @@ impl Leader {
     }
 
     /// Asked before anything else happens: does it still lead? (E6)
+    #[inline]
     pub(super) fn check_quorum(&mut self, common: &mut Common, cause: LeadershipEnd) -> Next {
         if self.has_handed_over() || common.now < self.leads_until(common.now) {
             return Next::Stay;
@@ -304,11 +305,14 @@ impl Leader {
         node: &NodeId,
         durable: Option<RecordId>,
     ) {
+        if durable >= common.hard.last() {
+            return;
+        }
         let patience = common.timing.election_timeout_min / 2;
         let sent_lately = |(_, sent): (RequestId, Time)| common.now.since(sent) < patience;
         let follower = self.followers.get(node);
         let is_coming = follower.is_none_or(|follower| follower.append.is_some_and(sent_lately));
-        if durable < common.hard.last() && !is_coming && !self.has_handed_over() {
+        if !is_coming && !self.has_handed_over() {
             self.send_record(common, node);
         }
     }

@@ -55,6 +55,7 @@ impl Common {
 
     /// The leader says which record of its term is committed. Only a node that holds that record
     /// knows its content.
+    #[inline]
     pub(super) fn learn_committed(&mut self, committed: Option<RecordId>) {
         let Some(record) = self.hard.record.as_ref().filter(|own| Some(own.id) == committed) else {
             return;

@@ -45,6 +45,9 @@ impl Common {
 
     /// Sends every answer whose write is over.
     pub(super) fn release_answers(&mut self) {
+        if self.storage.held.is_empty() {
+            return;
+        }
         let finished = self.storage.newest_finished();
         let released: Vec<HeldAnswer> =
             self.storage.held.extract_if(.., |held| held.needs <= finished).collect();
@@ -54,6 +57,7 @@ impl Common {
     }
 
     /// Starts the next write, if there is anything to write and none is in flight.
+    #[inline]
     pub(super) fn write_changes(&mut self) {
         let storage = &mut self.storage;
         if !storage.changes.is_empty() && storage.in_flight.is_none() && !storage.has_failed() {

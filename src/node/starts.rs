@@ -136,8 +136,7 @@ impl Common {
     /// Goes on under a new disk id. That needs a leader that can name it, and the newer start must
     /// have been silent for a while: otherwise the node would only lose its disk for good.
     pub(super) fn renew_disk(&mut self) {
-        let patience = self.timing.election_timeout_max * 2;
-        let silent = |since| self.now.since(since) >= patience;
+        let silent = |since| self.now.since(since) >= self.timing.election_timeout_max * 2;
         if !self.newer_start.known_since.is_some_and(silent) || self.storage.has_failed() {
             return;
         }

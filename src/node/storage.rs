@@ -120,6 +120,7 @@ impl Storage {
 
     /// The longest promise that the disk remembers for certain: a write that shortens it may be over
     /// already.
+    #[inline]
     pub(super) fn promise_max(&self) -> Duration {
         let in_flight = self.in_flight.as_ref().map(|in_flight| in_flight.contents.promise_max);
         in_flight.unwrap_or(Duration::MAX).min(self.durable.promise_max)

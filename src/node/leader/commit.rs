@@ -113,6 +113,10 @@ impl Leader {
     /// answers count for nothing.
     pub(super) fn replace_lost_disk(&mut self, common: &mut Common) {
         let Some(record) = &common.hard.record else { return };
+        let is_lost = |f: &&Progress| f.new_disk.is_some() && record.member(&f.node).is_some();
+        let Some(lost) = self.followers.iter().find(is_lost).map(|lost| lost.node.clone()) else {
+            return;
+        };
         let settled = self.committed == Some(record.id) && self.phase == Phase::Leading;
         if !settled || !self.lease.is_exclusive(common.now) {
             return;
@@ -125,10 +129,6 @@ impl Leader {
         if being_admitted {
             return;
         }
-        let is_lost = |f: &&Progress| f.new_disk.is_some() && record.member(&f.node).is_some();
-        let Some(lost) = self.followers.iter().find(is_lost).map(|lost| lost.node.clone()) else {
-            return;
-        };
         // What the lost disk promised is forgotten, and the new one may vote before it would have
         // ended: from here on the lease does without it.
         let lease_end = self.followers.promised_by_quorum_without(&lost);

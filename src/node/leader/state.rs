@@ -126,8 +126,11 @@ impl Rounds {
 
     /// When the round of that request was sent, unless that is forgotten.
     pub(super) fn sent_at(&self, id: RequestId) -> Option<Time> {
-        let earlier = self.sent.iter().filter(|(first, _)| first.0 != 0 && *first <= id);
-        earlier.max_by_key(|(first, _)| *first).map(|(_, at)| *at)
+        // Each part of the ring is in order, and nearly every reply is to the newest round.
+        let (newer, older) = self.sent.split_at(self.newest + 1);
+        let earlier = [newer, older].map(|part| part.iter().rfind(|(first, _)| *first <= id));
+        let (first, at) = earlier.into_iter().flatten().max_by_key(|(first, _)| *first)?;
+        (first.0 != 0).then_some(*at)
     }
 }
 
