@@ -1,11 +1,14 @@
 //! The words of the protocol: identities, terms and points in time.
 
+mod text;
+
 use std::fmt;
 use std::ops::Add;
-use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+
+use text::Text;
 
 /// The longest name that a cluster, a group or a node may have, in bytes.
 pub const NAME_LEN_MAX: usize = 253;
@@ -35,7 +38,7 @@ pub enum NameError {
     },
 }
 
-fn checked(name: &str) -> Result<Arc<str>, NameError> {
+fn checked(name: &str) -> Result<Text, NameError> {
     if name.is_empty() {
         return Err(NameError::Empty);
     }
@@ -47,7 +50,7 @@ fn checked(name: &str) -> Result<Arc<str>, NameError> {
         |c: &char| c.is_whitespace() || c.is_control() || matches!(c, '/' | '\\' | '=' | ',');
     match name.chars().find(forbidden) {
         Some(character) => Err(NameError::Character { name: name.to_owned(), character }),
-        None => Ok(Arc::from(name)),
+        None => Ok(Text::new(name)),
     }
 }
 
@@ -56,7 +59,7 @@ macro_rules! name {
         $(#[$doc])*
         #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(try_from = "String", into = "String")]
-        pub struct $name(Arc<str>);
+        pub struct $name(Text);
 
         impl $name {
             /// Checks the name: 1 to 253 bytes, no white space, none of `/ \ = ,`.
@@ -70,19 +73,19 @@ macro_rules! name {
             /// The name as text.
             #[must_use]
             pub fn as_str(&self) -> &str {
-                &self.0
+                self.0.as_str()
             }
         }
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.pad(&self.0)
+                f.pad(self.as_str())
             }
         }
 
         impl fmt::Debug for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, "{:?}", &*self.0)
+                write!(f, "{:?}", self.as_str())
             }
         }
 
@@ -109,7 +112,7 @@ macro_rules! name {
 
         impl From<$name> for String {
             fn from(name: $name) -> String {
-                name.0.as_ref().to_owned()
+                name.as_str().to_owned()
             }
         }
     };
@@ -131,7 +134,7 @@ name!(
 
 impl Default for GroupId {
     fn default() -> Self {
-        GroupId(Arc::from("main"))
+        GroupId(Text::new("main"))
     }
 }
 
