@@ -1,0 +1,169 @@
+//! openraft has no public core. It runs with its tasks and channels, on one thread whose clock is
+//! paused: what is measured includes a driver, as that of the others does not.
+
+mod network;
+mod store;
+
+use std::collections::BTreeSet;
+use std::io::Cursor;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::raft::AppendEntriesRequest;
+use openraft::{Config, EmptyNode, Raft, RaftMetrics, SnapshotPolicy};
+use tokio::runtime::{Builder, Runtime};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use crate::system::{
+    Failover, LINK_DELAY, PATIENCE, Settings, System, TIMEOUT, bytes_of_replica, cpu_ns, phase,
+};
+use network::Network;
+use store::{Log, Machine};
+
+openraft::declare_raft_types!(Types: D = (), R = (), Node = EmptyNode);
+
+type Metrics = RaftMetrics<u64, EmptyNode>;
+
+pub struct OpenRaft;
+
+impl System for OpenRaft {
+    fn heartbeat_ns(&self, settings: Settings) -> f64 {
+        const TIMES: u32 = 3000;
+        let runtime = runtime();
+        let (network, leader) = runtime.block_on(led(settings, 3, Duration::ZERO));
+        let follower = network.node((leader.id + 1) % 3).clone();
+        let (vote, last) = (leader.vote, leader.last_applied);
+        let steps = async move {
+            for _ in 0..TIMES {
+                let heartbeat = AppendEntriesRequest {
+                    vote,
+                    prev_log_id: last,
+                    entries: Vec::new(),
+                    leader_commit: last,
+                };
+                let answer = follower.append_entries(heartbeat).await.expect("an answer");
+                assert!(answer.is_success(), "it is acknowledged");
+            }
+        };
+        cpu_ns_of(&runtime, steps) / f64::from(TIMES)
+    }
+
+    fn round_ns(&self, settings: Settings) -> f64 {
+        const TIMES: u32 = 500;
+        let runtime = runtime();
+        let (network, leader) = runtime.block_on(led(settings, 3, Duration::ZERO));
+        let (before, time) = (network.acknowledged(), interval(&config(settings)) * TIMES);
+        let spent = cpu_ns_of(&runtime, async move { sleep(time).await });
+        let rounds = (network.acknowledged() - before) / 2;
+        assert!(rounds.abs_diff(TIMES) <= 1, "all are asked, and answer: {rounds} rounds");
+        assert_eq!(runtime.block_on(elected(&network)).vote, leader.vote, "the leader stays");
+        spent / f64::from(rounds)
+    }
+
+    fn change_ns(&self, settings: Settings) -> f64 {
+        const TIMES: u32 = 200;
+        let runtime = runtime();
+        let (network, mut leader) = runtime.block_on(led(settings, 3, Duration::ZERO));
+        network.running().for_each(|node| node.runtime_config().tick(false));
+        let lease = Duration::from_millis(config(settings).election_timeout_max + 1);
+        let mut spent = 0.0;
+        for _ in 0..TIMES {
+            // Nobody votes before the lease is over. That wait is not counted.
+            runtime.block_on(async { sleep(lease).await });
+            let next = (leader.id + 1) % 3;
+            let node = network.node(next).clone();
+            spent += cpu_ns_of(&runtime, async move {
+                node.trigger().elect().await.expect("it runs");
+                // The clock moves only when all tasks rest.
+                sleep(Duration::from_millis(1)).await;
+            });
+            let former =
+                std::mem::replace(&mut leader, network.node(next).metrics().borrow().clone());
+            assert!(
+                leads(&leader) && leader.current_term > former.current_term,
+                "the next one leads"
+            );
+        }
+        spent / f64::from(TIMES)
+    }
+
+    fn replica_bytes(&self, settings: Settings) -> f64 {
+        let runtime = runtime();
+        bytes_of_replica(|| {
+            let (network, _) = runtime.block_on(led(settings, 3, Duration::ZERO));
+            // Or each group would work through the time that all later ones take.
+            network.running().for_each(|node| node.runtime_config().tick(false));
+            network
+        })
+    }
+
+    fn failover(&self, settings: Settings, members: usize) -> Failover {
+        runtime().block_on(async {
+            let (network, leader) = led(settings, members as u64, LINK_DELAY).await;
+            let silent_since = Instant::now();
+            network.silence(leader.id);
+            let terms = elected(&network).await.current_term - leader.current_term;
+            Failover { took: silent_since.elapsed(), terms }
+        })
+    }
+}
+
+fn runtime() -> Runtime {
+    Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime")
+}
+
+/// As a task, since a task is quicker to wake than what a runtime blocks on.
+fn cpu_ns_of(runtime: &Runtime, work: impl Future<Output = ()> + Send + 'static) -> f64 {
+    cpu_ns(|| runtime.block_on(runtime.spawn(work)).expect("it has happened"))
+}
+
+fn config(settings: Settings) -> Config {
+    let defaults = Config { snapshot_policy: SnapshotPolicy::Never, ..Config::default() };
+    let config = match settings {
+        Settings::Defaults => defaults,
+        // A follower waits for the lease, which is the longest timeout, and then for its timeout.
+        _ => Config {
+            heartbeat_interval: 34,
+            election_timeout_min: 74,
+            election_timeout_max: 76,
+            ..defaults
+        },
+    };
+    config.validate().expect("a sound configuration")
+}
+
+/// Heartbeats and campaigns wait for a tick, which is half as long again as the configured interval.
+fn interval(config: &Config) -> Duration {
+    Duration::from_millis(config.heartbeat_interval * 3 / 2)
+}
+
+/// At a random moment of a leadership that has lasted.
+async fn led(settings: Settings, members: u64, delay: Duration) -> (Network, Metrics) {
+    let (config, network) = (Arc::new(config(settings)), Network::new(delay));
+    let mut nodes = Vec::new();
+    for id in 0..members {
+        sleep(phase(interval(&config))).await;
+        let node = Raft::new(id, config.clone(), network.port(id), Log::default(), Machine);
+        nodes.push(node.await.expect("it starts"));
+    }
+    network.connect(nodes);
+    network.node(0).initialize(BTreeSet::from_iter(0..members)).await.expect("a new cluster");
+    sleep(TIMEOUT * 10 + phase(interval(&config))).await;
+    let leader = elected(&network).await;
+    (network, leader)
+}
+
+/// Waits until somebody leads who is not silent.
+async fn elected(network: &Network) -> Metrics {
+    let mut waits = JoinSet::new();
+    for wait in network.running().map(|node| node.wait(Some(PATIENCE))) {
+        waits.spawn(async move { wait.metrics(leads, "it leads").await.ok() });
+    }
+    waits.join_next().await.and_then(Result::ok).flatten().expect("somebody is elected")
+}
+
+fn leads(node: &Metrics) -> bool {
+    let established = node.last_applied.is_some_and(|last| last.leader_id == node.vote.leader_id);
+    node.state.is_leader() && established
+}
