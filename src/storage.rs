@@ -15,6 +15,10 @@ pub mod contract;
 pub mod file;
 pub mod memory;
 
+/// So many groups have a file each, and start over each by itself. More share their syncs, and so
+/// their failures.
+pub(crate) const FEW_GROUPS: usize = 8;
+
 /// Keeps hard states.
 ///
 /// **Contract** (checked by [`contract`]): when `save` returns `Ok`, a later `load`, by this value
@@ -78,11 +82,25 @@ pub trait Storage: Send + 'static {
 /// # Errors
 /// [`StorageError`]; the incarnation may have been raised.
 pub fn recover(storage: &mut dyn Storage, config: &Config) -> Result<HardState, StorageError> {
-    recover_with(storage, config, &Clock::default())
+    let mut states = recover_all(storage, std::slice::from_ref(config), &Clock::default())?;
+    Ok(states.swap_remove(0))
 }
 
-/// [`recover`], with the chance of a node that a simulation may keep.
-pub(crate) fn recover_with(
+/// [`recover`] for every group in one save, with the chance of a node that a simulation may keep.
+pub(crate) fn recover_all(
+    storage: &mut dyn Storage,
+    configs: &[Config],
+    clock: &Clock,
+) -> Result<Vec<HardState>, StorageError> {
+    let mut states = Vec::with_capacity(configs.len());
+    for config in configs {
+        states.push((config.group.clone(), next_incarnation(storage, config, clock)?));
+    }
+    storage.save(&states)?;
+    Ok(states.into_iter().map(|(_, state)| state).collect())
+}
+
+fn next_incarnation(
     storage: &mut dyn Storage,
     config: &Config,
     clock: &Clock,
@@ -99,7 +117,6 @@ pub(crate) fn recover_with(
     } else {
         Incarnation(state.incarnation.0.saturating_add(1))
     };
-    storage.save(&[(config.group.clone(), state.clone())])?;
     Ok(state)
 }
 

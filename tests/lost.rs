@@ -236,6 +236,30 @@ fn a_member_that_is_left_goes_on_alone_above_every_fence() {
     }
 }
 
+/// One group has a file of its own, and a thousand share one.
+#[test]
+fn many_groups_are_written_anew_shown_and_recovered() {
+    let dir = settled();
+    let groups = (0..1000).map(|at| GroupId::new(format!("shard-{at}")).expect("a name"));
+    let states: Vec<_> = groups.chain([main_group()]).map(|group| (group, member())).collect();
+    let mut storage = open(dir.path());
+    storage.save(&states).expect("a sound disk");
+    fs::remove_dir_all(dir.path()).expect("somebody cleans up");
+    assert!(matches!(storage.save(&states[..1]), Err(StorageError::Lost { .. })));
+    storage.start_over(&states[999..]).expect("a sound disk");
+    let (shared, copy) = (dir.path().join("groups.state"), dir.path().join("copy"));
+    fs::copy(&shared, &copy).and_then(|_| fs::rename(&copy, &shared)).expect("a file");
+    assert!(matches!(storage.verify(), Err(StorageError::Lost { .. })));
+    storage.start_over(&states).expect("the copy is of this disk");
+    assert_eq!(fs::read_dir(dir.path()).expect("a directory").count(), 3, "with the lock");
+    let before = read(dir.path()).expect("readable");
+    assert!(before.held && before.states.iter().all(|slot| slot.state == member()));
+    drop(storage);
+    recover(dir.path(), 0).expect("it is free");
+    let after = read(dir.path()).expect("readable").states;
+    assert_eq!(after.iter().map(|slot| slot.state.term.0).collect::<Vec<_>>(), [1_000_041; 1001]);
+}
+
 #[test]
 fn what_cannot_be_recovered_is_left_alone_with_a_reason() {
     let dir = settled();

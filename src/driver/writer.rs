@@ -13,7 +13,7 @@ use crate::config::Config;
 use crate::event::WriteId;
 use crate::node::Input;
 use crate::record::HardState;
-use crate::storage::{Storage, StorageError, recover_with};
+use crate::storage::{FEW_GROUPS, Storage, StorageError, recover_all};
 use crate::types::GroupId;
 
 /// How many batches may follow each other before [`Storage::settle`] is called although more is
@@ -146,8 +146,7 @@ async fn serve(
     mail: &MailSender,
     clock: &Clock,
 ) {
-    let states: Result<Vec<_>, _> =
-        configs.iter().map(|config| recover_with(&mut *storage, config, clock)).collect();
+    let states = recover_all(&mut *storage, configs, clock);
     clock.caught_up().await;
     let failed = states.is_err();
     if recovered.send(states).is_err() || failed {
@@ -199,7 +198,7 @@ async fn next(
 }
 
 /// Writes all waiting jobs at once, so that many groups share one sync. A group that starts over is
-/// written alone. Returns the tickets, which are answered.
+/// written alone, unless many do. Returns the tickets, which are answered.
 async fn save(
     storage: &mut dyn Storage,
     jobs: impl Iterator<Item = Queued>,
@@ -207,8 +206,11 @@ async fn save(
 ) -> Vec<Ticket> {
     let mut answered = Vec::new();
     let (afresh, together): (Vec<Queued>, Vec<Queued>) = jobs.partition(|job| job.afresh);
-    let alone = afresh.into_iter().map(|job| vec![job]);
-    for batch in alone.chain([together].into_iter().filter(|batch| !batch.is_empty())) {
+    let afresh = match afresh.len() {
+        ..=FEW_GROUPS => afresh.into_iter().map(|job| vec![job]).collect(),
+        _ => vec![afresh],
+    };
+    for batch in afresh.into_iter().chain([together]).filter(|batch| !batch.is_empty()) {
         let afresh = batch.iter().any(|job| job.afresh);
         let (mut tickets, states): (Vec<_>, Vec<_>) =
             batch.into_iter().map(|job| (job.ticket, (job.id, job.state))).unzip();

@@ -1,4 +1,5 @@
-//! Hard states in files: one for each group, two checksummed slots in each.
+//! Hard states in files: one for each group or [one for many](#many-groups), two checksummed slots
+//! in each.
 //!
 //! A state is written to the slot that does not hold the newest one, synced once, and then counts
 //! as durable. [`Storage::settle`] copies it to the other slot, so that both hold it.
@@ -11,7 +12,7 @@
 //! | both become unreadable | nothing: [`StorageError::Corrupt`], and the node does not start |
 //! | a write or a sync fails | the old state or the new one, unknown which: [`StorageError::Poisoned`] until a new file has taken its place |
 //! | the directory is deleted, renamed or replaced | noticed before the next save counts, else within a minute or two: [`StorageError::Lost`] until the state is written anew |
-//! | the disk is full | the files have their full size from the start, so only a new group can fail |
+//! | the disk is full | the files have their full size from the start, so only a new group can fail, or a shared file that has to grow |
 //!
 //! What it does not survive: a slot that becomes unreadable *between* its sync and the copy,
 //! together with a crash in that time. Nothing on the disk tells it from a torn write that nobody
@@ -26,6 +27,23 @@
 //! of an earlier process lost. macOS flushes the drive's own cache at each sync, which takes
 //! milliseconds. Windows locks by refusing to share the lock file, and gives no way to sync a
 //! directory. Where there is neither, nothing is locked.
+//!
+//! # Many groups
+//!
+//! A member with up to eight groups has a file `group-NAME.state` for each. Groups that are new in
+//! a save of more than eight, which the start of a larger member is, share `groups.state`, and so
+//! does every group that is new once it exists. A group stays in the file in which it was created,
+//! also while the member is started without it.
+//!
+//! Each slot of that file is a log of states under one checksum. A save of any number of groups
+//! adds them to one log and syncs once, and so does the copy. A full log is rewritten with the
+//! newest states, in the same single sync. If those fill three quarters of it, a larger file takes
+//! the place of this one: two syncs, and the time to write four times as much as all states.
+//!
+//! The table holds for the groups of that file together: two unreadable slots lose the votes of
+//! all, and one new file heals all. Rot in a log stays until it is rewritten, at the next start at
+//! the latest. No vote is forgotten for it, but a crash that tears the other slot meanwhile leaves
+//! both unreadable.
 
 use std::path::PathBuf;
 
@@ -38,7 +56,9 @@ use crate::types::{ClusterId, GroupId, NodeId};
 pub(crate) use self::directory::leads_to;
 
 mod directory;
+mod log;
 pub mod recovery;
+mod shared;
 #[doc(hidden)]
 pub mod slot;
 mod store;
@@ -52,8 +72,9 @@ mod tests;
 
 /// Keeps hard states in a directory; see the [module](self).
 ///
-/// Each group has a file of 256 KiB and keeps it open. The directory is unlocked when this value is
-/// dropped or the process ends, however it ends.
+/// Each of up to eight groups has a file of 256 KiB; more share one, which has about 2 KiB for each
+/// while their states are small. The files are kept open. The directory is unlocked when this value
+/// is dropped or the process ends, however it ends.
 #[derive(Debug)]
 pub struct FileStorage {
     store: Store<OsDirectory>,

@@ -378,7 +378,7 @@ pub(super) fn io_error(action: &'static str, path: &Path, source: io::Error) -> 
             "its server does not know it any more: choose a directory on a disk of this machine, not of the network"
         }
         _ if is(&source, Lack::OpenFiles) => {
-            "raise the limit of open files: each group keeps one open"
+            "raise the limit of open files: each state file is kept open"
         }
         (_, "lock") if is(&source, Lack::Support) => {
             "its file system has no locks, so that two processes could vote as this node: choose a directory on a disk of \

@@ -4,7 +4,7 @@
 //! cache, a sync moves it to the disk; what power loss makes of the rest is drawn.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::rc::Rc;
@@ -60,7 +60,9 @@ struct State {
     fail_sync: bool,
     fail_read_from: Option<u64>,
     short_writes: bool,
-    ops: usize,
+    /// What each operation took, or would have, from what is left until a crash.
+    costs: Vec<usize>,
+    syncs: usize,
 }
 
 /// A handle; clones are the same disk.
@@ -120,7 +122,23 @@ impl FaultyDisk {
 
     /// How many operations reached the disk.
     pub(super) fn ops(&self) -> usize {
-        self.state.borrow().ops
+        self.state.borrow().costs.len()
+    }
+
+    /// How many of them were syncs, of a file or of the directory.
+    pub(super) fn syncs(&self) -> usize {
+        self.state.borrow().syncs
+    }
+
+    /// What [`FaultyDisk::crash_after`] takes to stop before, within and after each operation that
+    /// followed the first `ops`.
+    pub(super) fn crash_points_since(&self, ops: usize) -> BTreeSet<usize> {
+        let (mut points, mut spent) = (BTreeSet::new(), 0);
+        for cost in &self.state.borrow().costs[ops..] {
+            points.extend([spent, spent + cost / 2, spent + cost]);
+            spent += cost;
+        }
+        points
     }
 
     /// The process dies: the cache stays, with all that is dirty.
@@ -180,7 +198,7 @@ impl FaultyDisk {
     /// Takes `cost` from what is left until the crash; says how much of it is granted.
     fn spend(&self, cost: usize) -> io::Result<usize> {
         let mut state = self.state.borrow_mut();
-        state.ops += 1;
+        state.costs.push(cost);
         match &mut state.crash_after {
             None => Ok(cost),
             Some(0) => Err(io::Error::other("crashed")),
@@ -197,7 +215,7 @@ fn tear(durable: &mut Vec<u8>, offset: usize, bytes: &[u8], fate: Fate, chance: 
     const SECTOR: usize = 512;
     let mut keep = |from: usize, to: usize| {
         if durable.len() < offset + to {
-            durable.resize(offset + to, 0);
+            durable.extend(vec![0; offset + to - durable.len()]);
         }
         durable[offset + from..offset + to].copy_from_slice(&bytes[from..to]);
     };
@@ -254,6 +272,7 @@ impl Directory for FaultyDisk {
     fn sync(&mut self) -> io::Result<()> {
         self.spend(1)?;
         let mut state = self.state.borrow_mut();
+        state.syncs += 1;
         state.durable_names = state.names.clone();
         state.name_changes.clear();
         Ok(())
@@ -290,7 +309,7 @@ impl BlockFile for FaultyFile {
         let inode = &mut state.inodes[self.inode];
         let (start, end) = (offset as usize, offset as usize + len);
         if inode.cached.len() < end {
-            inode.cached.resize(end, 0);
+            inode.cached.extend(vec![0; end - inode.cached.len()]);
         }
         inode.cached[start..end].copy_from_slice(&bytes[..len]);
         inode.dirty.push((start, bytes[..len].to_vec()));
@@ -300,6 +319,7 @@ impl BlockFile for FaultyFile {
     fn sync(&mut self) -> io::Result<()> {
         self.disk.spend(1)?;
         let mut state = self.disk.state.borrow_mut();
+        state.syncs += 1;
         let failed = std::mem::take(&mut state.fail_sync);
         let fate = if failed { Fate::Drawn } else { Fate::Kept };
         let inode = &mut state.inodes[self.inode];

@@ -1,10 +1,12 @@
 #![doc = include_str!("recovery.md")]
 
+use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use super::FileStorage;
 use super::directory::{io_error, is_held};
+use super::log::Newest;
 use super::slot::{self, SLOT_LEN, Slot};
+use super::{FileStorage, shared};
 use crate::clock::Clock;
 use crate::config::FENCE_FLOOR_MAX;
 use crate::record::{HardState, Member, Record, RecordId};
@@ -20,7 +22,7 @@ const UNSEEN_TERMS: u64 = 1_000_000;
 pub struct Contents {
     /// Whether a process has it in use.
     pub held: bool,
-    /// The newest state of each group, by the names of their files.
+    /// The newest state of each group, by the names of their files, and within one by their own.
     pub states: Vec<Slot>,
 }
 
@@ -29,6 +31,13 @@ pub struct Contents {
 /// # Errors
 /// [`StorageError`] names the directory or file that cannot be read.
 pub fn read(directory: &Path) -> Result<Contents, StorageError> {
+    let files = state_files(directory)?;
+    let states = read_files(&files)?.into_iter().flatten().collect();
+    let held = is_held(directory, &files).map_err(|source| io_error("read", directory, source))?;
+    Ok(Contents { held, states })
+}
+
+fn state_files(directory: &Path) -> Result<Vec<PathBuf>, StorageError> {
     let failed = |source| io_error("read", directory, source);
     let entries = std::fs::read_dir(directory)
         .and_then(Iterator::collect::<Result<Vec<_>, _>>)
@@ -36,8 +45,26 @@ pub fn read(directory: &Path) -> Result<Contents, StorageError> {
     let mut files: Vec<PathBuf> = entries.iter().map(std::fs::DirEntry::path).collect();
     files.retain(|file| file.extension().is_some_and(|extension| extension == "state"));
     files.sort();
-    let states = files.iter().map(|file| read_file(file)).collect::<Result<_, _>>()?;
-    Ok(Contents { held: is_held(directory, &files).map_err(failed)?, states })
+    Ok(files)
+}
+
+/// The states in each of the files.
+fn read_files(files: &[PathBuf]) -> Result<Vec<Vec<Slot>>, StorageError> {
+    let read = |file: &PathBuf| match file.ends_with(shared::NAME) {
+        // A member that runs may rewrite each log just while it is read.
+        true => read_shared(file).or_else(|_| read_shared(file)),
+        false => read_file(file).map(|slot| vec![slot]),
+    };
+    files.iter().map(read).collect()
+}
+
+fn read_shared(path: &Path) -> Result<Vec<Slot>, StorageError> {
+    let mut file = std::fs::File::open(path).map_err(|source| io_error("read", path, source))?;
+    let newest = Newest::read(path, |offset, into| {
+        file.seek(SeekFrom::Start(offset))?;
+        file.read_exact(into)
+    })?;
+    Ok(newest.states(path)?.into_values().collect())
 }
 
 fn read_file(path: &Path) -> Result<Slot, StorageError> {
@@ -101,19 +128,24 @@ pub fn recovered(slot: &Slot, fence_floor: u64) -> Result<HardState, StorageErro
 /// every fence that was used and above `fence_floor`. **Only for members whose majority of disks is
 /// lost for good**: see the [module](self).
 ///
-/// Each group's file is replaced as a whole, or not at all.
+/// The groups of a file are recovered together, or not at all.
 ///
 /// # Errors
 /// [`StorageError::Locked`] if a process has the directory; whatever [`read`] and [`recovered`]
-/// say. Groups before the one that is named have been recovered.
+/// say. Files before that of the group that is named have been recovered.
 pub fn recover(directory: &Path, fence_floor: u64) -> Result<(), StorageError> {
-    for Slot { owner, .. } in read(directory)?.states {
+    for slots in read_files(&state_files(directory)?)? {
+        let Some(Slot { owner, .. }) = slots.first() else { continue };
         let mut storage = FileStorage::open(directory, &owner.cluster, &owner.node)?;
-        // Again, now that nobody else can write it.
-        let Some(state) = storage.load(&owner.group)? else { continue };
-        let group = owner.group.clone();
-        let state = recovered(&Slot { sequence: 0, owner, state }, fence_floor)?;
-        storage.start_over(&[(group, state)])?;
+        let mut states = Vec::new();
+        for Slot { owner, .. } in slots {
+            // Again, now that nobody else can write it.
+            let Some(state) = storage.load(&owner.group)? else { continue };
+            let group = owner.group.clone();
+            states.push((group, recovered(&Slot { sequence: 0, owner, state }, fence_floor)?));
+        }
+        storage.start_over(&states)?;
+        storage.settle()?;
     }
     Ok(())
 }

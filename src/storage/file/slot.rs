@@ -96,18 +96,12 @@ pub struct Newest {
 /// not write that.
 #[must_use]
 pub fn encode(owner: &Owner, sequence: u64, state: &HardState) -> Vec<u8> {
-    let mut frame = Vec::with_capacity(512);
-    frame.extend_from_slice(&MAGIC);
-    frame.extend_from_slice(&[0; 8]);
-    frame.extend_from_slice(&VERSION.to_le_bytes());
-    frame.extend_from_slice(&[0; 2]);
-    frame.extend_from_slice(&sequence.to_le_bytes());
-    for name in [owner.cluster.as_str(), owner.group.as_str(), owner.node.as_str()] {
-        put_name(&mut frame, name);
-    }
-    put_state(&mut frame, state);
-    seal(&mut frame);
-    frame
+    frame(sequence, |body| {
+        for name in [owner.cluster.as_str(), owner.group.as_str(), owner.node.as_str()] {
+            put_name(body, name);
+        }
+        put_state(body, state);
+    })
 }
 
 /// Reads a slot; bytes after the frame are ignored.
@@ -116,22 +110,7 @@ pub fn encode(owner: &Owner, sequence: u64, state: &HardState) -> Vec<u8> {
 /// [`SlotError`] says what is wrong with it. Damage of up to four adjacent bytes is always found,
 /// any other with all but one in 2^32.
 pub fn decode(bytes: &[u8]) -> Result<Slot, SlotError> {
-    let frame_len = frame_len(bytes)?;
-    let frame = bytes.get(..frame_len).ok_or_else(|| unreadable("it is cut short"))?;
-    let (header, body) = frame.split_at(HEADER_LEN);
-    let mut header = Reader(&header[MAGIC.len()..]);
-    let expected = header.u32()?;
-    let _body_len = header.u32()?;
-    if crc32fast::hash(&frame[CHECKED_FROM..]) != expected {
-        return Err(unreadable("its checksum does not match"));
-    }
-    let version = header.u16()?;
-    if version > VERSION {
-        return Err(SlotError::UnknownVersion(version));
-    }
-    header.u16()?;
-    let sequence = header.u64()?;
-    let mut body = Reader(body);
+    let (sequence, mut body) = unframe(bytes)?;
     let owner = Owner { cluster: body.name()?, group: body.name()?, node: body.name()? };
     Ok(Slot { sequence, owner, state: body.state()? })
 }
@@ -194,6 +173,38 @@ pub fn newest(
     }
 }
 
+/// A frame around what `put_body` appends.
+pub(super) fn frame(sequence: u64, put_body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+    let mut frame = Vec::with_capacity(512);
+    frame.extend_from_slice(&MAGIC);
+    frame.extend_from_slice(&[0; 8]);
+    frame.extend_from_slice(&VERSION.to_le_bytes());
+    frame.extend_from_slice(&[0; 2]);
+    frame.extend_from_slice(&sequence.to_le_bytes());
+    put_body(&mut frame);
+    seal(&mut frame);
+    frame
+}
+
+/// The sequence and the body of an intact frame.
+pub(super) fn unframe(bytes: &[u8]) -> Result<(u64, Reader<'_>), SlotError> {
+    let frame_len = frame_len(bytes)?;
+    let frame = bytes.get(..frame_len).ok_or_else(|| unreadable("it is cut short"))?;
+    let (header, body) = frame.split_at(HEADER_LEN);
+    let mut header = Reader(&header[MAGIC.len()..]);
+    let expected = header.u32()?;
+    let _body_len = header.u32()?;
+    if crc32fast::hash(&frame[CHECKED_FROM..]) != expected {
+        return Err(unreadable("its checksum does not match"));
+    }
+    let version = header.u16()?;
+    if version > VERSION {
+        return Err(SlotError::UnknownVersion(version));
+    }
+    header.u16()?;
+    Ok((header.u64()?, Reader(body)))
+}
+
 /// How long a frame is that starts with these bytes, at most [`SLOT_LEN`].
 pub(super) fn frame_len(bytes: &[u8]) -> Result<usize, SlotError> {
     let header = bytes.get(..HEADER_LEN).ok_or_else(|| unreadable("it is cut short"))?;
@@ -208,7 +219,7 @@ pub(super) fn frame_len(bytes: &[u8]) -> Result<usize, SlotError> {
     }
 }
 
-fn unreadable(what: &str) -> SlotError {
+pub(super) fn unreadable(what: &str) -> SlotError {
     SlotError::Unreadable(what.to_owned())
 }
 
@@ -269,7 +280,7 @@ fn put_record(out: &mut Vec<u8>, record: &Record) {
 
 /// Reads fields from the front. A slot whose checksum matches was written by this library, so its
 /// errors are unlikely; they are handled all the same, since a file is input.
-struct Reader<'a>(&'a [u8]);
+pub(super) struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
     fn take(&mut self, len: usize) -> Result<&'a [u8], SlotError> {
@@ -297,11 +308,11 @@ impl<'a> Reader<'a> {
         self.array().map(u16::from_le_bytes)
     }
 
-    fn u32(&mut self) -> Result<u32, SlotError> {
+    pub(super) fn u32(&mut self) -> Result<u32, SlotError> {
         self.array().map(u32::from_le_bytes)
     }
 
-    fn u64(&mut self) -> Result<u64, SlotError> {
+    pub(super) fn u64(&mut self) -> Result<u64, SlotError> {
         self.array().map(u64::from_le_bytes)
     }
 

@@ -4,17 +4,23 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::directory::{BlockFile, Directory, io_error};
+use super::shared::{self, Batch, Shared, own_file};
 use super::slot::{self, HEADER_LEN, Newest, Owner, SLOT_LEN, Slot, SlotError};
 use crate::record::HardState;
-use crate::storage::StorageError;
+use crate::storage::{FEW_GROUPS, StorageError};
 use crate::types::{ClusterId, GroupId, NodeId};
 
-/// One file for each group in a directory.
+/// The files of a directory: one for each of a few groups, and one that all others share.
+///
+/// **Invariant:** a group never moves from one kind of file to the other.
 #[derive(Debug)]
 pub(super) struct Store<D: Directory> {
     cluster: ClusterId,
     node: NodeId,
     groups: BTreeMap<GroupId, Group<D::File>>,
+    shared: Shared<D::File>,
+    /// Whether the shared file was read, or found missing.
+    knows_shared: bool,
     /// What the disk holds of these groups is unknown since a failure.
     failed: BTreeMap<GroupId, Failure>,
     /// Dropped last, and its lock with it: whoever gets that finds the files free.
@@ -58,25 +64,38 @@ impl<D: Directory> Store<D> {
         // not vanish later.
         let synced = directory.sync();
         synced.map_err(|source| io_error("sync", directory.path(), source))?;
-        Ok(Store { directory, cluster, node, groups: BTreeMap::new(), failed: BTreeMap::new() })
+        let shared =
+            Shared::new(cluster.clone(), node.clone(), directory.path().join(shared::NAME));
+        let (groups, failed) = (BTreeMap::new(), BTreeMap::new());
+        Ok(Store { directory, cluster, node, groups, shared, knows_shared: false, failed })
     }
 
     pub(super) fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError> {
         self.refuse_after_failure([group])?;
+        self.open_shared(group)?;
+        if let Some(state) = self.shared.states().get(group) {
+            let Some(path) = own_file(&mut self.directory, group)? else {
+                return Ok(Some(state.clone()));
+            };
+            return Err(StorageError::Other(format!(
+                "{} and {} beside it both hold a state of group {group}: move away the one that this node did not use last",
+                path.display(),
+                shared::NAME
+            )));
+        }
         self.open_group(group)?;
         Ok(self.groups.get(group).map(|group| group.state.clone()))
     }
 
     pub(super) fn save(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
         self.refuse_after_failure(states.iter().map(|(group, _)| group))?;
-        // Of two states of one group the later one counts.
-        let states: BTreeMap<&GroupId, &HardState> =
-            states.iter().map(|(group, state)| (group, state)).collect();
-        let mut writes = Vec::with_capacity(states.len());
-        for (group, state) in states {
+        let (alone, together) = self.divide(states)?;
+        let mut writes = Vec::with_capacity(alone.len());
+        for (group, state) in alone {
             self.open_group(group)?;
             writes.push(self.prepare(group, state)?);
         }
+        let together = self.shared.prepare(&mut self.directory, together)?;
         let mut staged = BTreeMap::new();
         for write in &writes {
             if !self.groups.contains_key(&write.owner.group) {
@@ -85,22 +104,40 @@ impl<D: Directory> Store<D> {
         }
         // Until here nothing was changed, and a failure concerns one group. From here on a failure
         // leaves doubt.
-        let new: Vec<GroupId> = staged.keys().cloned().collect();
-        let written: Vec<GroupId> = writes.iter().map(|write| write.owner.group.clone()).collect();
-        let saved = self.write(writes, staged).and_then(|()| self.find(&written));
-        self.poison_if_failed(saved, &new)
+        let written: Vec<GroupId> = states.iter().map(|(group, _)| group.clone()).collect();
+        let saved = self.write(writes, staged).and_then(|()| self.write_shared(together));
+        let saved = saved.and_then(|()| self.find(&written));
+        self.poison_if_failed(saved, &written)
+    }
+
+    /// The states for files of their own, and those for the shared one. Of two states of one group
+    /// the later one counts.
+    fn divide<'a>(
+        &mut self,
+        states: &'a [(GroupId, HardState)],
+    ) -> Result<(Batch<'a>, Batch<'a>), StorageError> {
+        let states: Batch<'a> = states.iter().map(|(group, state)| (group, state)).collect();
+        let are_many = states.len() > FEW_GROUPS;
+        let (mut alone, mut together) = (Batch::new(), Batch::new());
+        for (group, state) in states {
+            self.open_shared(group)?;
+            let may_join = (are_many || self.shared.exists()) && !self.groups.contains_key(group);
+            let shares = self.shared.states().contains_key(group)
+                || may_join && own_file(&mut self.directory, group)?.is_none();
+            let batch = if shares { &mut together } else { &mut alone };
+            batch.insert(group, state);
+        }
+        Ok((alone, together))
     }
 
     /// A file that was deleted takes writes as any other, and no restart finds them: before a save
     /// counts, and now and then, what is open is compared with what its name leads to.
-    fn find<'a>(&self, groups: impl IntoIterator<Item = &'a GroupId>) -> Result<(), StorageError> {
-        let found = |path: &Path, leads: std::io::Result<bool>| match leads {
-            Ok(true) => Ok(()),
-            Ok(false) => Err(StorageError::Lost { path: path.to_owned() }),
-            Err(source) => Err(io_error("find", path, source)),
-        };
+    fn find(&self, groups: &[GroupId]) -> Result<(), StorageError> {
         found(self.directory.path(), self.directory.is_ours())?;
-        for (id, group) in groups.into_iter().filter_map(|group| self.groups.get_key_value(group)) {
+        if groups.iter().any(|group| self.shared.states().contains_key(group)) {
+            self.shared.find(&self.directory)?;
+        }
+        for (id, group) in groups.iter().filter_map(|group| self.groups.get_key_value(group)) {
             found(&group.path, self.directory.leads_to(&file_name(id), &group.file))?;
         }
         Ok(())
@@ -108,12 +145,14 @@ impl<D: Directory> Store<D> {
 
     pub(super) fn verify(&mut self) -> Result<(), StorageError> {
         let failed = &self.failed;
+        let groups = self.groups.keys().chain(self.shared.states().keys());
         let sound: Vec<GroupId> =
-            self.groups.keys().filter(|group| !failed.contains_key(group)).cloned().collect();
+            groups.filter(|group| !failed.contains_key(group)).cloned().collect();
         if sound.is_empty() {
             return Ok(());
         }
         self.directory.stay_young();
+        self.shared.stay_young();
         self.groups.values_mut().for_each(|group| group.file.stay_young());
         let found = self.find(&sound);
         self.poison_if_failed(found, &[])
@@ -133,6 +172,7 @@ impl<D: Directory> Store<D> {
                 break;
             }
         }
+        let settled = settled.and_then(|()| self.shared.copy());
         self.poison_if_failed(settled, &[])
     }
 
@@ -143,8 +183,13 @@ impl<D: Directory> Store<D> {
         &mut self,
         states: &[(GroupId, HardState)],
     ) -> Result<(), StorageError> {
-        for (group, state) in states {
-            self.directory.reclaim()?;
+        self.directory.reclaim()?;
+        let (alone, together) = self.divide(states)?;
+        if !alone.is_empty() {
+            self.shared.spare_other_disks(&mut self.directory, &together)?;
+        }
+        self.start_over_together(together)?;
+        for (group, state) in alone {
             self.spare_other_disk(group, state)?;
             let write = self.prepare(group, state)?;
             let mut file = self.stage(&write)?;
@@ -162,9 +207,43 @@ impl<D: Directory> Store<D> {
             }
             // What takes the place of a file could take that of another process's, which a write to
             // an open one never does.
-            self.find([])?;
+            self.find(&[])?;
             self.publish(file, write)?;
             self.failed.remove(group);
+        }
+        Ok(())
+    }
+
+    /// The first groups that start over after a failure replace the shared file. For those that
+    /// follow it is one that never failed.
+    fn start_over_together(&mut self, batch: Batch<'_>) -> Result<(), StorageError> {
+        if batch.is_empty() {
+            return Ok(());
+        }
+        if self.shared.find(&self.directory).is_err() {
+            self.shared.give_up_file();
+        }
+        let written: Vec<GroupId> = batch.keys().copied().cloned().collect();
+        let write = self.shared.prepare(&mut self.directory, batch)?;
+        let saved = self.write_shared(write).and_then(|()| self.find(&written));
+        self.poison_if_failed(saved, &written)?;
+        for group in &written {
+            self.failed.remove(group);
+        }
+        Ok(())
+    }
+
+    /// A new file ends the doubt about every group in it, also about those that wrote nothing and
+    /// never heard of a failure.
+    fn write_shared(
+        &mut self,
+        write: Option<shared::Write<'_, D::File>>,
+    ) -> Result<(), StorageError> {
+        let Some(write) = write else { return Ok(()) };
+        let replaces = write.replaces();
+        self.shared.write(&mut self.directory, write)?;
+        if replaces {
+            self.failed.retain(|group, _| !self.shared.states().contains_key(group));
         }
         Ok(())
     }
@@ -222,7 +301,8 @@ impl<D: Directory> Store<D> {
         };
         if let Some((path, cause)) = failure {
             let failure = Failure { path: path.clone(), cause };
-            for group in self.groups.keys().chain(new) {
+            self.shared.give_up_file();
+            for group in self.groups.keys().chain(self.shared.states().keys()).chain(new) {
                 self.failed.insert(group.clone(), failure.clone());
             }
         }
@@ -235,18 +315,38 @@ impl<D: Directory> Store<D> {
             return Ok(());
         }
         let name = file_name(group);
-        let path = self.directory.path().join(&name);
-        let file = self.directory.open(&name).map_err(|source| io_error("open", &path, source))?;
-        let Some(mut file) = file else { return Ok(()) };
+        let Some(file) = self.open_synced(&name, group)? else { return Ok(()) };
+        let opened = Group::open(file, self.directory.path().join(&name), &self.owner(group))?;
+        self.groups.insert(group.clone(), opened);
+        Ok(())
+    }
+
+    /// As [`Store::open_group`], for the shared file, in which that group may be.
+    fn open_shared(&mut self, group: &GroupId) -> Result<(), StorageError> {
+        if !self.knows_shared
+            && let Some(file) = self.open_synced(shared::NAME, group)?
+        {
+            self.shared.open(file)?;
+        }
+        self.knows_shared = true;
+        Ok(())
+    }
+
+    fn open_synced(
+        &mut self,
+        name: &str,
+        group: &GroupId,
+    ) -> Result<Option<D::File>, StorageError> {
+        let path = self.directory.path().join(name);
+        let file = self.directory.open(name).map_err(|source| io_error("open", &path, source))?;
+        let Some(mut file) = file else { return Ok(None) };
         // What a killed predecessor wrote may still be on its way, and what its failed sync lost
         // may still be in the cache. The next save relies on the newest slot: it must be on the
         // disk, not only look so.
         let synced = file.sync().map_err(|source| io_error("sync", &path, source));
         self.poison_if_failed(synced, std::slice::from_ref(group))?;
         file.drop_cache();
-        let opened = Group::open(file, path, &self.owner(group))?;
-        self.groups.insert(group.clone(), opened);
-        Ok(())
+        Ok(Some(file))
     }
 
     fn prepare(&self, group: &GroupId, state: &HardState) -> Result<Write, StorageError> {
@@ -373,13 +473,13 @@ impl<F: BlockFile> Group<F> {
     }
 }
 
-enum ReadError {
+pub(super) enum ReadError {
     Io(std::io::Error),
     Slot(SlotError),
 }
 
 impl ReadError {
-    fn into_slot_error(self) -> SlotError {
+    pub(super) fn into_slot_error(self) -> SlotError {
         match self {
             ReadError::Io(error) => SlotError::Unreadable(format!("it cannot be read: {error}")),
             ReadError::Slot(error) => error,
@@ -387,23 +487,45 @@ impl ReadError {
     }
 }
 
-/// Reads no more than the frame, so that a bad sector behind it does no harm.
-fn read_slot(file: &mut impl BlockFile, at: usize) -> Result<Slot, ReadError> {
-    let end_of_file = |error: std::io::Error| match error.kind() {
-        std::io::ErrorKind::UnexpectedEof => {
-            ReadError::Slot(SlotError::Unreadable("the file ends before it does".to_owned()))
+impl From<std::io::Error> for ReadError {
+    fn from(error: std::io::Error) -> ReadError {
+        match error.kind() {
+            std::io::ErrorKind::UnexpectedEof => {
+                ReadError::Slot(slot::unreadable("the file ends before it does"))
+            }
+            _ => ReadError::Io(error),
         }
-        _ => ReadError::Io(error),
-    };
-    let mut frame = vec![0; HEADER_LEN];
-    file.read_exact_at(slot_offset(at), &mut frame).map_err(end_of_file)?;
-    let frame_len = slot::frame_len(&frame).map_err(ReadError::Slot)?;
-    frame.resize(frame_len, 0);
-    file.read_exact_at(slot_offset(at), &mut frame).map_err(end_of_file)?;
+    }
+}
+
+/// [`StorageError::Lost`] unless the path leads to what is open.
+pub(super) fn found(path: &Path, leads: std::io::Result<bool>) -> Result<(), StorageError> {
+    match leads {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(StorageError::Lost { path: path.to_owned() }),
+        Err(source) => Err(io_error("find", path, source)),
+    }
+}
+
+fn read_slot(file: &mut impl BlockFile, at: usize) -> Result<Slot, ReadError> {
+    let frame = read_frame(|offset, into| file.read_exact_at(offset, into), at)?;
     slot::decode(&frame).map_err(ReadError::Slot)
 }
 
-fn slot_offset(at: usize) -> u64 {
+/// Reads no more than the frame, so that a bad sector behind it does no harm.
+pub(super) fn read_frame(
+    mut read: impl FnMut(u64, &mut [u8]) -> std::io::Result<()>,
+    at: usize,
+) -> Result<Vec<u8>, ReadError> {
+    let mut frame = vec![0; HEADER_LEN];
+    read(slot_offset(at), &mut frame)?;
+    let frame_len = slot::frame_len(&frame).map_err(ReadError::Slot)?;
+    frame.resize(frame_len, 0);
+    read(slot_offset(at), &mut frame)?;
+    Ok(frame)
+}
+
+pub(super) fn slot_offset(at: usize) -> u64 {
     (at * SLOT_LEN) as u64
 }
 

@@ -1,0 +1,183 @@
+//! The bytes of the file that many groups share, and what its two slots amount to.
+//!
+//! ```text
+//! 0             head of slot 0      2 * SLOT_LEN              log of slot 0
+//! SLOT_LEN      head of slot 1      2 * SLOT_LEN + capacity   log of slot 1
+//! ```
+//!
+//! A log is a row of [frames](super::slot), one for each state; of those of a group the last one
+//! counts. A head is a frame around the capacity (u64), the length (u64) and the CRC-32 of its log.
+//! So a slot is readable as a whole or not at all: damage is never taken for the end of a log.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use super::directory::io_error;
+use super::slot::{self, SLOT_LEN, Slot, SlotError, VERSION, unreadable};
+use super::store::{ReadError, read_frame};
+use crate::storage::StorageError;
+use crate::types::GroupId;
+
+/// More than any member has states for, and too little for an offset to overflow.
+const CAPACITY_MAX: u64 = 1 << 48;
+
+/// Says which bytes are the log of a slot.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Head {
+    pub(super) sequence: u64,
+    /// The room for each log, in bytes: a multiple of [`SLOT_LEN`], so that they share no sector.
+    pub(super) capacity: u64,
+    pub(super) len: u64,
+    checksum: u32,
+}
+
+/// What two slots amount to.
+#[derive(Debug)]
+pub(super) struct Newest {
+    pub(super) at: usize,
+    pub(super) head: Head,
+    pub(super) log: Vec<u8>,
+    pub(super) other: Other,
+}
+
+/// How the slot beside the newest one is.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Other {
+    Copy,
+    Older,
+    Unreadable(String),
+    /// It holds the beginning of the log, which the newest one has lost: neither may be written.
+    Needed,
+}
+
+impl Head {
+    pub(super) fn empty(sequence: u64, capacity: u64) -> Head {
+        Head { sequence, capacity, len: 0, checksum: 0 }
+    }
+
+    /// The head of this log with those bytes behind it.
+    pub(super) fn extended(self, bytes: &[u8]) -> Head {
+        let mut hasher = crc32fast::Hasher::new_with_initial(self.checksum);
+        hasher.update(bytes);
+        Head { len: self.len + bytes.len() as u64, checksum: hasher.finalize(), ..self }
+    }
+
+    pub(super) fn log_offset(self, at: usize) -> u64 {
+        2 * SLOT_LEN as u64 + at as u64 * self.capacity
+    }
+
+    pub(super) fn encode(self) -> Vec<u8> {
+        slot::frame(self.sequence, |body| {
+            body.extend_from_slice(&self.capacity.to_le_bytes());
+            body.extend_from_slice(&self.len.to_le_bytes());
+            body.extend_from_slice(&self.checksum.to_le_bytes());
+        })
+    }
+
+    fn decode(frame: &[u8]) -> Result<Head, SlotError> {
+        let (sequence, mut body) = slot::unframe(frame)?;
+        let (capacity, len, checksum) = (body.u64()?, body.u64()?, body.u32()?);
+        let fits = (1..=capacity).contains(&len) && capacity <= CAPACITY_MAX;
+        if !fits || !capacity.is_multiple_of(SLOT_LEN as u64) {
+            return Err(unreadable("its log has no possible size"));
+        }
+        Ok(Head { sequence, capacity, len, checksum })
+    }
+}
+
+impl Newest {
+    /// Chooses as [`slot::newest`] does. `read` fills a buffer from an offset of the file.
+    pub(super) fn read(
+        path: &Path,
+        mut read: impl FnMut(u64, &mut [u8]) -> io::Result<()>,
+    ) -> Result<Newest, StorageError> {
+        let mut heads = [None; 2];
+        let slots = [0, 1].map(|at| {
+            let head = Head::decode(&read_frame(&mut read, at)?).map_err(ReadError::Slot)?;
+            heads[at] = Some(head);
+            Ok((head, read_log(&mut read, at, head, Vec::new())?))
+        });
+        let newest = choose(path, slots)?;
+        // A save adds to a log that may have rotted long before. What it added was acknowledged,
+        // and what stands before that is in the other slot.
+        let at = 1 - newest.at;
+        if let Some(head) = heads[at].filter(|head| head.sequence > newest.head.sequence)
+            && let Ok(log) = read_log(&mut read, at, head, newest.log.clone())
+        {
+            return Ok(Newest { at, head, log, other: Other::Needed });
+        }
+        Ok(newest)
+    }
+
+    /// The last state of each group. `path` is only named in errors.
+    pub(super) fn states(&self, path: &Path) -> Result<BTreeMap<GroupId, Slot>, StorageError> {
+        // The checksum matched, so this is no torn write: an older slot is no way out.
+        let refused = |fault: SlotError| corrupt(path, &fault, &"it holds nothing newer");
+        let mut states = BTreeMap::new();
+        let mut rest = &self.log[..];
+        while !rest.is_empty() {
+            let slot = slot::decode(rest).map_err(refused)?;
+            rest = &rest[slot::frame_len(rest).map_err(refused)?..];
+            states.insert(slot.owner.group.clone(), slot);
+        }
+        Ok(states)
+    }
+}
+
+fn choose(
+    path: &Path,
+    slots: [Result<(Head, Vec<u8>), ReadError>; 2],
+) -> Result<Newest, StorageError> {
+    let slots = match slots {
+        [Err(ReadError::Io(source)), Err(ReadError::Io(_))] => {
+            return Err(io_error("read", path, source));
+        }
+        slots => slots.map(|slot| slot.map_err(ReadError::into_slot_error)),
+    };
+    let (at, (head, log), other) = match slots {
+        [Err(SlotError::UnknownVersion(found)), _] | [_, Err(SlotError::UnknownVersion(found))] => {
+            return Err(StorageError::UnknownVersion { path: path.into(), found, known: VERSION });
+        }
+        [Ok(first), Ok(second)] if first == second => (0, first, Other::Copy),
+        [Ok(first), Ok(second)] if first.0.sequence > second.0.sequence => (0, first, Other::Older),
+        [Ok(first), Ok(second)] if first.0.sequence < second.0.sequence => {
+            (1, second, Other::Older)
+        }
+        [Ok((Head { sequence, .. }, _)), Ok(_)] => {
+            let text = format!("it claims to be state {sequence}, and so does the other one");
+            return Err(corrupt(path, &text, &text));
+        }
+        [Ok(slot), Err(fault)] => (0, slot, Other::Unreadable(fault.to_string())),
+        [Err(fault), Ok(slot)] => (1, slot, Other::Unreadable(fault.to_string())),
+        [Err(first), Err(second)] => return Err(corrupt(path, &first, &second)),
+    };
+    Ok(Newest { at, head, log, other })
+}
+
+/// Reads the rest of a log that begins with `log`. Piece by piece: a head may claim more than the
+/// file holds.
+fn read_log(
+    mut read: impl FnMut(u64, &mut [u8]) -> io::Result<()>,
+    at: usize,
+    head: Head,
+    mut log: Vec<u8>,
+) -> Result<Vec<u8>, ReadError> {
+    while let Some(left @ 1..) = head.len.checked_sub(log.len() as u64) {
+        let from = log.len();
+        log.resize(from + left.min(SLOT_LEN as u64) as usize, 0);
+        read(head.log_offset(at) + from as u64, &mut log[from..])?;
+    }
+    if Head::empty(head.sequence, head.capacity).extended(&log) != head {
+        return Err(ReadError::Slot(unreadable("the checksum of its log does not match")));
+    }
+    Ok(log)
+}
+
+fn corrupt(path: &Path, first: &impl ToString, second: &impl ToString) -> StorageError {
+    StorageError::Corrupt {
+        path: path.into(),
+        first: first.to_string(),
+        second: second.to_string(),
+    }
+}

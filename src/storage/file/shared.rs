@@ -1,0 +1,321 @@
+//! The file that many groups share, so that one sync serves them all.
+//!
+//! Its two slots take turns as those of one group do, and each holds every state. A slot is a
+//! [log](super::log), so that a save writes what has changed rather than what there is.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+
+use super::directory::{BlockFile, Directory, io_error};
+use super::log::{Head, Newest, Other};
+use super::slot::{self, Owner, SLOT_LEN};
+use super::store::{file_name, found, slot_offset};
+use crate::record::HardState;
+use crate::storage::StorageError;
+use crate::types::{ClusterId, GroupId, NodeId};
+
+#[cfg(test)]
+mod tests;
+
+/// No group's own file has this name.
+pub(super) const NAME: &str = "groups.state";
+const STAGED_NAME: &str = "groups.state.new";
+
+/// The least room for each group in a log, in bytes. A state with three members takes a quarter.
+const ROOM_MIN: usize = 1024;
+
+/// States to save, one for each group.
+pub(super) type Batch<'a> = BTreeMap<&'a GroupId, &'a HardState>;
+
+/// **Invariant:** unless the file is to be replaced, slot `newest` holds `states` durably and is
+/// never written to, and the other one holds the same log without its end, `uncopied`.
+#[derive(Debug)]
+pub(super) struct Shared<F> {
+    cluster: ClusterId,
+    node: NodeId,
+    path: PathBuf,
+    file: Option<F>,
+    /// Also of groups that nobody asks for: they may come back, and must find their votes.
+    states: BTreeMap<GroupId, HardState>,
+    newest: usize,
+    head: Head,
+    uncopied: Vec<u8>,
+    next: Next,
+}
+
+/// The least that the next save has to do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Next {
+    Append,
+    /// The log is a predecessor's, and may have been read from a cache.
+    Rewrite,
+    /// Nothing may be written to this file any more.
+    Replace,
+}
+
+/// States on their way to the disk.
+pub(super) struct Write<'a, F> {
+    batch: Batch<'a>,
+    head: Head,
+    way: Way<F>,
+}
+
+enum Way<F> {
+    /// These bytes follow the log.
+    Append(Vec<u8>),
+    /// These bytes are the log.
+    Rewrite(Vec<u8>),
+    /// This file is staged.
+    Replace(F),
+}
+
+impl<F> Write<'_, F> {
+    pub(super) fn replaces(&self) -> bool {
+        matches!(self.way, Way::Replace(_))
+    }
+}
+
+impl<F: BlockFile> Shared<F> {
+    pub(super) fn new(cluster: ClusterId, node: NodeId, path: PathBuf) -> Shared<F> {
+        let (states, head, uncopied) = Default::default();
+        Shared {
+            cluster,
+            node,
+            path,
+            file: None,
+            states,
+            newest: 0,
+            head,
+            uncopied,
+            next: Next::Rewrite,
+        }
+    }
+
+    /// Reads a file that was synced, and keeps it.
+    pub(super) fn open(&mut self, mut file: F) -> Result<(), StorageError> {
+        let (Newest { at, head, log, other }, states) = self.read(&mut file)?;
+        let path = self.path.display();
+        if let Other::Unreadable(fault) = &other {
+            tracing::warn!(file = %path, slot = 1 - at, fault, "a slot is unreadable, the other one holds");
+        }
+        match other {
+            Other::Copy => {}
+            Other::Older | Other::Unreadable(_) => self.uncopied = log,
+            Other::Needed => {
+                tracing::warn!(file = %path, slot = at, "a slot is damaged, the other one holds what it lost");
+                self.give_up_file();
+            }
+        }
+        (self.file, self.states, self.newest, self.head) = (Some(file), states, at, head);
+        Ok(())
+    }
+
+    pub(super) fn exists(&self) -> bool {
+        self.file.is_some()
+    }
+
+    pub(super) fn states(&self) -> &BTreeMap<GroupId, HardState> {
+        &self.states
+    }
+
+    /// Whatever is saved next goes to a new file.
+    pub(super) fn give_up_file(&mut self) {
+        self.next = Next::Replace;
+    }
+
+    pub(super) fn stay_young(&mut self) {
+        self.file.iter_mut().for_each(BlockFile::stay_young);
+    }
+
+    /// Whether a restart would find the file.
+    pub(super) fn find(&self, directory: &impl Directory<File = F>) -> Result<(), StorageError> {
+        let leads = self.file.as_ref().map_or(Ok(false), |file| directory.leads_to(NAME, file));
+        found(&self.path, leads)
+    }
+
+    /// Chooses the cheapest way to save the batch, `None` if it is empty. Changes nothing that is
+    /// ever read.
+    pub(super) fn prepare<'a>(
+        &self,
+        directory: &mut impl Directory<File = F>,
+        batch: Batch<'a>,
+    ) -> Result<Option<Write<'a, F>>, StorageError> {
+        if batch.is_empty() {
+            return Ok(None);
+        }
+        let mut head = self.head;
+        head.sequence = head.sequence.checked_add(1).ok_or_else(|| {
+            StorageError::Other(format!("{} has no number left", self.path.display()))
+        })?;
+        let mut log = Vec::new();
+        for (group, state) in &batch {
+            log.extend(self.encode(group, head.sequence, state)?);
+        }
+        if self.next == Next::Append && head.len + log.len() as u64 <= head.capacity {
+            return Ok(Some(Write { batch, head: head.extended(&log), way: Way::Append(log) }));
+        }
+        let mut groups = batch.len();
+        for (group, state) in self.states.iter().filter(|(group, _)| !batch.contains_key(group)) {
+            log.extend(self.encode(group, head.sequence, state)?);
+            groups += 1;
+        }
+        head = Head::empty(head.sequence, head.capacity).extended(&log);
+        // A log that is nearly full from the start would be rewritten at nearly every save.
+        if self.next != Next::Replace && head.len <= head.capacity / 4 * 3 {
+            return Ok(Some(Write { batch, head, way: Way::Rewrite(log) }));
+        }
+        head.capacity = (2 * log.len()).max(groups * ROOM_MIN).next_multiple_of(SLOT_LEN) as u64;
+        self.spare_other_disks(directory, &batch)?;
+        Ok(Some(Write { batch, head, way: Way::Replace(stage(directory, head, &log)?) }))
+    }
+
+    /// Makes the states durable, with one sync.
+    pub(super) fn write(
+        &mut self,
+        directory: &mut impl Directory<File = F>,
+        Write { batch, head, way }: Write<'_, F>,
+    ) -> Result<(), StorageError> {
+        self.give_up_file();
+        let mut lacking = std::mem::take(&mut self.uncopied);
+        match way {
+            Way::Append(end) => {
+                lacking.extend_from_slice(&end);
+                self.write_other(head, &lacking)?;
+                self.uncopied = end;
+            }
+            Way::Rewrite(log) => {
+                self.write_other(head, &log)?;
+                self.uncopied = log;
+            }
+            Way::Replace(file) => {
+                found(directory.path(), directory.is_ours())?;
+                let failed = |source| io_error("create", &self.path, source);
+                directory.rename(STAGED_NAME, NAME).map_err(failed)?;
+                // Also if the sync fails: it is not to be taken for the file of another disk.
+                self.file = Some(file);
+                directory.sync().map_err(failed)?;
+            }
+        }
+        self.states.extend(batch.into_iter().map(|(group, state)| (group.clone(), state.clone())));
+        (self.newest, self.head, self.next) = (1 - self.newest, head, Next::Append);
+        Ok(())
+    }
+
+    /// Makes the other slot a copy, durably.
+    pub(super) fn copy(&mut self) -> Result<(), StorageError> {
+        if !self.uncopied.is_empty() && self.next != Next::Replace {
+            let next = std::mem::replace(&mut self.next, Next::Replace);
+            let lacking = std::mem::take(&mut self.uncopied);
+            self.write_other(self.head, &lacking)?;
+            self.next = next;
+        }
+        Ok(())
+    }
+
+    /// Where the name does not lead to this file, a process may have been started meanwhile, and
+    /// have voted with disks of its own: in a shared file, or in one for each group.
+    pub(super) fn spare_other_disks(
+        &self,
+        directory: &mut impl Directory<File = F>,
+        batch: &Batch<'_>,
+    ) -> Result<(), StorageError> {
+        match self.find(directory) {
+            Err(StorageError::Lost { .. }) => {}
+            found => return found,
+        }
+        for group in self.states.keys() {
+            if let Some(path) = own_file(directory, group)? {
+                return Err(StorageError::Replaced { path });
+            }
+        }
+        let is_own = |(group, found): (&GroupId, &HardState)| {
+            let mut own = self.states.get(group).into_iter().chain(batch.get(group).copied());
+            own.any(|own| found.disk == own.disk && found.incarnation <= own.incarnation)
+        };
+        let file = directory.open(NAME).map_err(|source| io_error("open", &self.path, source))?;
+        match file.map(|mut file| self.read(&mut file)) {
+            // Nobody can start with what is unreadable.
+            None | Some(Err(StorageError::Io { .. } | StorageError::Corrupt { .. })) => Ok(()),
+            Some(Err(error)) => Err(error),
+            Some(Ok((_, states))) if states.iter().all(is_own) => Ok(()),
+            Some(Ok(_)) => Err(StorageError::Replaced { path: self.path.clone() }),
+        }
+    }
+
+    fn read(&self, file: &mut F) -> Result<(Newest, BTreeMap<GroupId, HardState>), StorageError> {
+        let newest = Newest::read(&self.path, |offset, into| file.read_exact_at(offset, into))?;
+        let mut states = BTreeMap::new();
+        for (group, slot) in newest.states(&self.path)? {
+            let owner = self.owner(&group);
+            if slot.owner != owner {
+                let (found, wanted) = (slot.owner.to_string(), owner.to_string());
+                return Err(StorageError::WrongOwner { path: self.path.clone(), found, wanted });
+            }
+            states.insert(group, slot.state);
+        }
+        Ok((newest, states))
+    }
+
+    fn write_other(&mut self, head: Head, end: &[u8]) -> Result<(), StorageError> {
+        let path = &self.path;
+        let file = self.file.as_mut().ok_or_else(|| StorageError::Lost { path: path.clone() })?;
+        let written = write_slot(file, 1 - self.newest, head, end);
+        written.map_err(|source| io_error("write", path, source))?;
+        file.sync().map_err(|source| io_error("sync", path, source))
+    }
+
+    fn encode(
+        &self,
+        group: &GroupId,
+        sequence: u64,
+        state: &HardState,
+    ) -> Result<Vec<u8>, StorageError> {
+        let frame = slot::encode(&self.owner(group), sequence, state);
+        match frame.len() {
+            ..=SLOT_LEN => Ok(frame),
+            size => Err(StorageError::TooLarge { path: self.path.clone(), size, max: SLOT_LEN }),
+        }
+    }
+
+    fn owner(&self, group: &GroupId) -> Owner {
+        Owner { cluster: self.cluster.clone(), group: group.clone(), node: self.node.clone() }
+    }
+}
+
+/// The file of this group alone, if there is one. It must not be open.
+pub(super) fn own_file(
+    directory: &mut impl Directory,
+    group: &GroupId,
+) -> Result<Option<PathBuf>, StorageError> {
+    let name = file_name(group);
+    let path = directory.path().join(&name);
+    let file = directory.open(&name).map_err(|source| io_error("open", &path, source))?;
+    Ok(file.map(|_| path))
+}
+
+/// Creates the file beside its final name, in its full size and with the log in both slots, and
+/// reads it back from the disk.
+fn stage<D: Directory>(directory: &mut D, head: Head, log: &[u8]) -> Result<D::File, StorageError> {
+    let path = directory.path().join(STAGED_NAME);
+    let mut file =
+        directory.create(STAGED_NAME).map_err(|source| io_error("create", &path, source))?;
+    let zeros = vec![0; SLOT_LEN];
+    (0..head.log_offset(1) + head.capacity)
+        .step_by(SLOT_LEN)
+        .try_for_each(|offset| file.write_all_at(offset, &zeros))
+        .and_then(|()| (0..2).try_for_each(|at| write_slot(&mut file, at, head, log)))
+        .map_err(|source| io_error("write", &path, source))?;
+    file.sync().map_err(|source| io_error("sync", &path, source))?;
+    file.drop_cache();
+    match Newest::read(&path, |offset, into| file.read_exact_at(offset, into)) {
+        Ok(read) if read.head == head && read.other == Other::Copy => Ok(file),
+        _ => Err(io_error("read", &path, io::Error::other("what was written does not come back"))),
+    }
+}
+
+/// Writes the end of a log, and its head. They may reach the disk in any order: the checksum tells.
+fn write_slot(file: &mut impl BlockFile, at: usize, head: Head, end: &[u8]) -> io::Result<()> {
+    file.write_all_at(head.log_offset(at) + head.len - end.len() as u64, end)?;
+    file.write_all_at(slot_offset(at), &head.encode())
+}
