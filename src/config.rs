@@ -35,7 +35,7 @@ pub struct Timing {
     /// and the lateness of the machine ([`LATENESS_MAX`]) come on top. Default 20 ms.
     pub round_trip_max: Duration,
     /// How much later each next successor campaigns when the leader is gone: a round trip, a write
-    /// and a margin. Default 15 ms.
+    /// and a margin. Default 15 ms. A member with many groups takes at least 0.2 ms for each.
     pub succession_slot: Duration,
     /// How far a clock's rate may be from true time, in parts per million. Default 10,000 (1 %): a
     /// hundred times the error of a quartz, at the price of 2 % of the lease.
@@ -79,11 +79,11 @@ impl Timing {
         }
     }
 
-    /// How quick heartbeats become where the user has not said it: a third of the wait after a crash,
-    /// for three times the CPU. `None` where no lease would outlast that.
+    /// How quick heartbeats become where the user has not said it: a fifth of the wait after a crash,
+    /// for some four times the CPU. `None` where they are quick already, or no lease would outlast that.
     pub(crate) fn fastest(&self) -> Option<Duration> {
-        let fastest = self.heartbeat.saturating_mul(3) / 10;
-        self.paced(fastest).validate().is_ok().then_some(fastest)
+        let fastest = (self.heartbeat / 5).max(LATENESS_MAX * 2);
+        (fastest < self.heartbeat && self.paced(fastest).validate().is_ok()).then_some(fastest)
     }
 
     /// How long a leader may rely on a promise, by its own clock: `promise x (1-rho)/(1+rho)`,

@@ -1,7 +1,7 @@
 //! The loop that runs the core: receive, step, publish, persist, transmit, wait.
 //!
 //! One loop serves every group of a process: one queue of deadlines on one precise timer, one
-//! writer thread, one thread for all observers, and a short task for each request under way.
+//! writer thread, one thread for all observers, and a short task for each request of an election.
 //! Nothing is a thread or a task for each group.
 //!
 //! Everything reaches the loop through one [mailbox](mailbox), what this node waits for first (V5).
@@ -10,7 +10,7 @@
 //! | to | carries |
 //! |---|---|
 //! | [`writer`] | hard states to save; the answers come back as mail |
-//! | [`calls`] | requests, each in a task of its own; so do these answers |
+//! | [`calls`] | requests; so do these answers |
 //! | whoever asked | replies to requests, and answers to users' [commands](command) |
 //! | [`observers`] | events, samples and log lines |
 //! | [`guard`], [`lease_cell`] | leadership, and for how long it lasts |
@@ -26,6 +26,7 @@ mod advertisement;
 mod applicants;
 mod calls;
 mod command;
+mod deadlines;
 mod diagnosis;
 mod error;
 mod group;
@@ -50,11 +51,11 @@ mod writer;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::{broadcast, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use applicants::Applicant;
@@ -73,7 +74,7 @@ pub(crate) use watchdog::until;
 
 use crate::clock::Clock;
 use crate::config::Config;
-use crate::event::{Change, Event};
+use crate::event::Change;
 use crate::observer::{Condition, Gauges, Observer, Propagator};
 use crate::record::Member;
 use crate::storage::Storage;
@@ -109,7 +110,7 @@ pub(crate) struct Handle {
     group: usize,
     pub(crate) node: NodeId,
     pub(crate) view: watch::Receiver<View>,
-    pub(crate) events: broadcast::WeakSender<Arc<Event>>,
+    pub(crate) events: Weak<view::EventSender>,
     pub(crate) proclaimed: watch::Receiver<Option<Bytes>>,
     pub(crate) members: watch::Receiver<Vec<Member>>,
     pub(crate) conditions: watch::Receiver<Vec<Condition>>,

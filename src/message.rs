@@ -212,17 +212,6 @@ pub enum RequestBody {
     Resign,
 }
 
-/// Heartbeats of any groups to one member.
-#[cfg(feature = "grpc")]
-#[derive(Debug, Default)]
-pub(crate) struct Requests(pub(crate) Vec<Request>);
-
-/// Answers to some of them, in any order: the place of each heartbeat in its call, and `None` if it
-/// will never be answered.
-#[cfg(feature = "grpc")]
-#[derive(Debug, Default)]
-pub(crate) struct Replies(pub(crate) Vec<(u64, Option<Reply>)>);
-
 impl Request {
     /// Whether it is a heartbeat: an AppendEntries without a record, which no event announces.
     #[must_use]

@@ -46,6 +46,12 @@ pub struct Status {
     pub leader_ms: Option<u64>,
     /// What that leader advertises: [`ElectorBuilder::advertise`](crate::ElectorBuilder::advertise).
     pub advertised: Option<String>,
+    /// The interval between heartbeats that is in force, in milliseconds:
+    /// [`ElectorBuilder::fastest_heartbeat`](crate::ElectorBuilder::fastest_heartbeat). `None` if its
+    /// driver does not answer.
+    pub heartbeat_ms: Option<u64>,
+    /// The promise that goes with it: the longest that work waits after a crash of the leader.
+    pub promise_ms: Option<u64>,
     /// Its [`Health::code`](crate::Health::code).
     pub health: String,
     /// Whether it is ready: [`Readiness`](crate::Readiness).

@@ -25,7 +25,7 @@ pub use health::{Health, HealthWatch};
 pub(crate) use heartbeat::HeartbeatSender;
 pub use heartbeat::PendingHeartbeat;
 pub use inbox::Inbox;
-pub(crate) use inbox::{Arrivals, InboundRequest};
+pub(crate) use inbox::{Arrivals, InboundRequest, Responder};
 pub use readiness::Unready;
 
 /// Carries requests between members. One transport serves every group of a process.

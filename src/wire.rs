@@ -10,18 +10,13 @@ use prost::Message as _;
 
 use crate::codes::codes;
 use crate::message::{Identity, Reply, Request, RequestId};
-#[cfg(feature = "grpc")]
-use crate::message::{Replies, Requests};
 use crate::record::{MEMBERS_MAX, PROCLAIMED_LEN_MAX};
 use crate::types::{NAME_LEN_MAX, NameError, NodeId, Term};
 
 mod convert;
 mod limits;
-#[cfg(feature = "grpc")]
-pub(crate) use limits::BATCH_MAX;
 #[rustfmt::skip] // generated
 #[allow(missing_docs, unreachable_pub, clippy::all)]
-#[cfg_attr(not(feature = "grpc"), allow(dead_code))]
 pub(crate) mod proto;
 
 /// The most that a record may need on the wire, in bytes.
@@ -58,26 +53,6 @@ pub fn decode_request(bytes: &[u8]) -> Result<Request, WireError> {
 pub fn decode_reply(bytes: &[u8]) -> Result<Reply, WireError> {
     check(bytes, limits::REPLY)?;
     proto::Reply::decode(bytes).map_err(malformed)?.try_into()
-}
-
-/// Reads the heartbeats of several groups.
-#[cfg(feature = "grpc")]
-pub(crate) fn decode_requests(bytes: &[u8]) -> Result<Requests, WireError> {
-    check(bytes, limits::REQUESTS)?;
-    let frame = proto::Requests::decode(bytes).map_err(malformed)?;
-    frame.requests.into_iter().map(Request::try_from).collect::<Result<_, _>>().map(Requests)
-}
-
-/// Reads the answers to them.
-#[cfg(feature = "grpc")]
-pub(crate) fn decode_replies(bytes: &[u8]) -> Result<Replies, WireError> {
-    check(bytes, limits::REPLIES)?;
-    let frame = proto::Replies::decode(bytes).map_err(malformed)?;
-    let read = |answer: proto::Answer| {
-        let reply = answer.reply.map(Reply::try_from).transpose()?;
-        Ok((answer.place, reply))
-    };
-    frame.answers.into_iter().map(read).collect::<Result<_, _>>().map(Replies)
 }
 
 /// Why bytes are not a message. Nothing was changed.

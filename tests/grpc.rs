@@ -2,7 +2,7 @@
 //! do.
 #![cfg(feature = "grpc")]
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io::Write as _;
 use std::net::{SocketAddr, TcpListener as StdListener};
@@ -24,12 +24,12 @@ use hustings::transport::{Transport, TransportError};
 use hustings::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
 };
-use hustings::wire::{FRAME_LEN_MAX, encode_reply, encode_request};
+use hustings::wire::{FRAME_LEN_MAX, encode_request};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
-use waiting::{PATIENCE, until_told};
+use waiting::{PATIENCE, patiently, until_told};
 
 #[path = "support/ports.rs"]
 mod ports;
@@ -97,7 +97,7 @@ struct Node {
 
 #[derive(Debug, PartialEq)]
 enum News {
-    Request(Box<Request>),
+    Request(Box<Request>, TraceContext),
     Connected(NodeId),
     Closed(NodeId),
     Lost(NodeId, bool),
@@ -119,11 +119,11 @@ impl Node {
             while let Some(arrival) = receiver.next().await {
                 let news = match arrival {
                     Arrival::Request(arrived) => {
-                        let request = arrived.request.clone();
+                        let (request, context) = (arrived.request.clone(), arrived.context);
                         if request.term != UNANSWERED {
                             arrived.answer(answer(&me, &request));
                         }
-                        News::Request(Box::new(request))
+                        News::Request(Box::new(request), context)
                     }
                     Arrival::Connection(Input::PeerConnected(peer)) => News::Connected(peer),
                     Arrival::Connection(Input::PeerClosed(peer)) => News::Closed(peer),
@@ -292,8 +292,18 @@ fn append(proclaimed: usize) -> RequestBody {
 
 #[tokio::test]
 async fn every_kind_of_request_arrives_whole() {
+    every_kind_arrives(Speaks::Frames).await;
+}
+
+/// As an earlier release does, or a proxy that speaks HTTP/2.
+#[tokio::test]
+async fn who_knows_no_frames_is_asked_by_grpc() {
+    every_kind_arrives(Speaks::Grpc).await;
+}
+
+async fn every_kind_arrives(speaks: Speaks) {
     let mut b = Node::start("b", &[]).await;
-    let a = Node::start("a", &[("b", b.address())]).await;
+    let a = Node::start("a", &[("b", relay(b.address(), speaks).await.0)]).await;
     a.reach("b").await;
     let bodies = [
         RequestBody::PreVote { last: None },
@@ -302,20 +312,26 @@ async fn every_kind_of_request_arrives_whole() {
         RequestBody::TimeoutNow,
         RequestBody::Resign,
     ];
-    for body in bodies {
-        let reply = a.call("b", body.clone()).await.expect("it is answered");
-        assert_eq!(reply.kind, body.kind());
-        b.hear(News::Request(Box::new(request(&a.node, "b", body)))).await;
+    let traced = TraceContext { trace_id: 7, span_id: 8, flags: 1 };
+    for (body, context) in bodies.into_iter().zip([traced, TraceContext::NONE].into_iter().cycle())
+    {
+        let request = request(&a.node, "b", body);
+        let reply = a.transport.call(request.clone(), context, PATIENCE).await;
+        assert_eq!(reply, Ok(answer(&b.node, &request)));
+        b.hear(News::Request(Box::new(request), context)).await;
     }
+    let (pending, outcome) = contract::heartbeat(request(&a.node, "b", heartbeat()));
+    a.transport.send_heartbeat(pending, PATIENCE);
+    assert_eq!(outcome.await.is_none(), speaks == Speaks::Grpc, "by gRPC a heartbeat is a call");
 }
 
-/// Heartbeats that leave together share a frame; each group gets its own answer, or none.
+/// Heartbeats that leave together share a write; each group gets its own answer, or none.
 #[tokio::test]
 async fn heartbeats_of_several_groups_are_answered_one_by_one() {
     let b = Node::start("b", &[]).await;
     let a = Arc::new(Node::start("a", &[("b", b.address())]).await);
     a.reach("b").await;
-    // More than one frame holds.
+    // More than a stranger has slots for, and room.
     for _ in 0..2 {
         let mut calls = tokio::task::JoinSet::new();
         for at in 0..600_u64 {
@@ -342,111 +358,62 @@ async fn heartbeats_of_several_groups_are_answered_one_by_one() {
     }
 }
 
-/// Passes on what comes to its address, and counts the headers of HTTP/2 on their way to `to`.
-async fn count_headers(to: SocketAddr) -> (SocketAddr, Arc<AtomicUsize>) {
-    const PREFACE: u64 = 24;
-    const HEADERS: u8 = 1;
+/// What a member begins a connection with, and what another one answers.
+const OFFER: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\x06\x04\0\0\0\0\0\xf8\x57\0\0\0\x01";
+const ACCEPT: &[u8] = b"hustings/1\n";
+
+#[derive(Clone, Copy, PartialEq)]
+enum Speaks {
+    Frames,
+    /// The offer of frames arrives as that of a version which nobody knows.
+    Grpc,
+}
+
+/// Passes on what comes to its address, and counts the bytes on their way to `to`.
+async fn relay(to: SocketAddr, speaks: Speaks) -> (SocketAddr, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let address = listener.local_addr().expect("an address");
-    let count = Arc::new(AtomicUsize::new(0));
-    let counted = count.clone();
-    tokio::spawn(async move {
-        let (mut from, mut from_writer) =
-            listener.accept().await.expect("it connects").0.into_split();
-        let (mut to, mut to_writer) =
-            TcpStream::connect(to).await.expect("it listens").into_split();
-        tokio::spawn(async move { tokio::io::copy(&mut to, &mut from_writer).await });
-        tokio::io::copy(&mut (&mut from).take(PREFACE), &mut to_writer).await?;
-        loop {
-            let mut head = [0; 9];
-            from.read_exact(&mut head).await?;
-            counted.fetch_add(usize::from(head[3] == HEADERS), Ordering::Relaxed);
-            to_writer.write_all(&head).await?;
-            let len = u32::from_be_bytes([0, head[0], head[1], head[2]]);
-            tokio::io::copy(&mut (&mut from).take(len.into()), &mut to_writer).await?;
+    let (address, count) = (listener.local_addr().expect("an address"), Arc::default());
+    let pass = move |near: TcpStream, count: Arc<AtomicUsize>| async move {
+        let (mut near, mut back) = near.into_split();
+        let (mut far, mut onward) = TcpStream::connect(to).await?.into_split();
+        tokio::spawn(async move { tokio::io::copy(&mut far, &mut back).await });
+        let mut bytes = [0; 4096];
+        while let len @ 1.. = near.read(&mut bytes).await? {
+            bytes[len - 1] += u8::from(speaks == Speaks::Grpc && bytes[..len] == *OFFER);
+            count.fetch_add(len, Ordering::Relaxed);
+            onward.write_all(&bytes[..len]).await?;
         }
-        #[expect(unreachable_code, reason = "it says which errors end the loop")]
         std::io::Result::Ok(())
+    };
+    let counted = Arc::clone(&count);
+    tokio::spawn(async move {
+        while let Ok((near, _)) = listener.accept().await {
+            tokio::spawn(pass(near, Arc::clone(&counted)));
+        }
     });
     (address, count)
 }
 
-/// One call carries them all: each as a call of its own costs twice the time.
+/// Of more groups than a stranger has slots for.
 #[tokio::test]
-async fn heartbeats_need_no_headers() {
+async fn the_heartbeats_of_a_member_are_23_bytes_each() {
     let b = Node::start("b", &[]).await;
-    let (address, headers) = count_headers(b.address()).await;
+    let (address, bytes) = relay(b.address(), Speaks::Frames).await;
     let a = Node::start("a", &[("b", address)]).await;
+    b.transport.reach(&a.node, &a.address().to_string()).expect("an address");
     a.reach("b").await;
-    until_told("heartbeats without headers", async || {
-        let before = headers.load(Ordering::Relaxed);
-        for _ in 0..10 {
-            a.beat(request(&a.node, "b", heartbeat())).await.expect("it is answered");
+    until_told("all are short", async || {
+        let before = bytes.load(Ordering::Relaxed);
+        for group in 0..10 {
+            let mut request = request(&a.node, "b", heartbeat());
+            Arc::make_mut(&mut request.from).group =
+                GroupId::new(group.to_string()).expect("a name");
+            request.id = RequestId(before as u64);
+            assert_eq!(a.beat(request.clone()).await, Ok(answer(&b.node, &request)));
         }
-        headers.load(Ordering::Relaxed) == before
+        bytes.load(Ordering::Relaxed) - before == 10 * 23
     })
     .await;
-}
-
-/// The frames of a response.
-struct Frames(VecDeque<hyper::body::Frame<Bytes>>);
-
-impl hyper::body::Body for Frames {
-    type Data = Bytes;
-    type Error = Infallible;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        _: &mut Context<'_>,
-    ) -> Poll<Option<Result<hyper::body::Frame<Bytes>, Infallible>>> {
-        Poll::Ready(self.0.pop_front().map(Ok))
-    }
-}
-
-/// An earlier release knows no call for many heartbeats: it gets each by itself, and nothing is lost.
-#[tokio::test]
-async fn who_does_not_know_the_call_for_heartbeats_gets_each_by_itself() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-    let address = listener.local_addr().expect("an address");
-    let (refused, answered) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
-    let (refusing, answering) = (refused.clone(), answered.clone());
-    tokio::spawn(async move {
-        let stream = TokioIo::new(listener.accept().await.expect("it connects").0);
-        let service = hyper::service::service_fn(move |asked: hyper::Request<_>| {
-            let _: &hyper::body::Incoming = asked.body();
-            let mut status = hyper::HeaderMap::new();
-            let mut frames = VecDeque::new();
-            if asked.uri().path().ends_with("/AppendEntries") {
-                answering.fetch_add(1, Ordering::Relaxed);
-                let (a, b) = (name("a"), name("b"));
-                let mut reply = Vec::new();
-                encode_reply(&answer(&b, &request(&a, "b", heartbeat())), &mut reply);
-                let len = u32::try_from(reply.len()).expect("32 bits").to_be_bytes();
-                frames
-                    .push_back(hyper::body::Frame::data([&[0], &len[..], &reply].concat().into()));
-                status.insert("grpc-status", 0.into());
-            } else {
-                refusing.fetch_add(1, Ordering::Relaxed);
-                status.insert("grpc-status", 12.into());
-            }
-            frames.push_back(hyper::body::Frame::trailers(status));
-            let response = hyper::Response::builder().header("content-type", "application/grpc");
-            async { response.body(Frames(frames)) }
-        });
-        hyper::server::conn::http2::Builder::new(TokioExecutor::new())
-            .serve_connection(stream, service)
-            .await
-    });
-    let a = Node::start("a", &[("b", address)]).await;
-    let beat = async || a.beat(request(&a.node, "b", heartbeat())).await;
-    until_told("the first is answered", async || beat().await.is_ok()).await;
-    until_told("the call is refused", async || refused.load(Ordering::Relaxed) > 0).await;
-    let before = answered.load(Ordering::Relaxed);
-    for _ in 0..10 {
-        beat().await.expect("it is answered");
-    }
-    assert_eq!(answered.load(Ordering::Relaxed), before + 10);
-    assert_eq!(refused.load(Ordering::Relaxed), 1, "and is not tried again");
 }
 
 /// A node never waits for a connection: what cannot be sent fails at once, whatever the deadline.
@@ -680,6 +647,63 @@ async fn strangers_at_the_port_harm_nobody() {
     assert!(a.news.try_recv().is_err(), "the member's connection was never touched");
 }
 
+/// A stranger that has agreed on frames.
+async fn framed(address: SocketAddr) -> TcpStream {
+    let (mut stream, mut said) = (TcpStream::connect(address).await.expect("it listens"), [0; 11]);
+    stream.write_all(OFFER).await.expect("it reads");
+    stream.read_exact(&mut said).await.expect("it answers");
+    assert_eq!(said, ACCEPT);
+    stream
+}
+
+/// A frame of the call 7, with `len` as its claimed length.
+fn frame(kind: u8, slot: u16, len: usize, content: &[u8]) -> Vec<u8> {
+    let len = u32::try_from(len).expect("32 bits").to_be_bytes();
+    [&[kind][..], &slot.to_be_bytes(), &7_u64.to_be_bytes(), &len, content].concat()
+}
+
+#[tokio::test]
+async fn a_frame_that_is_no_request_gets_a_failure() {
+    const FAILURE: u8 = 3;
+    let mut b = Node::start("b", &[]).await;
+    let (mut stranger, mut good) = (framed(b.address()).await, Vec::new());
+    encode_request(&request(&name("a"), "b", heartbeat()), &mut good);
+    let cases = [
+        (frame(1, 0, 2, b"\xff\xff"), "malformed"),
+        (frame(1, 5, good.len(), &good), "slot cannot be 5"),
+        (frame(2, 1, 8, &[0; 8]), "slot cannot be 1"),
+    ];
+    for (bad, expected) in cases {
+        let of_tomorrow = frame(99, 0, 3, b"new");
+        stranger.write_all(&[of_tomorrow, bad].concat()).await.expect("it reads");
+        let mut head = [0; 15];
+        patiently(stranger.read_exact(&mut head)).await.expect("it answers");
+        let mut said = vec![0; head[14].into()];
+        assert_eq!(head[..], frame(FAILURE, 0, said.len(), b""));
+        stranger.read_exact(&mut said).await.expect("it says why");
+        assert!(said[1..].starts_with(expected.as_bytes()), "{}", said.escape_ascii());
+    }
+    assert!(b.news.try_recv().is_err(), "none of them reached the node");
+    stranger.write_all(&frame(1, 0, FRAME_LEN_MAX + 1, b"")).await.expect("it reads");
+    patiently(stranger.read_u8()).await.expect_err("a frame that is too long ends it");
+}
+
+/// Together they have more than strangers may.
+#[tokio::test]
+async fn frames_that_never_end_cost_strangers_their_connections() {
+    let b = Node::start("b", &[]).await;
+    let mut strangers = tokio::task::JoinSet::new();
+    for _ in 0..40 {
+        let mut stranger = framed(b.address()).await;
+        strangers.spawn(async move {
+            stranger.write_all(&frame(1, 0, FRAME_LEN_MAX, &vec![0; FRAME_LEN_MAX - 1])).await?;
+            stranger.read_u8().await
+        });
+    }
+    let first = patiently(strangers.join_next()).await.expect("one").expect("no panic");
+    first.expect_err("it is closed before any ping");
+}
+
 /// A request body of one piece.
 struct Piece(Option<Bytes>);
 
@@ -742,5 +766,9 @@ async fn what_is_no_request_gets_a_status() {
     assert!(b.news.try_recv().is_err(), "none of them reached the node");
     // And what is right passes: a status in the trailers, not in the headers.
     assert_eq!(grpc_status(b.address(), "Resign", good.len(), &good).await, None);
-    b.hear(News::Request(Box::new(request(&name("a"), "b", RequestBody::Resign)))).await;
+    b.hear(News::Request(
+        Box::new(request(&name("a"), "b", RequestBody::Resign)),
+        TraceContext::NONE,
+    ))
+    .await;
 }

@@ -165,10 +165,11 @@ async fn failed_work_begins_again_unless_it_gives_up() {
             .then_some(())
     })
     .await;
-    assert!(
-        electors.iter().all(|elector| elector.view().role != Role::Leader),
-        "one of three is no quorum"
-    );
+    // It may have been elected with the last vote of the one that left.
+    until("one of three is no quorum", || {
+        electors.iter().all(|elector| elector.view().role != Role::Leader).then_some(())
+    })
+    .await;
 }
 
 /// A shutdown elsewhere is a clean end as well.

@@ -10,7 +10,7 @@ pub(crate) const USAGE: &str = "usage: node --id ID --listen HOST:PORT --peer ID
   --data DIR           where its vote and term live; created if missing
   --cluster NAME       the cluster's name (default: demo)
   --heartbeat MS       between two heartbeats (default: 50); timeouts follow; give all members the same
-  --fastest-heartbeat MS  what a leader may go to while nothing is late (default: three tenths)
+  --fastest-heartbeat MS  what a leader may go to while nothing is late (default: a fifth, at least 10)
   --trust-connection-refused  a refused connection proves that a leader is dead: its successor need not wait
   --journal FILE       append every event as a JSON line
   --clock-ahead MS     the wall clock of its traces is that far ahead: shows what a viewer makes of it

@@ -51,7 +51,8 @@ impl Clock {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             // Without a runtime the future is dropped, and callers that wait for it notice.
             if let Ok(runtime) = runtime {
-                runtime.block_on(body);
+                // As a task: to wake the future that a runtime blocks on costs a system call.
+                let _ = runtime.block_on(runtime.spawn(body));
             }
         };
         thread::Builder::new().name(name.into()).spawn(run).map(drop)

@@ -82,7 +82,7 @@ mod descriptor {
     use crate::clock;
     use crate::types::Time;
 
-    /// A timerfd and the point that it is armed for. It is read through tokio's pipe, the one safe
+    /// A timerfd and the point that it is armed for. It is awaited through tokio's pipe, the one safe
     /// door for a descriptor that is neither a socket nor a file: `AsyncFd` can be had only by
     /// `unsafe`.
     #[derive(Debug)]
@@ -106,11 +106,8 @@ mod descriptor {
                     self.armed = Some(at);
                 }
                 self.fd.readable().await?;
-                match self.fd.try_read(&mut [0_u8; 8]) {
-                    Ok(_) => self.armed = None,
-                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                    Err(error) => return Err(error),
-                }
+                // Nothing is read: to arm it again clears it, and its next expiry is a new event.
+                let _ = self.fd.try_io(|| io::Result::<()>::Err(io::ErrorKind::WouldBlock.into()));
             }
             Ok(())
         }

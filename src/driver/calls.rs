@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -13,7 +13,8 @@ use super::mailbox::{Mail, MailSender};
 use super::observers::{Awaited, context_max};
 use crate::clock::Clock;
 use crate::config::Timing;
-use crate::message::{CallError, Identity, Reply, Request, RequestBody, RequestId};
+use crate::event::Ballot;
+use crate::message::{CallError, Identity, Reply, Request, RequestBody};
 use crate::node::Input;
 use crate::observer::{Gauges, PeerCause};
 use crate::transport::{AnyTransport, HeartbeatSender, PendingHeartbeat};
@@ -22,6 +23,9 @@ use crate::types::{NodeId, Time, TraceContext};
 /// How many calls of one group to one peer may be under way; three heartbeats and a few votes are
 /// usual.
 const OUTSTANDING_MAX: usize = 32;
+/// While so many groups wait for a first answer of a voter, no further campaign begins: they have one
+/// within some milliseconds.
+const QUESTIONS_MAX: usize = 128;
 /// How much longer a question to a voter is listened for than its answer is of use: how far a member
 /// is tells more than that it is silent.
 const LISTENS: u32 = 4;
@@ -37,6 +41,10 @@ pub(super) struct Calls {
     /// For each group and peer a token that every call under way holds: its reference count is
     /// their number.
     tokens: Vec<BTreeMap<NodeId, Arc<()>>>,
+    /// For each group its question to the voters, while calls carry it.
+    questions: Vec<Weak<Question>>,
+    /// Held by each of those that is unanswered.
+    unanswered: Arc<()>,
     /// For each group its newest resignation: every call that carries it holds the guard, and the
     /// last one cancels the token.
     farewells: Vec<(CancellationToken, Weak<DropGuard>)>,
@@ -50,71 +58,63 @@ impl Calls {
         clock: Clock,
     ) -> Calls {
         let farewells = (0..groups).map(|_| (CancellationToken::new(), Weak::new())).collect();
-        Calls { transport, mail, clock, tokens: vec![BTreeMap::new(); groups], farewells }
+        let tokens = vec![BTreeMap::new(); groups];
+        let questions = (0..groups).map(|_| Weak::new()).collect();
+        Calls { transport, mail, clock, tokens, questions, unanswered: Arc::default(), farewells }
     }
 
-    /// Sends a request, once its trace contexts are known if it has any. `gauges` counts the
-    /// failure of a heartbeat.
+    /// Whether so many questions are unanswered that further campaigns had better wait.
+    pub(super) fn are_many(&self) -> bool {
+        Arc::strong_count(&self.unanswered) > QUESTIONS_MAX
+    }
+
+    /// Sends a request, once its trace contexts are known if it has any.
     pub(super) fn send(
         &mut self,
-        group: usize,
+        asker: &Arc<Asker>,
         request: Request,
         contexts: Option<Awaited>,
-        timing: &Timing,
-        gauges: Option<Arc<Gauges>>,
+        (now, timing): (Time, &Timing),
     ) {
-        let is_heartbeat = gauges.is_some();
-        let answer = Answer {
-            mail: self.mail.clone(),
-            group,
-            me: request.from.clone(),
-            id: request.id,
-            to: request.to.clone(),
-            error: Some(CallError::Closed),
-            gauges,
-            since: self.clock.now(),
-            deadline: deadline(&request.body, timing),
-        };
-        match contexts {
-            None if is_heartbeat => self.send_heartbeat(request, answer),
-            _ => self.call(request, answer, contexts, context_max(is_heartbeat, timing)),
+        let (is_heartbeat, deadline) = (request.is_heartbeat(), deadline(&request.body, timing));
+        if is_heartbeat && contexts.is_none() {
+            // A transport may be the user's: a panic has the heartbeat sent again, as does one that
+            // knows no such heartbeats.
+            let heartbeat = PendingHeartbeat::new(request, now + deadline, asker.clone());
+            let send = || self.transport.send_heartbeat(heartbeat, deadline);
+            let _ = catch_unwind(AssertUnwindSafe(send));
+        } else {
+            let contexts = contexts.map(|awaited| (awaited, context_max(is_heartbeat, timing)));
+            self.call(asker, request, contexts, deadline);
         }
-    }
-
-    /// Gives the transport a heartbeat that waits for no context. A transport may be the user's: a
-    /// panic has it sent again, as does one that knows no such heartbeats.
-    fn send_heartbeat(&self, request: Request, answer: Answer) {
-        let deadline = answer.deadline;
-        let heartbeat = PendingHeartbeat::new(request, Box::new(answer));
-        let send = || self.transport.send_heartbeat(heartbeat, deadline);
-        let _ = catch_unwind(AssertUnwindSafe(send));
     }
 
     /// Sends a heartbeat as a call of its own, unless its time is over: its sender may have stepped
     /// down since, and be silent (V5).
-    pub(super) fn resend(&mut self, Undelivered { request, answer }: Undelivered) {
-        if self.clock.now().since(answer.since) >= answer.deadline {
-            return answer.settle(Err(CallError::Timeout));
+    pub(super) fn resend(&mut self, asker: &Arc<Asker>, request: Request, until: Time) {
+        match until.since(self.clock.now()) {
+            Duration::ZERO => asker.hear(&request, Err(CallError::Timeout)),
+            deadline => self.call(asker, request, None, deadline),
         }
-        self.call(request, answer, None, Duration::ZERO);
     }
 
     /// Sends a request in a task of its own, once its trace contexts are known if it has any: it
-    /// waits for them for at most `patience`.
+    /// waits for them for at most so long.
     fn call(
         &mut self,
+        asker: &Arc<Asker>,
         mut request: Request,
-        mut answer: Answer,
-        contexts: Option<Awaited>,
-        patience: Duration,
+        contexts: Option<(Awaited, Duration)>,
+        deadline: Duration,
     ) {
-        let (group, deadline) = (answer.group, answer.deadline);
+        let group = asker.group;
+        let answer = Answer { asker: asker.clone(), request: Some(request.clone()) };
         let Some(token) = self.token(group, &request.to) else {
-            answer.error =
-                Some(CallError::Unreachable("too many calls to it are under way".into()));
-            return;
+            let error = CallError::Unreachable("too many calls to it are under way".into());
+            return answer.settle(Err(error));
         };
         let farewell = matches!(request.body, RequestBody::Resign).then(|| self.farewell(group));
+        let question = Ballot::of(request.body.kind()).map(|_| self.question(group));
         let (transport, clock) = (self.transport.clone(), self.clock.clone());
         let distance = matches!(request.body, RequestBody::PreVote { .. }).then(|| {
             let (mail, to, since) = (self.mail.clone(), request.to.clone(), self.clock.now());
@@ -123,7 +123,7 @@ impl Calls {
         self.clock.spawn(async move {
             let held = (token, farewell);
             let mut context = TraceContext::NONE;
-            if let Some(contexts) = contexts {
+            if let Some((contexts, patience)) = contexts {
                 let contexts = contexts.get(&clock, patience).await;
                 context = contexts.request;
                 if let RequestBody::AppendEntries { election, .. } = &mut request.body {
@@ -134,6 +134,9 @@ impl Calls {
             let mut call = pin!(transport.call(request, context, limit));
             let result = clock.timeout(deadline + GRACE, call.as_mut()).await;
             let is_late = result.is_none();
+            if let (Some(question), Some(Ok(_))) = (question, &result) {
+                question.note_answer();
+            }
             if let (Some(distance), Some(Ok(reply))) = (&distance, &result) {
                 distance.report(clock.now(), reply);
             }
@@ -153,16 +156,25 @@ impl Calls {
         let deadline = deadline(&request.body, timing);
         let (transport, mail, clock) =
             (self.transport.clone(), self.mail.clone(), self.clock.clone());
+        let question = self.question(group);
         self.clock.spawn(async move {
             let _token = token;
             let (asked, me) = (request.to.clone(), request.from.clone());
             let call = transport.call(request, TraceContext::NONE, deadline);
             let Some(Ok(reply)) = clock.timeout(deadline + GRACE, call).await else { return };
+            question.note_answer();
             mail.send(match PeerCause::of_stranger(&me, &asked, &reply.from) {
                 Some(_) => Mail::Stray { group, asked, who: reply.from },
                 None => Mail::ProbeReply(group, Box::new(reply)),
             });
         });
+    }
+
+    fn question(&mut self, group: usize) -> Arc<Question> {
+        let question = self.questions[group].upgrade().unwrap_or_default();
+        self.questions[group] = Arc::downgrade(&question);
+        *question.lock() = Some(self.unanswered.clone());
+        question
     }
 
     fn farewell(&mut self, group: usize) -> Option<Arc<DropGuard>> {
@@ -227,6 +239,21 @@ fn deadline(body: &RequestBody, timing: &Timing) -> Duration {
     }
 }
 
+/// What a group asks its voters. It counts until one has answered or all calls have ended, so that a
+/// silent member holds up nobody.
+#[derive(Default)]
+struct Question(Mutex<Option<Arc<()>>>);
+
+impl Question {
+    fn note_answer(&self) {
+        *self.lock() = None;
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Arc<()>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 /// Measures how far a voter is, by a question whose answer waits for no disk.
 struct Distance {
     mail: MailSender,
@@ -245,52 +272,62 @@ impl Distance {
     }
 }
 
+/// Brings what becomes of the requests of one group back to it.
+#[derive(Debug)]
+pub(super) struct Asker {
+    pub(super) mail: MailSender,
+    pub(super) group: usize,
+    /// Counts the heartbeats that fail.
+    pub(super) gauges: Arc<Gauges>,
+}
+
+impl HeartbeatSender for Asker {
+    fn hear(&self, request: &Request, outcome: Result<Reply, CallError>) {
+        let (group, me, to) = (self.group, &request.from, &request.to);
+        let error = match outcome {
+            // The core judges a cluster hash that differs: its own may be the older one.
+            Ok(reply) if reply.from.node != *to || reply.from.cluster != me.cluster => {
+                let error = CallError::Unreachable(stray(me, &reply.from));
+                self.mail.send(Mail::Stray { group, asked: to.clone(), who: reply.from });
+                error
+            }
+            Ok(reply) => {
+                self.mail.send(Mail::Input(group, Input::Reply(reply)));
+                return;
+            }
+            Err(error) => error,
+        };
+        if request.is_heartbeat() {
+            self.gauges.count_failed(&error);
+        }
+        let input = Input::CallFailed { id: request.id, to: to.clone(), error };
+        self.mail.send(Mail::Input(group, input));
+    }
+
+    fn resend(&self, request: &Request, until: Time) {
+        self.mail.send(Mail::Undelivered { group: self.group, request: request.clone(), until });
+    }
+}
+
 /// Reports the failure of a call when it is dropped, a panic of the transport included.
-#[derive(Debug)]
 struct Answer {
-    mail: MailSender,
-    group: usize,
-    me: Arc<Identity>,
-    id: RequestId,
-    to: NodeId,
-    error: Option<CallError>,
-    gauges: Option<Arc<Gauges>>,
-    since: Time,
-    deadline: Duration,
-}
-
-/// A heartbeat that has not reached its peer, and who waits for its answer.
-#[derive(Debug)]
-pub(crate) struct Undelivered {
-    request: Request,
-    answer: Answer,
-}
-
-impl HeartbeatSender for Answer {
-    fn hear(self: Box<Self>, outcome: Result<Reply, CallError>) {
-        self.settle(outcome);
-    }
-
-    fn resend(self: Box<Self>, request: Request) {
-        let mail = self.mail.clone();
-        mail.send(Mail::Undelivered(Box::new(Undelivered { request, answer: *self })));
-    }
+    asker: Arc<Asker>,
+    /// `None` once it is settled.
+    request: Option<Request>,
 }
 
 impl Answer {
-    fn settle(mut self, result: Result<Reply, CallError>) {
-        match result {
-            // The core judges a cluster hash that differs: its own may be the older one.
-            Ok(reply) if reply.from.node != self.to || reply.from.cluster != self.me.cluster => {
-                self.error = Some(CallError::Unreachable(stray(&self.me, &reply.from)));
-                let (group, asked, who) = (self.group, self.to.clone(), reply.from);
-                self.mail.send(Mail::Stray { group, asked, who });
-            }
-            Ok(reply) => {
-                self.error = None;
-                self.mail.send(Mail::Input(self.group, Input::Reply(reply)));
-            }
-            Err(error) => self.error = Some(error),
+    fn settle(mut self, outcome: Result<Reply, CallError>) {
+        if let Some(request) = self.request.take() {
+            self.asker.hear(&request, outcome);
+        }
+    }
+}
+
+impl Drop for Answer {
+    fn drop(&mut self) {
+        if let Some(request) = &self.request {
+            self.asker.hear(request, Err(CallError::Closed));
         }
     }
 }
@@ -300,17 +337,5 @@ fn stray(me: &Identity, who: &Identity) -> String {
     match who.cluster == me.cluster {
         true => format!("answered by {}", who.node),
         false => format!("answered by {} of the cluster {:?}", who.node, who.cluster.as_str()),
-    }
-}
-
-impl Drop for Answer {
-    fn drop(&mut self) {
-        if let Some(error) = self.error.take() {
-            if let Some(gauges) = &self.gauges {
-                gauges.count_failed(&error);
-            }
-            let input = Input::CallFailed { id: self.id, to: self.to.clone(), error };
-            self.mail.send(Mail::Input(self.group, input));
-        }
     }
 }

@@ -4,10 +4,11 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::{broadcast, watch};
+use tokio::sync::watch;
 
 use super::advertisement::Advertisement;
 use super::applicants::Applicants;
+use super::calls::Asker;
 use super::command::StartWhen;
 use super::diagnosis::Diagnosis;
 use super::error::LossCause;
@@ -18,7 +19,7 @@ use super::mailbox::MailSender;
 use super::members::Members;
 use super::observers::Observers;
 use super::pace::Pace;
-use super::view::{self, Cause, View};
+use super::view::{self, Cause, EventSender, View};
 use super::waiter::Waiter;
 use super::willingness::WillingnessTracker;
 use crate::clock::Clock;
@@ -27,14 +28,11 @@ use crate::node::{Input, Node, Output};
 use crate::record::{Member, RecordId};
 use crate::types::{GroupId, NodeId, Term, Time};
 
-/// How many events the slowest reader of the stream may be behind.
-pub(crate) const EVENTS_CAPACITY: usize = 1024;
-
 /// What users see of a group.
 #[derive(Debug)]
 pub(crate) struct Published {
     pub(crate) view: watch::Sender<View>,
-    pub(crate) events: broadcast::Sender<Arc<Event>>,
+    pub(crate) events: Arc<EventSender>,
     pub(crate) proclaimed: watch::Sender<Option<Bytes>>,
     pub(crate) members: watch::Sender<Vec<Member>>,
 }
@@ -53,14 +51,13 @@ pub(super) struct Group {
     pub(super) index: usize,
     pub(super) id: GroupId,
     pub(super) node: Node,
+    pub(super) asker: Arc<Asker>,
     pub(super) heartbeats: HeartbeatSampler,
     pub(super) members: Members,
     pub(super) diagnosis: Diagnosis,
     pub(super) advertisement: Advertisement,
     pub(super) applicants: Applicants,
     pub(super) pace: Option<Pace>,
-    /// The deadline under which the group stands in the driver's queue.
-    pub(super) armed: Time,
     /// The core has heard of the current pause.
     pub(super) pause_told: bool,
     /// Until then a follower does not act on its deadline: see [`Group::notice_pause`].
@@ -88,7 +85,7 @@ pub(super) struct Group {
 
 impl Group {
     pub(super) fn new(
-        index: usize,
+        asker: Asker,
         node: Node,
         (heartbeats, diagnosis): (HeartbeatSampler, Diagnosis),
         advertisement: Advertisement,
@@ -97,7 +94,7 @@ impl Group {
     ) -> Group {
         let published = Published {
             view: watch::Sender::new(view::of(&node, Cause::Started)),
-            events: broadcast::Sender::new(EVENTS_CAPACITY),
+            events: Arc::default(),
             proclaimed: watch::Sender::new(None),
             members: watch::Sender::new(Vec::new()),
         };
@@ -105,7 +102,8 @@ impl Group {
         let listed =
             record.map(|record| record.members.iter().map(|member| member.node.clone()).collect());
         Group {
-            index,
+            index: asker.group,
+            asker: Arc::new(asker),
             id: node.config().group.clone(),
             listed: listed.unwrap_or_else(|| node.config().members.clone()),
             pace: Pace::of(&node),
@@ -115,7 +113,6 @@ impl Group {
             diagnosis,
             advertisement,
             applicants: Applicants::default(),
-            armed: Time::NEVER,
             pause_told: false,
             listens_until: Time::ZERO,
             published,
@@ -177,9 +174,11 @@ impl Group {
 
     /// Publishes the events to [`Events`](super::Events).
     pub(super) fn publish_events(&self, events: &[Event]) {
-        if self.published.events.receiver_count() > 0 {
+        if !events.is_empty()
+            && let Some(sender) = self.published.events.get().filter(|to| to.receiver_count() > 0)
+        {
             for event in events {
-                let _ = self.published.events.send(Arc::new(event.clone()));
+                let _ = sender.send(Arc::new(event.clone()));
             }
         }
     }
@@ -219,19 +218,24 @@ impl Group {
     /// A node that stood still cannot know whether its leader was silent: the leader's calls have
     /// timed out meanwhile, and its connection may be closed. So a follower waits for the next
     /// heartbeat before it acts on a deadline that has passed.
-    pub(super) fn notice_pause(&mut self, now: Time, out: &mut Output) -> bool {
-        if !self.is_late(now) || std::mem::replace(&mut self.pause_told, true) {
+    pub(super) fn notice_pause(&mut self, now: Time, deadline: Time, out: &mut Output) -> bool {
+        if !self.is_late(now, deadline) || std::mem::replace(&mut self.pause_told, true) {
             return false;
         }
-        self.node.step(now, Input::Paused(now.since(self.armed)), out);
+        self.node.step(now, Input::Paused(now.since(deadline)), out);
         let timing = self.node.timing();
         self.listens_until = now + timing.heartbeat + timing.round_trip_max;
         true
     }
 
     /// Whether its deadline has passed by so much that the driver must have stood still.
-    pub(super) fn is_late(&self, now: Time) -> bool {
-        now.since(self.armed) > self.node.timing().promise / 2
+    pub(super) fn is_late(&self, now: Time, deadline: Time) -> bool {
+        now.since(deadline) > self.node.timing().promise / 2
+    }
+
+    /// Whether what is due can wait for its turn: a campaign can, and the end of work cannot.
+    pub(super) fn can_wait(&self) -> bool {
+        self.node.role() == Role::Follower && self.work.is_none() && !self.is_leaving
     }
 
     /// Revokes the lease shortly before its end, and reports work that overruns it.

@@ -3,18 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use tokio::sync::oneshot;
-
 use super::calls::Calls;
+use super::deadlines::Deadlines;
 use super::mailbox::MailSender;
 use super::observers::Observers;
 use super::writer::Writer;
 use crate::clock::Clock;
 use crate::event::CallId;
-use crate::message::Reply;
 use crate::node::Output;
 use crate::observer::DriverGauges;
-use crate::transport::{Health, Inbox};
+use crate::transport::{Health, Inbox, Responder};
 use crate::types::Time;
 
 pub(super) struct Io {
@@ -25,8 +23,7 @@ pub(super) struct Io {
     pub(super) calls: Calls,
     pub(super) observers: Observers,
     pub(super) gauges: Arc<DriverGauges>,
-    /// When each group has something to do next.
-    pub(super) deadlines: BTreeSet<(Time, usize)>,
+    pub(super) deadlines: Deadlines,
     /// Requests that wait for this node's reply.
     pub(super) open_requests: BTreeMap<CallId, OpenRequest>,
     next_call: CallId,
@@ -44,7 +41,7 @@ pub(super) struct Io {
 #[derive(Debug)]
 pub(super) struct OpenRequest {
     pub(super) group: usize,
-    pub(super) reply: oneshot::Sender<Reply>,
+    pub(super) reply: Responder,
     /// Whether the asker traces it, and so compares the clocks.
     pub(super) is_traced: bool,
 }
@@ -63,7 +60,7 @@ impl Io {
             writer,
             calls,
             observers,
-            deadlines: BTreeSet::new(),
+            deadlines: Deadlines::of(groups),
             open_requests: BTreeMap::new(),
             next_call: CallId(0),
             staying: (0..groups).collect(),
@@ -103,8 +100,8 @@ impl Io {
     }
 
     /// Removes what is left of a group that has left. Requests that wait for it go unanswered.
-    pub(super) fn remove(&mut self, group: usize, armed: Time) {
-        self.deadlines.remove(&(armed, group));
+    pub(super) fn remove(&mut self, group: usize) {
+        self.deadlines.set(group, Time::NEVER);
         self.open_requests.retain(|_, request| request.group != group);
         self.storage_failed.remove(&group);
         self.note_leaving(group);

@@ -17,10 +17,9 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::calls::Undelivered;
 use super::command::Command;
 use crate::clock::Timer;
-use crate::message::{Identity, Reply};
+use crate::message::{Identity, Reply, Request};
 use crate::node::Input;
 use crate::transport::{Arrivals, InboundRequest};
 use crate::types::{NodeId, Time};
@@ -38,8 +37,8 @@ pub(crate) enum Mail {
     Distance { group: usize, to: NodeId, round_trip: Duration },
     /// Another node has answered than the one that was asked.
     Stray { group: usize, asked: NodeId, who: Arc<Identity> },
-    /// A heartbeat that has to be sent again.
-    Undelivered(Box<Undelivered>),
+    /// A heartbeat that has to be sent again, and until when its answer is of use.
+    Undelivered { group: usize, request: Request, until: Time },
     /// A node that was removed a while ago need not be reached any more, unless it is a member
     /// again.
     Forget(NodeId),
@@ -91,7 +90,7 @@ pub(super) struct Quota {
 }
 
 impl Quota {
-    pub(super) const TURN: Quota = Quota { commands: 32, members: 64, strangers: 4 };
+    pub(super) const TURN: Quota = Quota { commands: 32, members: 128, strangers: 4 };
 
     /// What members have sent by now, and nothing of anybody else: it tells whether the leader
     /// lives.
@@ -164,10 +163,10 @@ mod tests {
     use super::*;
     use crate::config::Config;
     use crate::event::WriteId;
-    use crate::message::{Request, RequestBody, RequestId};
+    use crate::message::{RequestBody, RequestId};
     use crate::record::HardState;
+    use crate::transport::Responder;
     use crate::types::{ClusterId, DiskId, StartId, Term, TraceContext};
-    use tokio::sync::oneshot;
 
     fn request() -> InboundRequest {
         let node = NodeId::new("a").expect("a name");
@@ -182,7 +181,7 @@ mod tests {
             body: RequestBody::Resign,
             newer_start: None,
         };
-        let (reply, _) = oneshot::channel();
+        let (reply, _) = Responder::alone();
         InboundRequest { request, context: TraceContext::NONE, peer: None, reply }
     }
 
@@ -200,7 +199,7 @@ mod tests {
         let (sender, mut mailbox) = Mailbox::new(arrivals);
         let mut quota = Quota::TURN;
         let (mut members, mut strangers) = (0, 0);
-        for number in 0..100 {
+        for number in 0..150 {
             sender.send(Mail::Input(0, Input::Persisted(WriteId(number))));
             let first = mailbox.try_next(&mut quota);
             assert!(matches!(first, Some(Mail::Input(..))), "after {members} requests of members");

@@ -288,6 +288,8 @@ impl Members {
             who: node.identity().clone(),
             term: node.term(),
             leader: node.leader().cloned(),
+            heartbeat: node.timing().heartbeat,
+            promise: node.timing().promise,
             record: newest,
             members: members(node)
                 .map(|(name, voter)| self.member(now, node, name, voter, newest))

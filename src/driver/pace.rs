@@ -5,6 +5,9 @@
 //! has to wait for. They also leave less room to a machine or a network that stumbles, and then cost
 //! elections. So each stumble doubles the time without one that comes before the next attempt, and
 //! an hour without any halves it again: over a long time, there is no more than about one an hour.
+//! Until all are forgiven, the shortest interval is longer by half.
+//!
+//! Who has just followed a quick leader, and has seen no stumble, need not find all that out again.
 
 use std::time::Duration;
 
@@ -14,6 +17,8 @@ use crate::node::{Input, Node};
 use crate::types::Time;
 
 const PATIENCE_MIN: Duration = Duration::from_secs(10);
+/// For how long such a successor watches its own heartbeats.
+const PATIENCE_OF_SUCCESSOR: Duration = Duration::from_secs(1);
 const PATIENCE_MAX: Duration = Duration::from_secs(3600);
 /// An interval is at least so many times as long as anything was late.
 const ROOM: u32 = 5;
@@ -30,6 +35,8 @@ pub(super) struct Pace {
     round: Option<Time>,
     /// The leader goes faster than configured.
     is_hurried: bool,
+    /// When that was so last.
+    hurried_at: Option<Time>,
 }
 
 /// For how long nothing must have been late before heartbeats become faster.
@@ -50,6 +57,7 @@ impl Pace {
             latest: Duration::ZERO,
             round: None,
             is_hurried: false,
+            hurried_at: None,
         })
     }
 
@@ -72,10 +80,13 @@ impl Pace {
                     | EventKind::GuardRevoked { cause: Revocation::LeaseLapsed, .. }
             )
         };
-        if self.is_hurried && events.iter().any(is_stumble) {
+        let (timing, sent) = (node.timing(), node.heartbeats_sent_at());
+        let is_hurried = timing.heartbeat < node.config().timing.heartbeat;
+        // Nothing has happened to a follower but a heartbeat: the same leader has stumbled.
+        let has_slowed = !is_hurried && sent.is_none() && events.is_empty();
+        if self.is_hurried && (has_slowed || events.iter().any(is_stumble)) {
             self.stumble(now);
         }
-        let (timing, sent) = (node.timing(), node.heartbeats_sent_at());
         match (self.round, sent) {
             (Some(before), Some(sent)) if sent > before => {
                 let pause = sent.since(before);
@@ -83,11 +94,23 @@ impl Pace {
                 let late = if is_answered { pause.saturating_sub(timing.heartbeat) } else { pause };
                 self.latest = self.latest.max(late);
             }
-            (None, Some(_)) => (self.even_since, self.latest) = (now, Duration::ZERO),
+            (None, Some(_)) => self.begin_to_lead(now),
             _ => {}
         }
         self.round = sent;
-        self.is_hurried = timing.heartbeat < node.config().timing.heartbeat;
+        self.is_hurried = is_hurried;
+        if is_hurried {
+            self.hurried_at = Some(now);
+        }
+    }
+
+    fn begin_to_lead(&mut self, now: Time) {
+        let succeeds = self.hurried_at.is_some_and(|at| now.since(at) < PATIENCE_OF_SUCCESSOR);
+        self.even_since = match succeeds && !self.patience.remembers_stumble() {
+            true => now.before(PATIENCE_MIN - PATIENCE_OF_SUCCESSOR),
+            false => now,
+        };
+        self.latest = Duration::ZERO;
     }
 
     fn stumble(&mut self, now: Time) {
@@ -107,7 +130,9 @@ impl Pace {
         if now.since(self.even_since) < self.patience.length {
             return None;
         }
-        let interval = (self.latest * ROOM).max(self.fastest).min(configured);
+        let caution =
+            if self.patience.remembers_stumble() { self.fastest / 2 } else { Duration::ZERO };
+        let interval = (self.latest * ROOM).max(self.fastest + caution).min(configured);
         (self.even_since, self.latest) = (now, Duration::ZERO);
         let is_worth_it = interval < current * 3 / 4 || interval > current * 5 / 4;
         is_worth_it.then_some(interval)
@@ -115,6 +140,10 @@ impl Pace {
 }
 
 impl Patience {
+    fn remembers_stumble(&self) -> bool {
+        self.length > PATIENCE_MIN
+    }
+
     /// Something stumbled.
     fn grow(&mut self, now: Time) {
         *self = Patience { length: (self.length * 2).min(PATIENCE_MAX), since: now };

@@ -1,6 +1,6 @@
 //! The loop itself: receive, step, look at the clock, wait.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::advertisement::Advertisement;
-use super::calls::Calls;
+use super::calls::{Asker, Calls};
 use super::diagnosis::Diagnosis;
 use super::error::StartError;
 use super::group::Group;
@@ -31,6 +31,8 @@ const LEAVING_TURNS: usize = 2;
 /// How often the other tasks get a turn after a pause, so that what arrived meanwhile is read
 /// before anybody campaigns.
 const CATCH_UP_TURNS: usize = 16;
+/// How often it is looked whether groups that wait in line can go on: not every call ends with mail.
+const LINE_LOOK: Duration = Duration::from_millis(5);
 /// How often it is logged that requests are refused, while they are.
 const REFUSALS_LOGGED_EVERY: Duration = Duration::from_secs(60);
 /// How long the last messages have to leave.
@@ -69,7 +71,7 @@ struct Driver {
     groups: Vec<Option<Group>>,
     /// Cancelled when that group has left; for the last one, when everything is released.
     ended: Vec<CancellationToken>,
-    by_name: BTreeMap<GroupId, usize>,
+    by_name: HashMap<GroupId, usize>,
     /// Emptied after each turn, its memory kept.
     due: Vec<usize>,
     /// How many refused requests the log has counted, and when.
@@ -101,7 +103,7 @@ impl Driver {
             io: Io::new(configs.len(), (clock.clone(), mail, inbox), (writer, calls, observers)),
             groups: Vec::with_capacity(configs.len()),
             ended: Vec::new(),
-            by_name: BTreeMap::new(),
+            by_name: HashMap::new(),
             due: Vec::new(),
             refusals_logged: (0, None),
         };
@@ -115,11 +117,12 @@ impl Driver {
             gauges.set_leader_contact(now);
             io.observers.attach(&gauges);
             io.inbox.admission().serve(node.identity());
+            let asker = Asker { mail: io.mail.clone(), group: index, gauges: gauges.clone() };
             let heartbeats = HeartbeatSampler::new(gauges, setup.sample_every);
             let diagnosis = Diagnosis::new(setup.addresses.clone());
             let advertisement = Advertisement::new(setup.advertised.clone());
             let group = Group::new(
-                index,
+                asker,
                 node,
                 (heartbeats, diagnosis),
                 advertisement,
@@ -143,7 +146,7 @@ impl Driver {
             group: group.index,
             node: group.node.config().node.clone(),
             view: published.view.subscribe(),
-            events: published.events.downgrade(),
+            events: Arc::downgrade(&published.events),
             proclaimed: published.proclaimed.subscribe(),
             members: published.members.subscribe(),
             conditions: group.diagnosis.conditions(),
@@ -157,7 +160,10 @@ impl Driver {
     async fn serve(mut self) {
         while self.groups.iter().any(Option::is_some) {
             self.show_observers().await;
-            let deadline = self.io.deadlines.first().map_or(Time::NEVER, |(at, _)| *at);
+            let mut deadline = self.io.deadlines.first();
+            if self.io.deadlines.has_line() {
+                deadline = deadline.min(self.io.clock.now() + LINE_LOOK);
+            }
             self.io.inbox.condition().due(deadline);
             let mail = self.mailbox.next(&mut self.timer, deadline).await;
             let woke = self.io.clock.now();
@@ -215,7 +221,10 @@ impl Driver {
                 group.receive_distance(&to, round_trip);
                 Ok(())
             }),
-            Mail::Undelivered(heartbeat) => self.io.calls.resend(*heartbeat),
+            Mail::Undelivered { group, request, until } => self.with_group(group, |group| {
+                group.io.calls.resend(&group.group.asker, request, until);
+                Ok(())
+            }),
             Mail::Forget(node) => self.forget(&node),
             Mail::Connection(input) => {
                 for at in 0..self.groups.len() {
@@ -254,7 +263,7 @@ impl Driver {
         let Some(group) = place else { return };
         if let Err(HasLeft) = happens(&mut GroupMut { group, io: &mut self.io }) {
             self.by_name.remove(&group.id);
-            self.io.remove(at, group.armed);
+            self.io.remove(at);
             *place = None;
             if self.groups.iter().any(Option::is_some)
                 && let Some(ended) = self.ended.get(at)
@@ -301,12 +310,11 @@ impl Driver {
     /// Whether a pause was noticed that no deadline has been served since.
     fn has_paused(&mut self) -> bool {
         let now = self.io.clock.now();
-        let is_late = |at: usize| {
+        let is_late = |(deadline, at): (Time, usize)| {
             let group = self.groups.get(at).and_then(Option::as_ref);
-            group.is_some_and(|group| group.is_late(now))
+            group.is_some_and(|group| group.is_late(now, deadline))
         };
-        std::mem::take(&mut self.io.has_paused)
-            || self.io.deadlines.range(..(now, 0)).any(|(_, at)| is_late(*at))
+        std::mem::take(&mut self.io.has_paused) || self.io.deadlines.due(now).any(is_late)
     }
 
     /// After a pause: reads what had arrived, so that nobody campaigns against a leader whose
@@ -319,28 +327,36 @@ impl Driver {
     }
 
     fn drive_deadlines(&mut self) {
-        let now = self.io.clock.now();
-        let mut due = std::mem::take(&mut self.due);
-        let deadlines = self.io.deadlines.iter().take_while(|(at, _)| *at <= now);
-        due.extend(deadlines.map(|(_, at)| *at));
-        for at in due.drain(..) {
+        while !self.io.calls.are_many()
+            && let Some(at) = self.io.deadlines.next_in_line()
+        {
             self.with_group(at, |group| group.drive_deadline());
         }
+        let now = self.io.clock.now();
+        let mut due = std::mem::take(&mut self.due);
+        due.extend(self.io.deadlines.due(now).map(|(_, at)| at));
+        let mut has_sent = false;
+        for at in due.drain(..) {
+            self.with_group(at, |group| {
+                group.drive_deadline()?;
+                has_sent |= group.group.node.heartbeats_sent_at() >= Some(now);
+                Ok(())
+            });
+        }
         self.due = due;
-        self.align_heartbeats(now);
+        if has_sent {
+            self.align_heartbeats(now);
+        }
     }
 
     /// Has every group that leads send its heartbeats when one does, if half of its interval is
-    /// over: after some rounds all of them leave together, and share frames and wake-ups.
+    /// over: after some rounds all of them leave together, and share writes and wake-ups.
     fn align_heartbeats(&mut self, now: Time) {
-        let sent = |group: &Group| group.node.heartbeats_sent_at();
-        if self.groups.len() < 2 || !self.groups.iter().flatten().any(|g| sent(g) >= Some(now)) {
-            return;
-        }
         for at in 0..self.groups.len() {
             self.with_group(at, |group| {
                 let half = group.group.node.timing().heartbeat / 2;
-                match sent(group.group).is_some_and(|sent| now.since(sent) >= half) {
+                let sent = group.group.node.heartbeats_sent_at();
+                match sent.is_some_and(|sent| now.since(sent) >= half) {
                     true => group.receive(Input::Heartbeat),
                     false => Ok(()),
                 }

@@ -55,7 +55,7 @@ impl GroupMut<'_> {
         let GroupMut { group, io } = self;
         // E9: read once, after the input was taken and before anything leaves.
         let now = io.clock.now();
-        io.has_paused |= group.notice_pause(now, &mut io.out);
+        io.has_paused |= group.notice_pause(now, io.deadlines.get(group.index), &mut io.out);
         let clock_offset = group.heartbeats.record_input(now, &io.clock, &group.node, &input);
         group.members.record_input(now, &group.node, &input);
         group.diagnosis.record_input(now, &group.node, &input);
@@ -88,7 +88,7 @@ impl GroupMut<'_> {
             pace.record_output(now, &self.group.node, &out.events);
         }
         self.group.publish_events(&out.events);
-        self.transmit_requests(&mut out);
+        self.transmit_requests(now, &mut out);
         self.transmit_replies(now, &mut out);
         self.group.answer_waiters(&out.events);
         self.forget_departed(&out.events);
@@ -120,7 +120,7 @@ impl GroupMut<'_> {
         }
     }
 
-    fn transmit_requests(&mut self, out: &mut Output) {
+    fn transmit_requests(&mut self, now: Time, out: &mut Output) {
         let GroupMut { group, io } = self;
         for mut request in out.requests.drain(..) {
             let is_heartbeat = request.is_heartbeat();
@@ -131,9 +131,7 @@ impl GroupMut<'_> {
             // A heartbeat that nobody looks at has no context, and waits for none.
             let is_unseen = is_heartbeat && !group.heartbeats.is_picked(request.id);
             let contexts = if is_unseen { None } else { io.observers.ask(group.index, request.id) };
-            let gauges = is_heartbeat.then(|| group.heartbeats.gauges().clone());
-            let timing = group.node.timing();
-            io.calls.send(group.index, request, contexts, timing, gauges);
+            io.calls.send(&group.asker, request, contexts, (now, group.node.timing()));
         }
         io.observers.hand_over_questions();
     }
@@ -148,7 +146,7 @@ impl GroupMut<'_> {
                 *clock = request.is_traced.then(|| self.io.clock.since_epoch());
                 *status = self.group.members.status_to_send(now);
             }
-            let _ = request.reply.send(reply);
+            request.reply.send(Ok(reply));
         }
         for call in out.dropped.drain(..) {
             self.io.open_requests.remove(&call);
@@ -188,16 +186,12 @@ impl GroupMut<'_> {
         let deadline = group.deadline(now);
         // Caught up: the next lateness is another pause.
         group.pause_told &= deadline <= now;
-        if group.armed != deadline {
-            // Whatever came first after a pause serves the deadline that passed in it.
-            if group.armed <= now {
-                io.gauges.record_lag(now, now.since(group.armed));
-            }
-            io.deadlines.remove(&(group.armed, group.index));
-            group.armed = deadline;
+        let before = io.deadlines.get(group.index);
+        // Whatever came first after a pause serves the deadline that passed in it.
+        if before != deadline && before <= now {
+            io.gauges.record_lag(now, now.since(before));
         }
-        if deadline != Time::NEVER {
-            io.deadlines.insert((deadline, group.index));
-        }
+        let waits = deadline <= now && io.deadlines.is_in_line(group.index) && group.can_wait();
+        io.deadlines.set(group.index, if waits { Time::NEVER } else { deadline });
     }
 }

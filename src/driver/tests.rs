@@ -4,7 +4,7 @@ use std::sync::mpsc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::calls::Calls;
+use super::calls::{Asker, Calls};
 use super::mailbox::Mailbox;
 use super::writer::{Job, Writer};
 use super::{Command, Handle, Mail, Setup, StartWhen};
@@ -272,7 +272,7 @@ async fn a_heartbeat_whose_time_is_over_is_not_sent_again() {
         let (inbox, arrivals) = Inbox::of_driver(Clock::default());
         let (mail, mut mailbox) = Mailbox::new(arrivals);
         let transport = Arc::new(Keeper::default());
-        let mut calls = Calls::new(transport.clone(), 1, mail, Clock::default());
+        let mut calls = Calls::new(transport.clone(), 1, mail.clone(), Clock::default());
         let config = config("main", "a", &["a", "b"]);
         let state = HardState::new(DiskId(1), PATIENCE);
         let from = Arc::new(Identity::of(&config, &state, StartId(1)));
@@ -282,13 +282,14 @@ async fn a_heartbeat_whose_time_is_over_is_not_sent_again() {
         let id = RequestId(1);
         let request = Request { from, to, id, term: Term(1), body, newer_start: None };
         let timing = Timing { promise, ..Timing::default() };
-        calls.send(0, request, None, &timing, Some(gauges));
+        let asker = Arc::new(Asker { mail, group: 0, gauges });
+        calls.send(&asker, request, None, (crate::clock::now(), &timing));
         // Its connection ends.
         transport.0.lock().expect("unpoisoned").clear();
-        let Some(Mail::Undelivered(heartbeat)) = next(&mut mailbox).await else {
+        let Some(Mail::Undelivered { request, until, .. }) = next(&mut mailbox).await else {
             panic!("it comes back")
         };
-        calls.resend(*heartbeat);
+        calls.resend(&asker, request, until);
         match next(&mut mailbox).await {
             Some(Mail::Input(0, Input::CallFailed { error, .. })) => assert_eq!(error, expected),
             other => panic!("{other:?}"),

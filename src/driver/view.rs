@@ -1,6 +1,6 @@
 //! What users see of a group: the latest view, and the stream of events.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
 use tokio::sync::{broadcast, watch};
 
@@ -200,9 +200,20 @@ pub struct Events {
     dropped: u64,
 }
 
+/// How many events the slowest reader may be behind.
+const EVENTS_CAPACITY: usize = 1024;
+
+/// Sends to all [`Events`] of a group. Made for the first of them: its buffer is several times the
+/// rest of a group.
+pub(crate) type EventSender = OnceLock<broadcast::Sender<Arc<Event>>>;
+
 impl Events {
-    pub(crate) fn from_weak(sender: &broadcast::WeakSender<Arc<Event>>) -> Events {
-        Events { receiver: sender.upgrade().map(|sender| sender.subscribe()), dropped: 0 }
+    pub(crate) fn from_weak(sender: &Weak<EventSender>) -> Events {
+        let make = || broadcast::Sender::new(EVENTS_CAPACITY);
+        Events {
+            receiver: sender.upgrade().map(|sender| sender.get_or_init(make).subscribe()),
+            dropped: 0,
+        }
     }
 
     /// The next event; `None` once the node has stopped.

@@ -99,10 +99,8 @@ impl Watch {
 
     fn enter(&self, at: Time, watched: Weak<dyn Watched>) {
         let mut book = self.book();
-        let number = book.next;
-        book.next += 1;
-        book.entries.insert((at, number), watched);
-        if book.first() == Some((at, number)) {
+        let entry = book.enter(at, watched);
+        if book.first() == Some(entry) {
             self.alarm.set(at);
         }
     }
@@ -117,7 +115,8 @@ impl Watch {
                 let next = catch_unwind(AssertUnwindSafe(|| watched.look(clock::now())));
                 match next.unwrap_or_else(|_| clock::now() + AFTER_PANIC) {
                     Time::NEVER => {}
-                    next => self.enter(next, Arc::downgrade(&watched)),
+                    // The alarm is set once nothing is due any more.
+                    next => _ = self.book().enter(next, Arc::downgrade(&watched)),
                 }
             }
         }
@@ -140,6 +139,12 @@ impl Watch {
 }
 
 impl Book {
+    fn enter(&mut self, at: Time, watched: Weak<dyn Watched>) -> (Time, u64) {
+        self.next += 1;
+        self.entries.insert((at, self.next), watched);
+        (at, self.next)
+    }
+
     fn first(&self) -> Option<(Time, u64)> {
         self.entries.first_key_value().map(|(key, _)| *key)
     }

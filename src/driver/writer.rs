@@ -2,6 +2,7 @@
 //! waits for it.
 
 use std::collections::BTreeMap;
+use std::future::pending;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
@@ -20,9 +21,13 @@ use crate::types::GroupId;
 /// waiting.
 const UNSETTLED_MAX: usize = 16;
 
-/// After a save that took this long the copy waits for as long: whoever was elected writes again in a
-/// moment, and would wait for the copy, too.
-const SLOW: Duration = Duration::from_millis(20);
+/// After a save the copy waits for as long as that took, and at least for this: who has voted or was
+/// elected writes again in a moment, and would wait for the copy, too.
+const COPY_DELAY_MIN: Duration = Duration::from_millis(5);
+
+/// After a save of many groups the next one begins no sooner than this: more are on their way, and
+/// share its sync.
+const GATHERING: Duration = Duration::from_millis(8);
 
 /// After how long without a write [`Storage::verify`] is called.
 const IDLE_MAX: Duration = Duration::from_secs(60);
@@ -160,14 +165,17 @@ async fn serve(
     while let Some(first) = waiting {
         let others = std::iter::from_fn(|| queue.try_recv().ok());
         let begun = clock.now();
-        for ticket in save(&mut *storage, std::iter::once(first).chain(others), clock).await {
-            newest.0.insert(ticket.group, ticket.write);
+        let saved = save(&mut *storage, std::iter::once(first).chain(others), clock).await;
+        let took = clock.now().since(begun);
+        newest.0.extend(saved.iter().map(|ticket| (ticket.group, ticket.write)));
+        if saved.len() > FEW_GROUPS {
+            clock.timeout_on_thread(GATHERING.saturating_sub(took), pending::<()>()).await;
         }
         unsettled += 1;
         waiting = queue.try_recv().ok();
-        let took = clock.now().since(begun);
-        if waiting.is_none() && took >= SLOW {
-            waiting = clock.timeout_on_thread(took, queue.recv()).await.flatten();
+        if waiting.is_none() {
+            let delay = took.max(COPY_DELAY_MIN);
+            waiting = clock.timeout_on_thread(delay, queue.recv()).await.flatten();
         }
         if waiting.is_none() || unsettled >= UNSETTLED_MAX {
             newest.tell_failure(attempt(|| storage.settle()), SETTLE, mail, clock).await;

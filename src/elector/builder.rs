@@ -2,6 +2,7 @@
 
 mod members;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
@@ -47,7 +48,7 @@ pub struct ElectorBuilder {
     /// Who may join, and where it is, if the user says so.
     admitted: Option<AddressRule>,
     remove_after: Duration,
-    timing: Timing,
+    timing: Option<Timing>,
     priority: u8,
     fastest_heartbeat: Option<Duration>,
     advertised: Option<String>,
@@ -118,7 +119,7 @@ impl ElectorBuilder {
             statefulset: None,
             admitted: None,
             remove_after: REMOVE_AFTER,
-            timing: Timing::default(),
+            timing: None,
             priority: 100,
             fastest_heartbeat: None,
             advertised: None,
@@ -239,9 +240,10 @@ impl ElectorBuilder {
         self
     }
 
-    /// The protocol's timeouts, the same on every member. Default [`Timing::default`].
+    /// The protocol's timeouts, the same on every member. Default [`Timing::default`]; with more than
+    /// 200 [groups](ElectorBuilder::start_groups), [`Timing::of`] 50 ms for each 200 that are begun.
     pub fn timing(mut self, timing: Timing) -> Self {
-        self.timing = timing;
+        self.timing = Some(timing);
         self
     }
 
@@ -335,13 +337,13 @@ impl ElectorBuilder {
     /// How often a leader sends its heartbeats at most. It does once nothing on its machine or in the
     /// network has been late for ten seconds; the other times of [`timing`](ElectorBuilder::timing)
     /// follow in proportion. So the work of a leader that was killed goes on elsewhere after some
-    /// 50 ms, instead of 130.
+    /// 26 ms, instead of 130.
     ///
     /// Heartbeats cost CPU in proportion, and a lease that is shorter forgives less: whatever stands
-    /// still for 30 ms may lose its leadership. Once something was late, heartbeats go back to the
+    /// still for 17 ms may lose its leadership. Once something was late, heartbeats go back to the
     /// configured interval, and stay there for longer each time, up to an hour.
     ///
-    /// Default: three tenths of the configured interval, so 15 ms; with several groups, that interval
+    /// Default: a fifth of the configured interval, at least 10 ms; with several groups, that interval
     /// itself. Give the configured interval for one that never changes.
     pub fn fastest_heartbeat(mut self, interval: Duration) -> Self {
         self.fastest_heartbeat = Some(interval);
@@ -520,11 +522,11 @@ impl ElectorBuilder {
         groups: impl IntoIterator<Item = G>,
     ) -> Result<Vec<Elector>, StartError> {
         self.settle_statefulset();
-        let mut configs: Vec<Config> = Vec::new();
+        let (mut configs, mut named) = (Vec::new(), BTreeSet::new());
         for group in groups {
             self.group = Some(group.into());
             let config = self.config()?;
-            if configs.iter().any(|other| other.group == config.group) {
+            if !named.insert(config.group.clone()) {
                 return Err(StartError::GroupTwice(config.group));
             }
             configs.push(config);
@@ -534,6 +536,10 @@ impl ElectorBuilder {
             return Err(StartError::Missing { what: "groups", advice });
         }
         groups::spread(&mut configs);
+        if self.timing.is_none() {
+            groups::slow_down(&mut configs);
+        }
+        groups::widen_slots(&mut configs);
         self.run(configs).await
     }
 
@@ -624,7 +630,7 @@ impl ElectorBuilder {
         if let Some(group) = &self.group {
             config.group = GroupId::new(group).map_err(named("group"))?;
         }
-        config.timing = self.timing.clone();
+        config.timing = self.timing.clone().unwrap_or_default();
         config.priority = self.priority;
         config.fastest_heartbeat = self.fastest_heartbeat;
         config.trust_connection_refused = self.trust_connection_refused;

@@ -1,16 +1,38 @@
 //! Several groups in one member: who leads how many of them.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::Elector;
-use crate::config::Config;
+use crate::config::{Config, Timing};
 use crate::types::NodeId;
+
+/// The heartbeats of so many groups at the default interval cost three members a seventh of a slow core.
+const GROUPS_AT_DEFAULT: usize = 200;
+/// What the election of one group adds to those of the others, on a slow core.
+const ELECTION_COST: Duration = Duration::from_micros(200);
 
 /// Lets the leader of an only group find out how quick heartbeats can be, unless the user has said it.
 /// Of several groups each would pay for them, and they share a thread.
 pub(super) fn pace(configs: &mut [Config]) {
     if let [only] = configs {
         only.fastest_heartbeat = only.fastest_heartbeat.or_else(|| only.timing.fastest());
+    }
+}
+
+/// Stretches the default timing, so that more groups send no more heartbeats together.
+pub(super) fn slow_down(configs: &mut [Config]) {
+    let times = u32::try_from(configs.len().div_ceil(GROUPS_AT_DEFAULT)).unwrap_or(u32::MAX);
+    for config in configs {
+        config.timing = Timing::of(Timing::default().heartbeat * times);
+    }
+}
+
+/// Gives the first successor the time for the elections of all groups, before the second begins.
+pub(super) fn widen_slots(configs: &mut [Config]) {
+    let all = ELECTION_COST * u32::try_from(configs.len()).unwrap_or(u32::MAX);
+    for config in configs {
+        config.timing.succession_slot = config.timing.succession_slot.max(all);
     }
 }
 
@@ -23,7 +45,7 @@ pub(super) fn spread(configs: &mut [Config]) {
         members.sort();
         let count = members.len();
         let me = members.iter().position(|member| *member == config.node).unwrap_or(0);
-        let first = groups.iter().position(|group| *group == config.group).unwrap_or(0) % count;
+        let first = groups.binary_search(&config.group).unwrap_or(0) % count;
         let behind = (me + count - first) % count;
         let ahead = u8::try_from(count - 1 - behind).unwrap_or(u8::MAX);
         config.priority = config.priority.saturating_add(ahead);

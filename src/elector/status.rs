@@ -41,6 +41,8 @@ impl Elector {
             leader: view.leader,
             leader_ms: view.leader_since.map(since),
             advertised: view.advertised.as_deref().map(str::to_owned),
+            heartbeat_ms: known.as_ref().map(|known| millis(known.heartbeat)),
+            promise_ms: known.as_ref().map(|known| millis(known.promise)),
             health: readiness.health().code().to_owned(),
             ready: readiness.is_ready(),
             unready: readiness.message.map(str::to_owned),

@@ -24,6 +24,11 @@ pub struct CollectiveState {
     pub term: Term,
     /// The leader that is known, this node included.
     pub leader: Option<NodeId>,
+    /// The interval between heartbeats that is in force: the leader may have found a shorter one than
+    /// is configured.
+    pub heartbeat: Duration,
+    /// The promise that goes with it: the longest that work waits after a crash of the leader.
+    pub promise: Duration,
     /// The newest record that this node holds in memory.
     pub record: Option<RecordId>,
     /// The members of that record, this node included if it is one; before the first record those

@@ -1,7 +1,7 @@
 //! What comes again and again while no leader is known: told once, and then counted. A member that
 //! reaches no quorum campaigns many times a second, for as long as it lasts.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::mem::Discriminant;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::log::peer;
 use crate::event::{Event, EventKind, Outcome};
 use crate::message::{Identity, RequestKind};
-use crate::types::{NodeId, Time};
+use crate::types::{ClusterId, GroupId, NodeId, Time};
 
 /// How long what was told counts as known, and how long one count goes on.
 const PERIOD: Duration = Duration::from_secs(60);
@@ -83,12 +83,11 @@ pub(super) enum Told<'a, C> {
 /// Sorts the events of several nodes. `C` is what goes with an event.
 #[derive(Debug)]
 pub(super) struct Repeats<C> {
-    nodes: Vec<Node<C>>,
+    nodes: BTreeMap<(GroupId, NodeId, ClusterId), Node<C>>,
 }
 
 #[derive(Debug)]
 struct Node<C> {
-    who: Arc<Identity>,
     /// What was told or counted, and when it happened last.
     known: Vec<(Sameness, Time)>,
     /// The events of the present election, as long as all of them are known: if it turns out to be
@@ -110,7 +109,7 @@ struct Sameness {
 
 impl<C> Default for Repeats<C> {
     fn default() -> Self {
-        Repeats { nodes: Vec::new() }
+        Repeats { nodes: BTreeMap::new() }
     }
 }
 
@@ -118,31 +117,22 @@ impl<C: Copy> Repeats<C> {
     /// Looks at an event, and tells what there is to tell now. Keeps a copy of what may only repeat
     /// what was told.
     pub(super) fn observe(&mut self, event: &Event, with: C, tell: &mut impl FnMut(Told<'_, C>)) {
-        let at = self.position(&event.who);
-        self.nodes[at].observe(event, with, tell);
+        let Identity { group, node, cluster, .. } = Identity::clone(&event.who);
+        self.nodes
+            .entry((group, node, cluster))
+            .or_insert_with(Node::new)
+            .observe(event, with, tell);
     }
 
     /// Tells what is held back and what was counted.
     pub(super) fn release(&mut self, tell: &mut impl FnMut(Told<'_, C>)) {
-        self.nodes.iter_mut().for_each(|node| node.release(tell));
-    }
-
-    fn position(&mut self, who: &Arc<Identity>) -> usize {
-        let same = |node: &Node<C>| {
-            Arc::ptr_eq(&node.who, who)
-                || (&node.who.cluster, &node.who.group, &node.who.node)
-                    == (&who.cluster, &who.group, &who.node)
-        };
-        self.nodes.iter().position(same).unwrap_or_else(|| {
-            self.nodes.push(Node::new(Arc::clone(who)));
-            self.nodes.len() - 1
-        })
+        self.nodes.values_mut().for_each(|node| node.release(tell));
     }
 }
 
 impl<C: Copy> Node<C> {
-    fn new(who: Arc<Identity>) -> Node<C> {
-        Node { who, known: Vec::new(), held: VecDeque::new(), in_detail: 0, count: None }
+    fn new() -> Node<C> {
+        Node { known: Vec::new(), held: VecDeque::new(), in_detail: 0, count: None }
     }
 
     fn observe(&mut self, event: &Event, with: C, tell: &mut impl FnMut(Told<'_, C>)) {

@@ -18,6 +18,7 @@ pub(super) mod span {
     pub(in crate::telemetry) const PERSIST: &str = "raft.hard_state.persist";
     pub(in crate::telemetry) const LEADERLESS: &str = "raft.leaderless";
     pub(in crate::telemetry) const DETECT: &str = "raft.detect";
+    pub(in crate::telemetry) const LEASE_WAIT: &str = "raft.lease_wait";
     pub(in crate::telemetry) const LEADERSHIP: &str = "raft.leadership";
     pub(in crate::telemetry) const TRANSFER: &str = "raft.transfer";
     pub(in crate::telemetry) const TRANSITION: &str = "raft.transition";

@@ -1,5 +1,8 @@
-//! gRPC: a port of its own, and exactly one HTTP/2 connection to each peer, opened eagerly and kept
-//! up.
+//! gRPC: a port of its own, and exactly one connection to each peer, opened eagerly and kept up.
+//!
+//! Members that reach each other directly agree on plain frames for that connection, with or without
+//! TLS: the same messages without HTTP/2 around them, and a heartbeat in 23 bytes. With an earlier
+//! release, and through a proxy that speaks HTTP/2, each request is a call of gRPC.
 //!
 //! The same port answers `grpc.health.v1.Health`. The services `readiness`, `hustings.v1.Election`
 //! and the empty name are `SERVING` while the member is ready ([`Unready`](super::Unready) lists
@@ -13,7 +16,7 @@
 //!
 //! [`status`] answers people and scripts there.
 //!
-//! The trace context travels as `traceparent` metadata. `tracestate` is ignored: it has no fixed
+//! The trace context travels as `traceparent`. `tracestate` is ignored: it has no fixed
 //! size, and nothing here depends on it.
 
 use std::net::SocketAddr;
@@ -21,7 +24,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::task::JoinSet;
-use tonic::metadata::{Ascii, MetadataValue};
 
 use self::address::Address;
 use self::net::{Listener, Net};
@@ -33,9 +35,11 @@ use crate::types::{NodeId, TraceContext};
 mod address;
 pub(crate) mod codec;
 mod error;
+mod exchange;
+mod frames;
 mod health;
-mod heartbeats;
 mod link;
+mod metered;
 mod names;
 pub(crate) mod net;
 mod peer;
@@ -58,15 +62,6 @@ pub use tls::Tls;
 const TRACEPARENT: &str = "traceparent";
 /// The metadata key of the addresses of members that were added while this node ran.
 const ADDED_PEERS: &str = "hustings-peers";
-
-/// The message, with the addresses of added members.
-fn with_added<T>(message: T, added: Option<MetadataValue<Ascii>>) -> tonic::Request<T> {
-    let mut request = tonic::Request::new(message);
-    if let Some(added) = added {
-        request.metadata_mut().insert(ADDED_PEERS, added);
-    }
-    request
-}
 
 /// Where this node listens and where its peers are.
 #[derive(Debug, Clone)]
@@ -212,7 +207,7 @@ impl Transport for GrpcTransport {
         if let Some(running) = self.running().as_ref()
             && let Some(peer) = running.peers.find(&heartbeat.request().to)
         {
-            peer.send_heartbeat(heartbeat, running.peers.added(), deadline);
+            peer.send_heartbeat(heartbeat, running.peers.added().as_ref(), deadline);
         }
     }
 

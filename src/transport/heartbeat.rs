@@ -1,8 +1,10 @@
 //! A heartbeat that no task waits for.
 
 use std::fmt;
+use std::sync::Arc;
 
 use crate::message::{CallError, Reply, Request};
+use crate::types::Time;
 
 /// A heartbeat on its way, for [`Transport::send_heartbeat`]: its sender hears what became of it.
 ///
@@ -12,21 +14,27 @@ use crate::message::{CallError, Reply, Request};
 /// [`Transport::send_heartbeat`]: super::Transport::send_heartbeat
 pub struct PendingHeartbeat {
     request: Request,
+    /// Until when its answer is of use.
+    until: Time,
     /// `None` once it has heard.
-    sender: Option<Box<dyn HeartbeatSender>>,
+    sender: Option<Arc<dyn HeartbeatSender>>,
 }
 
-/// Whoever has sent a heartbeat.
-pub(crate) trait HeartbeatSender: Send {
-    fn hear(self: Box<Self>, outcome: Result<Reply, CallError>);
+/// Whoever sends heartbeats.
+pub(crate) trait HeartbeatSender: Send + Sync {
+    fn hear(&self, request: &Request, outcome: Result<Reply, CallError>);
 
     /// It did not leave, or its connection ended before an answer came.
-    fn resend(self: Box<Self>, request: Request);
+    fn resend(&self, request: &Request, until: Time);
 }
 
 impl PendingHeartbeat {
-    pub(crate) fn new(request: Request, sender: Box<dyn HeartbeatSender>) -> PendingHeartbeat {
-        PendingHeartbeat { request, sender: Some(sender) }
+    pub(crate) fn new(
+        request: Request,
+        until: Time,
+        sender: Arc<dyn HeartbeatSender>,
+    ) -> PendingHeartbeat {
+        PendingHeartbeat { request, until, sender: Some(sender) }
     }
 
     /// What to send.
@@ -38,7 +46,7 @@ impl PendingHeartbeat {
     /// Tells the sender what became of it.
     pub fn end(mut self, outcome: Result<Reply, CallError>) {
         if let Some(sender) = self.sender.take() {
-            sender.hear(outcome);
+            sender.hear(&self.request, outcome);
         }
     }
 }
@@ -46,7 +54,7 @@ impl PendingHeartbeat {
 impl Drop for PendingHeartbeat {
     fn drop(&mut self) {
         if let Some(sender) = self.sender.take() {
-            sender.resend(self.request.clone());
+            sender.resend(&self.request, self.until);
         }
     }
 }

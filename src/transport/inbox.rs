@@ -5,11 +5,9 @@
 //! member's part of the lane: at most [`OF_ONE_MAX`] requests under one name may wait.
 
 use std::fmt;
-use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
-use std::task::{Context, Poll, ready};
 
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
 use super::{Condition, HandleError, HealthWatch, Reception};
 use crate::clock::Clock;
@@ -19,11 +17,15 @@ use crate::observer::{DriverGauges, Traffic};
 use crate::types::{NodeId, TraceContext};
 
 mod admission;
+mod responder;
 
 pub(crate) use admission::Admission;
 use admission::Lane;
 #[cfg(feature = "grpc")]
 pub(in crate::transport) use admission::RateLimit;
+#[cfg(feature = "grpc")]
+pub(in crate::transport) use responder::Answered;
+pub(crate) use responder::Responder;
 
 /// How many requests of members may wait for the driver before further ones are refused, and how
 /// many changes of connections before a transport waits.
@@ -63,27 +65,7 @@ pub(crate) struct InboundRequest {
     pub(crate) context: TraceContext,
     /// The sender, if the transport has authenticated it.
     pub(crate) peer: Option<NodeId>,
-    pub(crate) reply: oneshot::Sender<Reply>,
-}
-
-/// A request that was handed over: waits for its reply.
-pub(super) enum Enqueued {
-    /// It was refused at the door. `None` once that was told.
-    Refused(Option<Box<Reply>>),
-    /// The driver has it.
-    Waits(oneshot::Receiver<Reply>),
-}
-
-impl Future for Enqueued {
-    type Output = Result<Reply, HandleError>;
-
-    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let reply = match self.get_mut() {
-            Enqueued::Refused(reply) => reply.take().map(|reply| *reply),
-            Enqueued::Waits(answer) => ready!(Pin::new(answer).poll(context)).ok(),
-        };
-        Poll::Ready(reply.ok_or(HandleError::Unanswered))
-    }
+    pub(crate) reply: Responder,
 }
 
 /// The driver's end of an [`Inbox`].
@@ -178,42 +160,41 @@ impl Inbox {
         context: TraceContext,
         peer: Option<NodeId>,
     ) -> Result<Reply, HandleError> {
-        self.enqueue(request, context, peer)?.await
+        let (reply, answer) = Responder::alone();
+        self.enqueue(request, context, peer, reply);
+        answer.await
     }
 
-    /// Hands over a request. Its reply is waited for apart, so that several can be handed over at
-    /// once.
+    /// Hands over a request, and waits for nothing.
     pub(super) fn enqueue(
         &self,
         request: Request,
         context: TraceContext,
         peer: Option<NodeId>,
-    ) -> Result<Enqueued, HandleError> {
+        reply: Responder,
+    ) {
         let lane = self.admission.lane(&request, peer.as_ref());
         let place = match &lane {
             Lane::Member(waiting) => match waiting.take(OF_ONE_MAX) {
                 true => &self.members,
-                false => return Err(self.turn_away(HandleError::Overloaded)),
+                false => return reply.send(Err(self.turn_away(HandleError::Overloaded))),
             },
             Lane::Unknown => &self.members,
             Lane::Stranger => &self.strangers,
-            Lane::Refused(reply) => {
+            Lane::Refused(refusal) => {
                 self.admission.driver_gauges().count_turned_away();
-                return Ok(Enqueued::Refused(Some(reply.clone())));
+                return reply.send(Ok(Reply::clone(refusal)));
             }
         };
-        let (reply, answer) = oneshot::channel();
-        let sent = place.try_send(InboundRequest { request, context, peer, reply });
-        if let Err(error) = sent {
-            if let Lane::Member(waiting) = &lane {
-                waiting.give_back();
-            }
-            return Err(match error {
-                mpsc::error::TrySendError::Full(_) => self.turn_away(HandleError::Overloaded),
-                mpsc::error::TrySendError::Closed(_) => HandleError::Stopped,
-            });
+        let error = match place.try_reserve() {
+            Ok(room) => return room.send(InboundRequest { request, context, peer, reply }),
+            Err(mpsc::error::TrySendError::Full(())) => self.turn_away(HandleError::Overloaded),
+            Err(mpsc::error::TrySendError::Closed(())) => HandleError::Stopped,
+        };
+        if let Lane::Member(waiting) = &lane {
+            waiting.give_back();
         }
-        Ok(Enqueued::Waits(answer))
+        reply.send(Err(error));
     }
 
     fn turn_away(&self, error: HandleError) -> HandleError {

@@ -73,22 +73,6 @@ pub(super) const REPLY: Message = (
     ],
 );
 
-/// The most heartbeats that one frame carries. With the longest names they are shorter than a frame
-/// may be.
-#[cfg(feature = "grpc")]
-pub(crate) const BATCH_MAX: usize = 256;
-
-#[cfg(feature = "grpc")]
-pub(super) const REQUESTS: Message = ("requests", &[batch("requests", REQUEST.1)]);
-#[cfg(feature = "grpc")]
-pub(super) const REPLIES: Message =
-    ("replies", &[batch("answers", &[message(2, "reply", REPLY.1)])]);
-
-#[cfg(feature = "grpc")]
-const fn batch(name: &'static str, fields: &'static [Field]) -> Field {
-    Field { number: 1, name, count_max: BATCH_MAX, content: Content::Fields(fields) }
-}
-
 const IDENTITY: &[Field] =
     &[name(2, "cluster"), name(4, "group"), name(5, "node"), message(6, "disk", &[])];
 const HOLDER: &[Field] = &[name(1, "node"), message(2, "disk", &[])];

@@ -253,28 +253,6 @@ pub mod reply {
         TimeoutNow(super::TimeoutNowReply),
     }
 }
-/// Heartbeats of any groups, all AppendEntries without a record.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Requests {
-    #[prost(message, repeated, tag = "1")]
-    pub requests: ::prost::alloc::vec::Vec<Request>,
-}
-/// Answers to some of them, in any order.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Replies {
-    #[prost(message, repeated, tag = "1")]
-    pub answers: ::prost::alloc::vec::Vec<Answer>,
-}
-/// The answer to one heartbeat of a call.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Answer {
-    /// Which one it was, counted from 0 at the beginning of the call.
-    #[prost(uint64, tag = "1")]
-    pub place: u64,
-    /// Absent if it will never be answered.
-    #[prost(message, optional, tag = "2")]
-    pub reply: ::core::option::Option<Reply>,
-}
 /// To PreVote and RequestVote.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VoteReply {

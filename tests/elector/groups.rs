@@ -1,10 +1,14 @@
 //! Several groups in one member.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use hustings::elector::{Elector, StartError, balance};
+use hustings::message::{CallError, Reply, Request};
 use hustings::transport::memory::MemoryNetwork;
-use hustings::types::NodeId;
+use hustings::transport::{Inbox, Transport, TransportError};
+use hustings::types::{GroupId, NodeId, TraceContext};
 
 use crate::electors::{builder, node};
 use crate::waiting::{patiently, until};
@@ -100,4 +104,58 @@ async fn groups_that_cannot_be_are_refused() {
     assert!(matches!(refused(&[]).await, StartError::Missing { what: "groups", .. }));
     assert_eq!(refused(&["a", "b", "a"]).await.to_string(), "the group a is named twice");
     assert!(refused(&["a b"]).await.to_string().starts_with("group: "));
+}
+
+/// A transport whose calls are never answered. It notes for each group how many were under way when
+/// that asked last.
+#[derive(Clone, Default)]
+struct Unanswered {
+    under_way: Arc<()>,
+    asked: Arc<Mutex<BTreeMap<GroupId, usize>>>,
+}
+
+impl Transport for Unanswered {
+    async fn start(&self, _: Inbox) -> Result<(), TransportError> {
+        Ok(())
+    }
+    async fn call(
+        &self,
+        request: Request,
+        _: TraceContext,
+        _: Duration,
+    ) -> Result<Reply, CallError> {
+        let call = self.under_way.clone();
+        let group = request.from.group.clone();
+        self.asked.lock().expect("unpoisoned").insert(group, Arc::strong_count(&call));
+        tokio::time::sleep(Duration::from_millis(250)).await;
+        Err(CallError::Timeout)
+    }
+    async fn stop(&self) {}
+}
+
+#[tokio::test]
+async fn many_groups_campaign_by_turns_and_each_has_its_turn() {
+    const MANY: usize = 600;
+    let transport = Unanswered::default();
+    let builder = builder(&MemoryNetwork::new(1), 3, 0).transport(transport.clone());
+    let _electors =
+        builder.start_groups((0..MANY).map(|at| at.to_string())).await.expect("they start");
+    let most = until("each group has asked", || {
+        let asked = transport.asked.lock().expect("unpoisoned");
+        asked.values().copied().max().filter(|_| asked.len() == MANY)
+    })
+    .await;
+    assert!(most < MANY, "{most} calls were under way at once");
+}
+
+#[tokio::test]
+async fn many_groups_send_fewer_heartbeats_unless_a_timing_is_given() {
+    let alone = || Elector::builder().cluster("test").node("a").members(["a"]).volatile();
+    let given = builder(&MemoryNetwork::new(1), 1, 0);
+    for (builder, groups, ms) in [(alone(), 200, 50), (alone(), 401, 150), (given, 401, 100)] {
+        let names = (0..groups).map(|at| at.to_string());
+        let electors = builder.transport(Unanswered::default()).start_groups(names).await;
+        let state = electors.expect("they start")[0].collective_state().await.expect("it runs");
+        assert_eq!((state.heartbeat.as_millis(), state.promise.as_millis()), (ms, 3 * ms));
+    }
 }

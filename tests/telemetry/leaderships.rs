@@ -57,8 +57,14 @@ pub(crate) fn a_leadership_is_told_at_its_end() {
     let election = exported.one("raft.election").span_context.trace_id();
     assert_eq!(leads_to(&leadership), [("elected_by".to_owned(), election)]);
 
-    // The first two tell of exclusivity and of work.
-    let loose = exported.named("raft.transition").split_off(2);
+    // It begins where the time without a leader ends.
+    let wait = exported.one("raft.lease_wait");
+    assert_eq!(wait.start_time, exported.on("a", "raft.leaderless").end_time);
+    assert_eq!(micros(wait.end_time), 250_000);
+    assert_eq!(leads_to(&wait), [("elected_by".to_owned(), election)]);
+
+    // The first tells of work.
+    let loose = exported.named("raft.transition").split_off(1);
     assert_eq!(events(&loose[0]), ["raft.role.changed", "raft.leader.lost"]);
     assert_eq!(
         events(&loose[1]),

@@ -88,6 +88,10 @@ fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io::Result<()
         if let Some(sentence) = last_change(group) {
             writeln!(out, "  {sentence}")?;
         }
+        let pace = group.witness().and_then(|status| status.heartbeat_ms.zip(status.promise_ms));
+        if let Some((heartbeat, promise)) = pace {
+            writeln!(out, "  heartbeats every {heartbeat} ms, promises of {promise} ms")?;
+        }
         writeln!(out)?;
         table(&rows(group), out)?;
         for trouble in troubles(group) {

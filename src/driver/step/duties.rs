@@ -24,9 +24,14 @@ impl GroupMut<'_> {
             });
             return Err(HasLeft);
         }
-        if self.group.notice_pause(now, &mut self.io.out) {
+        let deadline = self.io.deadlines.get(self.group.index);
+        if self.group.notice_pause(now, deadline, &mut self.io.out) {
             self.io.has_paused = true;
             self.process_output(now)?;
+        }
+        if self.group.can_wait() && self.io.calls.are_many() {
+            self.io.deadlines.put_in_line(self.group.index);
+            return Ok(());
         }
         if self.group.drain_expired(now) {
             self.step(Input::DrainExpired)?;

@@ -354,6 +354,14 @@ pub const SPANS: &[Span] = {
             ],
             &[],
         ),
+        span(
+            "raft.lease_wait",
+            Internal,
+            "",
+            "an established leader waited for the end of former leases, dated back",
+            &["raft.election.id"],
+            &["elected_by"],
+        ),
         verdict(
             "raft.leadership.end",
             span(

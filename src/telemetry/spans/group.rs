@@ -10,7 +10,7 @@ use super::calls::{Answer, Calls, Received};
 use super::elections::{Elections, Votes};
 use super::handover::{self, Resignation, Transfer};
 use super::heartbeats::Heartbeats;
-use super::leaderless::{Detection, Leaderless};
+use super::leaderless::{self, Detection, Leaderless};
 use super::records::Replication;
 use super::requests::{Leaving, Requests, verdict_of};
 use super::trace::Trace;
@@ -119,12 +119,7 @@ impl Group {
                 }
                 logged
             }
-            E::BecameExclusive { after } => {
-                if let Some(leadership) = &mut trace.leadership {
-                    leadership.exclusive_after = Some(*after);
-                }
-                trace.note(event)
-            }
+            E::BecameExclusive { after } => leaderless::end_lease_wait(trace, event, *after),
             E::WorkStarted => {
                 if let Some(leadership) = &mut trace.leadership {
                     leadership.begin_work(event.at);
@@ -242,6 +237,7 @@ impl Group {
             return TraceContext::NONE;
         };
         if let Some(leadership) = &mut self.trace.leadership {
+            leadership.established_at = Some(event.at);
             leadership.workless_since = event.at.before(leaderless.unwrap_or_default());
         }
         let began = leaderless.map(|gap| event.at.before(gap)).or(self.leaderless.started());

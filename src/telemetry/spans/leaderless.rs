@@ -1,6 +1,8 @@
-//! The time without a leader: `raft.leaderless`, and `raft.detect` on a node that campaigned.
+//! The time without a leader: `raft.leaderless`, and `raft.detect` on a node that campaigned. And
+//! `raft.lease_wait`, the time with a leader that is not alone yet.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use opentelemetry::trace::SpanKind;
 use opentelemetry::{Array, KeyValue, Value};
@@ -130,6 +132,23 @@ impl Leaderless {
     pub(super) fn forget_detection(&mut self) {
         self.detection = None;
     }
+}
+
+/// This node is exclusive, so long after its election. If it had to wait for that, the wait is a span:
+/// a root, since it is ten times as long as the election, which would be a sliver beside it.
+pub(super) fn end_lease_wait(trace: &mut Trace, event: &Event, after: Duration) -> TraceContext {
+    let Some(leadership) = &mut trace.leadership else { return trace.note(event) };
+    leadership.exclusive_after = Some(after);
+    let Some(since) = leadership.established_at.filter(|since| *since < event.at) else {
+        return trace.note(event);
+    };
+    let mut plan = trace.plan_at(&event.who, since, span::LEASE_WAIT, SpanKind::Internal);
+    plan.attributes.extend(keys::in_term(&event.who, event.term));
+    plan.links.extend(trace.elected_by());
+    let root = trace.tree.root(plan);
+    let logged = trace.note_on(root, event);
+    trace.tree.end(root, event.at);
+    logged
 }
 
 impl Story {

@@ -59,6 +59,7 @@ pub(super) struct Leadership {
     /// The last sign of the leader before, or when this one was established.
     pub(super) workless_since: Time,
     pub(super) workless: Option<Duration>,
+    pub(super) established_at: Option<Time>,
     pub(super) exclusive_after: Option<Duration>,
 }
 
@@ -69,6 +70,7 @@ impl Leadership {
             election,
             workless_since: Time::ZERO,
             workless: None,
+            established_at: None,
             exclusive_after: None,
         }
     }

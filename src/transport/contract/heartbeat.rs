@@ -1,33 +1,34 @@
 //! Heartbeats that no task waits for.
 
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::oneshot;
+use tokio::sync::mpsc;
 
 use super::{Cluster, PATIENCE, Peer, patiently, request, stop, until};
 use crate::message::{CallError, Reply, Request, RequestBody};
 use crate::transport::{HeartbeatSender, PendingHeartbeat, Transport};
-use crate::types::NodeId;
+use crate::types::{NodeId, Time};
 
 /// A heartbeat for [`Transport::send_heartbeat`], and what becomes of it: `None` if it has to be
 /// sent again, by [`Transport::call`].
 pub fn heartbeat(
     request: Request,
 ) -> (PendingHeartbeat, impl Future<Output = Option<Result<Reply, CallError>>> + Send) {
-    let (sender, outcome) = oneshot::channel();
-    let heartbeat = PendingHeartbeat::new(request, Box::new(Sender(sender)));
-    (heartbeat, async { outcome.await.ok() })
+    let (sender, mut outcome) = mpsc::unbounded_channel();
+    let heartbeat = PendingHeartbeat::new(request, Time::NEVER, Arc::new(Sender(sender)));
+    (heartbeat, async move { outcome.recv().await })
 }
 
-struct Sender(oneshot::Sender<Result<Reply, CallError>>);
+struct Sender(mpsc::UnboundedSender<Result<Reply, CallError>>);
 
 impl HeartbeatSender for Sender {
-    fn hear(self: Box<Self>, outcome: Result<Reply, CallError>) {
+    fn hear(&self, _: &Request, outcome: Result<Reply, CallError>) {
         let _ = self.0.send(outcome);
     }
 
-    fn resend(self: Box<Self>, _: Request) {}
+    fn resend(&self, _: &Request, _: Time) {}
 }
 
 /// A heartbeat is answered, or given back; and also one that nobody answers comes to an end: with

@@ -1,10 +1,10 @@
 //! The receiving end of an [`Inbox`], in place of a driver.
 
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
 use crate::message::{Reply, Request};
 use crate::node::Input;
-use crate::transport::inbox::{InboundRequest, Inbox};
+use crate::transport::inbox::{InboundRequest, Inbox, Responder};
 use crate::types::{NodeId, TraceContext};
 
 /// An inbox to start a transport with, and the end that receives from it: for tests of a transport.
@@ -40,13 +40,13 @@ pub struct PendingRequest {
     pub context: TraceContext,
     /// The sender, if the transport has authenticated it.
     pub peer: Option<NodeId>,
-    reply: oneshot::Sender<Reply>,
+    reply: Responder,
 }
 
 impl PendingRequest {
     /// Sends the reply, if the other node still waits for it.
     pub fn answer(self, reply: Reply) {
-        let _ = self.reply.send(reply);
+        self.reply.send(Ok(reply));
     }
 }
 

@@ -3,24 +3,22 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use bytes::Buf as _;
+use bytes::{Buf as _, BufMut};
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
 use super::error::status_of_wire;
-use crate::message::{Replies, Reply, Request, Requests};
+use crate::message::{Reply, Request};
 use crate::wire::{self, WireError, proto};
 
 /// A message that travels.
-pub(in crate::transport::grpc) trait Frame:
-    Sized + Send + 'static
-{
-    fn encode(&self, buffer: &mut EncodeBuf<'_>);
+pub(crate) trait Coded: Sized + Send + 'static {
+    fn encode(&self, buffer: &mut impl BufMut);
     fn decode(bytes: &[u8]) -> Result<Self, WireError>;
 }
 
-impl Frame for Request {
-    fn encode(&self, buffer: &mut EncodeBuf<'_>) {
+impl Coded for Request {
+    fn encode(&self, buffer: &mut impl BufMut) {
         wire::append(&proto::Request::from(self), buffer);
     }
     fn decode(bytes: &[u8]) -> Result<Self, WireError> {
@@ -28,36 +26,12 @@ impl Frame for Request {
     }
 }
 
-impl Frame for Reply {
-    fn encode(&self, buffer: &mut EncodeBuf<'_>) {
+impl Coded for Reply {
+    fn encode(&self, buffer: &mut impl BufMut) {
         wire::append(&proto::Reply::from(self), buffer);
     }
     fn decode(bytes: &[u8]) -> Result<Self, WireError> {
         wire::decode_reply(bytes)
-    }
-}
-
-impl Frame for Requests {
-    fn encode(&self, buffer: &mut EncodeBuf<'_>) {
-        let requests = self.0.iter().map(Into::into).collect();
-        wire::append(&proto::Requests { requests }, buffer);
-    }
-    fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        wire::decode_requests(bytes)
-    }
-}
-
-impl Frame for Replies {
-    fn encode(&self, buffer: &mut EncodeBuf<'_>) {
-        let answer = |(place, reply): &(u64, Option<Reply>)| proto::Answer {
-            place: *place,
-            reply: reply.as_ref().map(Into::into),
-        };
-        let answers = self.0.iter().map(answer).collect();
-        wire::append(&proto::Replies { answers }, buffer);
-    }
-    fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        wire::decode_replies(bytes)
     }
 }
 
@@ -71,7 +45,7 @@ impl<E, D> Default for ElectionCodec<E, D> {
     }
 }
 
-impl<E: Frame, D: Frame> Codec for ElectionCodec<E, D> {
+impl<E: Coded, D: Coded> Codec for ElectionCodec<E, D> {
     type Encode = E;
     type Decode = D;
     type Encoder = Half<E>;
@@ -89,7 +63,7 @@ impl<E: Frame, D: Frame> Codec for ElectionCodec<E, D> {
 #[derive(Debug)]
 pub(in crate::transport::grpc) struct Half<T>(PhantomData<T>);
 
-impl<T: Frame> Encoder for Half<T> {
+impl<T: Coded> Encoder for Half<T> {
     type Item = T;
     type Error = Status;
 
@@ -99,7 +73,7 @@ impl<T: Frame> Encoder for Half<T> {
     }
 }
 
-impl<T: Frame> Decoder for Half<T> {
+impl<T: Coded> Decoder for Half<T> {
     type Item = T;
     type Error = Status;
 

@@ -7,16 +7,16 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready as ready_or_wait};
 use std::time::Duration;
 
+use bytes::BufMut;
 use hyper::body::Incoming;
 use prost::Message;
 use tonic::body::Body;
-use tonic::codec::EncodeBuf;
 use tonic::codegen::http;
 use tonic::codegen::tokio_stream::Stream;
 use tonic::server::{Grpc, ServerStreamingService, UnaryService};
 use tonic::{Request, Response, Status};
 
-use super::codec::{ElectionCodec, Frame};
+use super::codec::{Coded, ElectionCodec};
 use super::service::election_server::SERVICE_NAME;
 use crate::transport::{HealthWatch, Inbox};
 use crate::wire::{self, WireError};
@@ -64,8 +64,8 @@ enum ServingStatus {
     ServiceUnknown = 3,
 }
 
-impl<M: Message + Default + 'static> Frame for M {
-    fn encode(&self, buffer: &mut EncodeBuf<'_>) {
+impl<M: Message + Default + 'static> Coded for M {
+    fn encode(&self, buffer: &mut impl BufMut) {
         // The buffer grows.
         let _ = Message::encode(self, buffer);
     }
@@ -92,7 +92,7 @@ pub(super) async fn answer(inbox: Inbox, request: http::Request<Incoming>) -> ht
     }
 }
 
-fn grpc<E: Frame, D: Frame>() -> Grpc<ElectionCodec<E, D>> {
+fn grpc<E: Coded, D: Coded>() -> Grpc<ElectionCodec<E, D>> {
     Grpc::new(ElectionCodec::default()).max_decoding_message_size(REQUEST_LEN_MAX)
 }
 

@@ -1,20 +1,19 @@
-//! One HTTP/2 connection to one peer, whose end is noticed also while it is idle.
+//! One connection to one peer, whose end is noticed also while it is idle. It carries plain frames
+//! where the peer knows them, and else gRPC.
 
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::io;
 use std::net::SocketAddr;
-use std::pin::{Pin, pin};
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use hyper::Uri;
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tonic::body::Body;
@@ -22,24 +21,21 @@ use tonic::codegen::{Service, http};
 use tonic::metadata::{Ascii, MetadataValue};
 
 use super::address::Address;
-use super::error::tls_failure;
-use super::heartbeats::Heartbeats;
-use super::net::{Net, Stream};
+use super::error::{call_error, tls_failure};
+use super::exchange::Exchange;
+use super::frames::{ACCEPT, Framed, OFFER};
+use super::metered::{Activity, MeteredStream};
+use super::net::Net;
 use super::security::Security;
 use super::service::election_client::ElectionClient;
-use crate::observer::{PeerCause, Traffic};
-use crate::transport::PendingHeartbeat;
-use crate::types::{NodeId, nanos};
+use super::{ADDED_PEERS, TRACEPARENT};
+use crate::message::{CallError, Reply, Request, RequestKind};
+use crate::observer::Traffic;
+use crate::types::{NodeId, TraceContext};
 use crate::wire::FRAME_LEN_MAX;
 
-/// How many round trips a peer may take until it speaks HTTP/2, once it has taken one to connect.
+/// How many round trips a peer may take until it speaks, once it has taken one to connect.
 const GREETING_ROUND_TRIPS: u32 = 6;
-/// How many answers in a row may be none of the protocol, before the peer is taken for another
-/// program.
-const STRANGE_MAX: u32 = 8;
-
-/// The generated client on one connection.
-pub(super) type Client = ElectionClient<Channel>;
 
 /// Whom to connect to, and how.
 #[derive(Debug, Clone)]
@@ -55,34 +51,67 @@ pub(super) struct Target {
 pub(super) struct Link {
     pub(super) connection: Connection,
     pub(super) path: Path,
-    ended: oneshot::Receiver<Option<hyper::Error>>,
+    ended: Ended,
     _tasks: ConnectionTasks,
 }
+
+/// The end of a connection, with what HTTP/2 says of it.
+type Ended = oneshot::Receiver<Option<hyper::Error>>;
 
 /// What calls need of a connection.
 #[derive(Debug, Clone)]
 pub(super) struct Connection {
-    pub(super) client: Client,
+    pub(super) protocol: Protocol,
     pub(super) activity: Arc<Activity>,
-    pub(super) heartbeats: Heartbeats,
-    spawner: Spawner,
 }
 
-impl Connection {
-    /// Sends a heartbeat on the one call for them. Opens that call if there is none, and drops the
-    /// heartbeat.
-    pub(super) fn send_heartbeat(
-        &self,
-        heartbeat: PendingHeartbeat,
+/// What is spoken on a connection.
+#[derive(Debug, Clone)]
+pub(super) enum Protocol {
+    Frames(Exchange),
+    Grpc(Box<ElectionClient<Channel>>),
+}
+
+impl Protocol {
+    /// Asks, and waits for the answer for as long as it is polled.
+    pub(super) async fn call(
+        self,
+        request: Request,
+        context: TraceContext,
         added: Option<MetadataValue<Ascii>>,
-        deadline: Duration,
-    ) {
-        if self.heartbeats.send(heartbeat, added.as_ref(), deadline) {
-            self.activity.note_asked();
-        } else if let Some(call) = self.heartbeats.open(self.client.clone(), added) {
-            self.spawner.spawn(call);
+    ) -> Result<Reply, CallError> {
+        match self {
+            Protocol::Frames(exchange) => exchange.call(&request, context, added.as_ref()).await,
+            // Its future has some kilobytes, which every other call would carry along.
+            Protocol::Grpc(client) => {
+                Box::pin(call_by_grpc(*client, request, context, added)).await
+            }
         }
     }
+}
+
+async fn call_by_grpc(
+    mut client: ElectionClient<Channel>,
+    request: Request,
+    context: TraceContext,
+    added: Option<MetadataValue<Ascii>>,
+) -> Result<Reply, CallError> {
+    let kind = request.body.kind();
+    let mut request = tonic::Request::new(request);
+    let traceparent = context.to_traceparent().and_then(|text| text.try_into().ok());
+    for (key, value) in [(ADDED_PEERS, added), (TRACEPARENT, traceparent)] {
+        if let Some(value) = value {
+            request.metadata_mut().insert(key, value);
+        }
+    }
+    let reply = match kind {
+        RequestKind::PreVote => client.pre_vote(request).await,
+        RequestKind::RequestVote => client.request_vote(request).await,
+        RequestKind::AppendEntries => client.append_entries(request).await,
+        RequestKind::TimeoutNow => client.timeout_now(request).await,
+        RequestKind::Resign => client.resign(request).await,
+    };
+    reply.map(tonic::Response::into_inner).map_err(|status| call_error(&status))
 }
 
 /// Where a connection leads, and how long it took to make: some round trips.
@@ -93,8 +122,8 @@ pub(super) struct Path {
 }
 
 impl Link {
-    /// Connects to that address, and waits until the peer has spoken HTTP/2: a proxy that accepts
-    /// and closes, or a process that has stopped, is no connection. A peer that is far away has
+    /// Connects to that address, and waits until the peer has spoken: a proxy that accepts and
+    /// closes, or a process that has stopped, is no connection. A peer that is far away has
     /// longer than `limit` to speak, for it has shown that it is there.
     pub(super) async fn connect(
         to: &Target,
@@ -102,14 +131,16 @@ impl Link {
         limit: Duration,
         traffic: Arc<Traffic>,
     ) -> io::Result<Link> {
-        let begun = Instant::now();
-        let stream = within(limit, to.net.connect(address)).await?;
-        let round_trip = begun.elapsed();
-        let rest = limit.saturating_sub(round_trip).max(round_trip * GREETING_ROUND_TRIPS);
-        let (client, activity, ended, tasks) = within(rest, greet(to, stream, traffic)).await?;
+        let (begun, tasks) = (Instant::now(), ConnectionTasks::new());
+        let opened = Opened::to(to, address, limit, &traffic).await?;
+        let (connection, ended) = match by(opened.until, opened.offer_frames(&tasks)).await? {
+            Some(accepted) => accepted,
+            None => {
+                let opened = Opened::to(to, address, limit, &traffic).await?;
+                by(opened.until, opened.speak_grpc(&to.address, &tasks)).await?
+            }
+        };
         let path = Path { address, took: begun.elapsed() };
-        let (heartbeats, spawner) = (Heartbeats::new(activity.clone()), tasks.spawner());
-        let connection = Connection { client, activity, heartbeats, spawner };
         Ok(Link { connection, path, ended, _tasks: tasks })
     }
 
@@ -119,44 +150,90 @@ impl Link {
     }
 }
 
-async fn within<T>(limit: Duration, what: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    tokio::time::timeout(limit, what)
+async fn by<T>(until: Instant, what: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    tokio::time::timeout_at(until, what)
         .await
         .unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "no answer")))
 }
 
-type Greeted = (Client, Arc<Activity>, oneshot::Receiver<Option<hyper::Error>>, ConnectionTasks);
-
-async fn greet(to: &Target, stream: Stream, traffic: Arc<Traffic>) -> io::Result<Greeted> {
-    let Target { node, address, security, .. } = to;
-    stream.set_nodelay()?;
-    let stream = security.connect(stream, address, node).await?;
-    let activity = Arc::new(Activity::new());
-    let tasks = ConnectionTasks::new();
-    let stream = TokioIo::new(MeteredStream::new(stream, activity.clone(), traffic));
-    let (sender, connection) =
-        Builder::new(tasks.spawner()).handshake(stream).await.map_err(io::Error::other)?;
-    let (over, mut ended) = oneshot::channel();
-    tasks.spawner().spawn(async move {
-        let _ = over.send(connection.await.err());
-    });
-    tokio::select! {
-        biased;
-        () = activity.first.notified() => {}
-        cause = &mut ended => return Err(never_spoke(cause.ok().flatten())),
-    }
-    let origin: Uri =
-        format!("http://{}", address.authority()).parse().map_err(io::Error::other)?;
-    let client = ElectionClient::with_origin(Channel { sender }, origin)
-        .max_decoding_message_size(FRAME_LEN_MAX);
-    Ok((client, activity, ended, tasks))
+/// A connection on which nothing was said yet, but for the handshake of TLS.
+struct Opened {
+    stream: MeteredStream,
+    activity: Arc<Activity>,
+    /// When the peer must have spoken.
+    until: Instant,
 }
 
-/// Closed before it spoke HTTP/2. Who refuses a certificate says so only then.
-fn never_spoke(cause: Option<hyper::Error>) -> io::Error {
+impl Opened {
+    async fn to(
+        to: &Target,
+        address: SocketAddr,
+        limit: Duration,
+        traffic: &Arc<Traffic>,
+    ) -> io::Result<Opened> {
+        let begun = Instant::now();
+        let stream = by(begun + limit, to.net.connect(address)).await?;
+        let until = begun + limit.max(begun.elapsed() * (1 + GREETING_ROUND_TRIPS));
+        stream.set_nodelay()?;
+        let stream = by(until, to.security.connect(stream, &to.address, &to.node)).await?;
+        let activity = Arc::new(Activity::new());
+        let stream = MeteredStream::new(stream, activity.clone(), traffic.clone());
+        Ok(Opened { stream, activity, until })
+    }
+
+    /// `None` if the peer answers with something else.
+    async fn offer_frames(
+        self,
+        tasks: &ConnectionTasks,
+    ) -> io::Result<Option<(Connection, Ended)>> {
+        let Opened { stream, activity, .. } = self;
+        let mut framed = Framed::new(stream);
+        framed.outgoing.extend(OFFER);
+        // If it cannot be written, what is read says why.
+        let _ = poll_fn(|context| framed.poll_flush(context)).await;
+        if !framed.begins_with(ACCEPT).await.map_err(|cause| never_spoke(Some(cause)))? {
+            return Ok(None);
+        }
+        let (exchange, carrying) = Exchange::on(framed, activity.clone());
+        let (over, ended) = oneshot::channel();
+        tasks.spawner().spawn(async move {
+            carrying.await;
+            drop(over);
+        });
+        Ok(Some((Connection { protocol: Protocol::Frames(exchange), activity }, ended)))
+    }
+
+    async fn speak_grpc(
+        self,
+        address: &Address,
+        tasks: &ConnectionTasks,
+    ) -> io::Result<(Connection, Ended)> {
+        let Opened { stream, activity, .. } = self;
+        let builder = Builder::new(tasks.spawner());
+        let (sender, connection) =
+            builder.handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+        let (over, mut ended) = oneshot::channel();
+        tasks.spawner().spawn(async move {
+            let _ = over.send(connection.await.err());
+        });
+        tokio::select! {
+            biased;
+            () = activity.first.notified() => {}
+            cause = &mut ended => return Err(never_spoke(cause.ok().flatten())),
+        }
+        let origin: Uri =
+            format!("http://{}", address.authority()).parse().map_err(io::Error::other)?;
+        let client = ElectionClient::with_origin(Channel { sender }, origin)
+            .max_decoding_message_size(FRAME_LEN_MAX);
+        Ok((Connection { protocol: Protocol::Grpc(Box::new(client)), activity }, ended))
+    }
+}
+
+/// Closed before it spoke. Who refuses a certificate says so only then.
+fn never_spoke(cause: Option<impl std::error::Error + 'static>) -> io::Error {
     match cause.and_then(|cause| tls_failure(&cause)) {
         Some(failure) => failure,
-        None => io::Error::new(io::ErrorKind::ConnectionReset, "closed before it spoke HTTP/2"),
+        None => io::Error::new(io::ErrorKind::ConnectionReset, "closed before it spoke"),
     }
 }
 
@@ -177,168 +254,6 @@ impl Service<http::Request<Body>> for Channel {
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         Box::pin(self.sender.send_request(request))
-    }
-}
-
-/// What is known of who is at the other end of a connection.
-#[derive(Debug)]
-pub(super) struct Activity {
-    since: Instant,
-    /// Whether anything was heard.
-    heard: AtomicBool,
-    /// When the first question left that nothing was heard after, in nanoseconds after `since`; 0
-    /// without one.
-    asked: AtomicU64,
-    /// How many answers in a row were not those of the peer.
-    strange: AtomicU32,
-    /// Whether the peer has answered.
-    is_peer: AtomicBool,
-    /// Notified once, at the first bytes.
-    first: Notify,
-}
-
-impl Activity {
-    pub(super) fn new() -> Activity {
-        Activity {
-            since: Instant::now(),
-            heard: AtomicBool::new(false),
-            asked: AtomicU64::new(0),
-            strange: AtomicU32::new(0),
-            is_peer: AtomicBool::new(false),
-            first: Notify::new(),
-        }
-    }
-
-    /// Whether anything was heard at all.
-    pub(super) fn is_heard(&self) -> bool {
-        self.heard.load(Ordering::Relaxed)
-    }
-
-    /// For how long a question has waited while nothing was heard.
-    pub(super) fn silence(&self) -> Duration {
-        match self.asked.load(Ordering::Relaxed) {
-            0 => Duration::ZERO,
-            at => self.since.elapsed().saturating_sub(Duration::from_nanos(at)),
-        }
-    }
-
-    /// A question leaves.
-    pub(super) fn note_asked(&self) {
-        let now = nanos(self.since.elapsed()).max(1);
-        let _ = self.asked.compare_exchange(0, now, Ordering::Relaxed, Ordering::Relaxed);
-    }
-
-    /// Something was heard.
-    pub(super) fn note_heard(&self) {
-        self.asked.store(0, Ordering::Relaxed);
-        if !self.heard.swap(true, Ordering::Relaxed) {
-            self.first.notify_one();
-        }
-    }
-
-    /// Somebody has answered: the peer, or whom `stranger` describes.
-    pub(super) fn judge(&self, stranger: Option<&PeerCause>) {
-        if stranger.is_some() {
-            self.strange.store(STRANGE_MAX, Ordering::Relaxed);
-        } else {
-            self.strange.store(0, Ordering::Relaxed);
-            self.is_peer.store(true, Ordering::Relaxed);
-        }
-    }
-
-    /// Whether the peer is there, as its answers have shown.
-    pub(super) fn is_peer(&self) -> bool {
-        self.is_peer.load(Ordering::Relaxed) && !self.is_stranger()
-    }
-
-    /// What answered does not speak the protocol, or not all of it: a later release may know more.
-    pub(super) fn note_strange(&self) {
-        self.strange.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// Whether somebody else is there than the peer.
-    pub(super) fn is_stranger(&self) -> bool {
-        self.strange.load(Ordering::Relaxed) >= STRANGE_MAX
-    }
-}
-
-/// How many bytes are read before other tasks have a turn: the frames of HTTP/2 in them may cost
-/// far more than a copy.
-const READ_AT_ONCE: usize = 2 * 1024;
-
-/// A stream that notes when something was read, and counts the bytes that pass.
-#[derive(Debug)]
-pub(super) struct MeteredStream<S> {
-    stream: S,
-    activity: Arc<Activity>,
-    traffic: Arc<Traffic>,
-    /// The next read waits for its turn.
-    has_read: bool,
-}
-
-impl<S> MeteredStream<S> {
-    pub(super) fn new(stream: S, activity: Arc<Activity>, traffic: Arc<Traffic>) -> Self {
-        MeteredStream { stream, activity, traffic, has_read: false }
-    }
-
-    fn written(&self, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        if let Poll::Ready(Ok(len)) = &result {
-            self.traffic.count_sent(*len);
-        }
-        result
-    }
-}
-
-impl<S: AsyncRead + Unpin> AsyncRead for MeteredStream<S> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        if std::mem::take(&mut self.has_read) {
-            // Wakes this task once the sockets of others were looked at, too.
-            let _ = pin!(tokio::task::yield_now()).poll(cx);
-            return Poll::Pending;
-        }
-        let room = buf.remaining().min(READ_AT_ONCE);
-        let mut part = ReadBuf::new(buf.initialize_unfilled_to(room));
-        ready!(Pin::new(&mut self.stream).poll_read(cx, &mut part))?;
-        let read = part.filled().len();
-        buf.advance(read);
-        if read > 0 {
-            self.has_read = read == READ_AT_ONCE;
-            self.activity.note_heard();
-            self.traffic.count_received(read);
-        }
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for MeteredStream<S> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write(cx, buf);
-        self.written(written)
-    }
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, bufs);
-        self.written(written)
-    }
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
-    }
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::IpAddr;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -10,12 +11,12 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tonic::metadata::{Ascii, MetadataValue};
 
-use super::error::{call_error, connect_error};
-use super::link::{Activity, Connection, Link, Path, Target};
+use super::error::connect_error;
+use super::link::{Connection, Link, Path, Protocol, Target};
+use super::metered::Activity;
 use super::names::Names;
 use super::race;
-use super::{TRACEPARENT, with_added};
-use crate::message::{CallError, Reply, Request, RequestKind};
+use crate::message::{CallError, Reply, Request};
 use crate::observer::{PeerCause, Traffic};
 use crate::transport::{Inbox, PendingHeartbeat};
 use crate::types::TraceContext;
@@ -139,24 +140,9 @@ impl Peer {
         added: Option<MetadataValue<Ascii>>,
         deadline: Duration,
     ) -> Result<Reply, CallError> {
-        let Connection { mut client, activity, .. } = self.connection()?;
-        let (kind, asker) = (request.body.kind(), request.from.clone());
-        let mut request = with_added(request, added);
-        let traceparent =
-            context.to_traceparent().and_then(|text| MetadataValue::<Ascii>::try_from(text).ok());
-        if let Some(traceparent) = traceparent {
-            request.metadata_mut().insert(TRACEPARENT, traceparent);
-        }
-        let call = async {
-            let reply = match kind {
-                RequestKind::PreVote => client.pre_vote(request).await,
-                RequestKind::RequestVote => client.request_vote(request).await,
-                RequestKind::AppendEntries => client.append_entries(request).await,
-                RequestKind::TimeoutNow => client.timeout_now(request).await,
-                RequestKind::Resign => client.resign(request).await,
-            };
-            reply.map(tonic::Response::into_inner).map_err(|status| call_error(&status))
-        };
+        let Connection { protocol, activity } = self.connection()?;
+        let asker = request.from.clone();
+        let call = pin!(protocol.call(request, context, added));
         let reply = self.answer(call, &activity, deadline).await?;
         // Whoever has answered may be another node than the one that was asked.
         let stranger = PeerCause::of_stranger(&asker, &self.to.node, &reply.from);
@@ -167,31 +153,36 @@ impl Peer {
         Ok(reply)
     }
 
-    /// Sends a heartbeat, if there is a connection and a call on it for heartbeats. Else it is
-    /// dropped: whoever sent it asks by [`Peer::call`].
+    /// Sends a heartbeat. Where gRPC is spoken it is dropped: whoever sent it asks by
+    /// [`Peer::call`].
     pub(super) fn send_heartbeat(
         &self,
         heartbeat: PendingHeartbeat,
-        added: Option<MetadataValue<Ascii>>,
+        added: Option<&MetadataValue<Ascii>>,
         deadline: Duration,
     ) {
-        let State::Up(connection) = &*self.lock() else { return };
-        connection.send_heartbeat(heartbeat, added, deadline);
-        let activity = &connection.activity;
+        let state = self.lock();
+        let Connection { protocol, activity } = match &*state {
+            State::Up(connection) => connection,
+            State::Down(error) => return heartbeat.end(Err(error.clone())),
+        };
+        let Protocol::Frames(exchange) = protocol else { return };
+        let now = Instant::now();
+        activity.note_asked(now);
+        exchange.send_heartbeat(heartbeat, added, (now, deadline));
         // Nobody waits for this one: the next finds what has become of those before.
-        if activity.is_stranger() || activity.silence() > deadline / PATIENCE {
+        if activity.is_stranger() || activity.silence(now) > deadline / PATIENCE {
             self.doubt.notify_one();
         }
     }
 
     async fn answer(
         &self,
-        call: impl Future<Output = Result<Reply, CallError>>,
+        mut call: Pin<&mut impl Future<Output = Result<Reply, CallError>>>,
         activity: &Activity,
         deadline: Duration,
     ) -> Result<Reply, CallError> {
-        activity.note_asked();
-        let mut call = std::pin::pin!(call);
+        activity.note_asked(Instant::now());
         // A machine that vanished sends no end of file, and its successor may have another address.
         // A question may be listened for longer than its answer is of use.
         let patience = deadline / PATIENCE;
@@ -239,7 +230,7 @@ impl Peer {
         let useless = async {
             loop {
                 self.doubt.notified().await;
-                if activity.is_stranger() || activity.silence() > patience {
+                if activity.is_stranger() || activity.silence(Instant::now()) > patience {
                     break;
                 }
             }
@@ -260,11 +251,15 @@ impl Peer {
     async fn reconnect(&self, path: Path, traffic: &Arc<Traffic>) -> io::Result<Link> {
         let patience = self.backoff_max.max(Duration::from_millis(50)).max(path.took * 2);
         let limit = Instant::now() + patience;
+        let mut was_cut = false;
         loop {
             let rest = limit.saturating_duration_since(Instant::now());
             match Link::connect(&self.to, path.address, rest, traffic.clone()).await {
                 Err(error) if is_cut(&error) && Instant::now() < limit => {
-                    tokio::time::sleep(BACKOFF_MIN).await;
+                    // As a rule the listener has just closed, and the next one is refused.
+                    if std::mem::replace(&mut was_cut, true) {
+                        tokio::time::sleep(BACKOFF_MIN).await;
+                    }
                 }
                 done => return done,
             }

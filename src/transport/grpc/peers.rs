@@ -24,7 +24,7 @@ use crate::transport::{AddressRule, Inbox, TransportError};
 use crate::types::NodeId;
 
 /// How long the list of added members may be that goes with each request, in bytes.
-const ADDED_LEN_MAX: usize = 4096;
+pub(super) const ADDED_LEN_MAX: usize = 4096;
 
 /// The context that all connections of this node share.
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 
 mod bodies;
 mod connections;
-mod heartbeats;
+mod exchange;
 mod refused;
 mod standing;
 mod turns;
@@ -14,29 +14,30 @@ use hyper::body::Incoming;
 use hyper::server::conn::http2::Builder;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use tonic::Status;
 use tonic::codegen::{Service as _, http};
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
-use tonic::{Status, Streaming};
 
 use self::connections::Connections;
-use self::heartbeats::Answers;
 use self::standing::{Port, Standing};
 use self::turns::Turns;
 use super::error::status_of_handle;
-use super::link::{Activity, ConnectionTasks, MeteredStream, Spawner};
+use super::frames::{Framed, OFFER};
+use super::link::{ConnectionTasks, Spawner};
+use super::metered::{Activity, MeteredStream};
 use super::net::{Listener, Stream};
 use super::peers::Peers;
 use super::security::{Caller, Rights};
 use super::service::election_server::{Election, ElectionServer};
 use super::{ADDED_PEERS, TRACEPARENT};
 use super::{health, status};
-use crate::message::{Reason, Reply, Request, RequestKind, Requests, Verdict};
+use crate::message::{Reason, Reply, Request, RequestKind, Verdict};
 use crate::transport::inbox::RateLimit;
 use crate::transport::{HandleError, Inbox};
 use crate::types::{NodeId, TraceContext};
 use crate::wire::FRAME_LEN_MAX;
 
-/// How long a connection may say nothing at all.
+/// How long a connection may take for the handshake of TLS, and then to say what it speaks.
 const GREETING_MAX: Duration = Duration::from_secs(2);
 /// How often a connection is asked whether it is still there.
 const KEEPALIVE: Duration = Duration::from_secs(20);
@@ -107,28 +108,32 @@ async fn connection(
         if let Some(is_member) = peers.list(&caller) {
             standing.set_member(is_member);
         }
-        let tasks = ConnectionTasks::new();
-        let traffic = inbox.traffic().clone();
-        let stream = TokioIo::new(MeteredStream::new(stream, activity.clone(), traffic));
-        let executor = InTurns { spawner: tasks.spawner(), standing: standing.clone() };
-        let service = Calls::new(inbox, peers, caller, standing.clone());
-        let service = service_fn(move |request| service.clone().answer(request));
-        let serving = Builder::new(executor)
-            .timer(TokioTimer::new())
-            .keep_alive_interval(KEEPALIVE)
-            .keep_alive_timeout(KEEPALIVE)
-            .max_concurrent_streams(STREAMS_MAX)
-            .initial_stream_window_size(STREAM_WINDOW)
-            .initial_connection_window_size(CONNECTION_WINDOW)
-            .max_header_list_size(HEADERS_LEN_MAX)
-            .serve_connection(stream, service);
-        let mut serving = std::pin::pin!(serving);
-        let greeted = tokio::time::timeout(GREETING_MAX, &mut serving).await;
-        if greeted.is_err() && activity.is_heard() {
-            let _ = serving.await;
+        let mut framed = Framed::new(MeteredStream::new(stream, activity, inbox.traffic().clone()));
+        let session = Session { inbox, peers, caller, refusals: Mutex::default() };
+        match tokio::time::timeout(GREETING_MAX, framed.begins_with(OFFER)).await {
+            Ok(Ok(true)) => exchange::serve(framed, session, standing.clone()).await,
+            Ok(Ok(false)) => serve_grpc(framed.into_stream(), session, standing.clone()).await,
+            Ok(Err(_)) | Err(_) => {}
         }
     };
     standing.run(serving).await;
+}
+
+async fn serve_grpc(stream: MeteredStream, session: Session, standing: Arc<Standing>) {
+    let tasks = ConnectionTasks::new();
+    let executor = InTurns { spawner: tasks.spawner(), standing: standing.clone() };
+    let service = Calls::new(session, standing);
+    let service = service_fn(move |request| service.clone().answer(request));
+    let serving = Builder::new(executor)
+        .timer(TokioTimer::new())
+        .keep_alive_interval(KEEPALIVE)
+        .keep_alive_timeout(KEEPALIVE)
+        .max_concurrent_streams(STREAMS_MAX)
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_header_list_size(HEADERS_LEN_MAX)
+        .serve_connection(TokioIo::new(stream), service);
+    let _ = serving.await;
 }
 
 /// Runs the tasks of a connection in its turns.
@@ -161,11 +166,11 @@ struct Calls {
 }
 
 impl Calls {
-    fn new(inbox: Inbox, peers: Arc<Peers>, caller: Caller, standing: Arc<Standing>) -> Calls {
-        let rights = peers.security().rights(&caller);
-        let session = Session { inbox: inbox.clone(), peers, caller, refusals: Mutex::default() };
-        let election = ElectionServer::new(ElectionService(Arc::new(session)))
-            .max_decoding_message_size(FRAME_LEN_MAX);
+    fn new(session: Session, standing: Arc<Standing>) -> Calls {
+        let (inbox, rights) =
+            (session.inbox.clone(), session.peers.security().rights(&session.caller));
+        let election =
+            ElectionServer::new(ElectionService(session)).max_decoding_message_size(FRAME_LEN_MAX);
         Calls { inbox, rights, election, standing }
     }
 
@@ -187,7 +192,7 @@ impl Calls {
                 } else if status::is_asked(&request) {
                     status::answer(self.inbox, self.rights, request).await
                 } else {
-                    let request = request.map(|body| bodies::Request::new(body, &room));
+                    let request = request.map(|body| bodies::Request::new(body, &self.standing));
                     self.election.call(request).await.unwrap_or_else(|never| match never {})
                 };
                 answer.map(|body| bodies::Answer { body, _room: Some(room) })
@@ -206,7 +211,7 @@ impl Calls {
 }
 
 /// Answers the calls of one connection.
-struct ElectionService(Arc<Session>);
+struct ElectionService(Session);
 
 /// A connection, as its calls see it.
 struct Session {
@@ -301,16 +306,6 @@ impl Election for ElectionService {
         request: tonic::Request<Request>,
     ) -> Result<tonic::Response<Reply>, Status> {
         self.0.ask(request, RequestKind::AppendEntries).await
-    }
-    type HeartbeatsStream = Answers;
-
-    async fn heartbeats(
-        &self,
-        request: tonic::Request<Streaming<Requests>>,
-    ) -> Result<tonic::Response<Answers>, Status> {
-        let added = request.metadata().get(ADDED_PEERS).cloned();
-        let answers = Answers::new(self.0.clone(), request.into_inner(), added);
-        Ok(tonic::Response::new(answers))
     }
     async fn timeout_now(
         &self,

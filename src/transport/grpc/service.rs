@@ -148,31 +148,6 @@ pub mod election_client {
                 .insert(GrpcMethod::new("hustings.v1.Election", "AppendEntries"));
             self.inner.unary(req, path, codec).await
         }
-        /// I lead: heartbeats of all groups, those that are due at once in one frame, and the answers as they are there.
-        pub async fn heartbeats(
-            &mut self,
-            request: impl tonic::IntoStreamingRequest<Message = crate::message::Requests>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<crate::message::Replies>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::transport::grpc::codec::ElectionCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/hustings.v1.Election/Heartbeats",
-            );
-            let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("hustings.v1.Election", "Heartbeats"));
-            self.inner.streaming(req, path, codec).await
-        }
         /// Campaign now.
         pub async fn timeout_now(
             &mut self,
@@ -247,17 +222,6 @@ pub mod election_server {
             &self,
             request: tonic::Request<crate::message::Request>,
         ) -> std::result::Result<tonic::Response<crate::message::Reply>, tonic::Status>;
-        /// Server streaming response type for the Heartbeats method.
-        type HeartbeatsStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<crate::message::Replies, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// I lead: heartbeats of all groups, those that are due at once in one frame, and the answers as they are there.
-        async fn heartbeats(
-            &self,
-            request: tonic::Request<tonic::Streaming<crate::message::Requests>>,
-        ) -> std::result::Result<tonic::Response<Self::HeartbeatsStream>, tonic::Status>;
         /// Campaign now.
         async fn timeout_now(
             &self,
@@ -477,54 +441,6 @@ pub mod election_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/hustings.v1.Election/Heartbeats" => {
-                    #[allow(non_camel_case_types)]
-                    struct HeartbeatsSvc<T: Election>(pub Arc<T>);
-                    impl<
-                        T: Election,
-                    > tonic::server::StreamingService<crate::message::Requests>
-                    for HeartbeatsSvc<T> {
-                        type Response = crate::message::Replies;
-                        type ResponseStream = T::HeartbeatsStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<
-                                tonic::Streaming<crate::message::Requests>,
-                            >,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Election>::heartbeats(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = HeartbeatsSvc(inner);
-                        let codec = crate::transport::grpc::codec::ElectionCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -1,7 +1,7 @@
 //! Which requests reach the core: decided by a few comparisons, so that a flood of foreign requests
 //! costs next to nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -29,9 +29,11 @@ pub(crate) struct Admission {
 
 #[derive(Debug, Default)]
 struct Known {
-    groups: BTreeMap<GroupId, Served>,
-    /// The members of all groups.
-    members: BTreeMap<NodeId, Waiting>,
+    groups: HashMap<GroupId, Served>,
+    /// Who answers for groups that are not here: the first one.
+    first: Option<Arc<Identity>>,
+    /// The members of all groups, and of how many each is one.
+    members: BTreeMap<NodeId, (Waiting, usize)>,
     /// Foreign nodes that were let in, and when.
     foreign: BTreeMap<NodeId, Time>,
     strangers: RateLimit,
@@ -127,20 +129,23 @@ impl Admission {
     /// Serves a group.
     pub(crate) fn serve(&self, who: &Identity) {
         let served = Served { who: Arc::new(stranger_s_view(who)), members: Vec::new() };
-        self.known().groups.insert(who.group.clone(), served);
+        let mut known = self.known();
+        known.first.get_or_insert_with(|| served.who.clone());
+        known.groups.insert(who.group.clone(), served);
     }
 
     /// Takes the nodes that the newest record of a group lists.
     pub(crate) fn list<'a>(&self, group: &GroupId, members: impl Iterator<Item = &'a NodeId>) {
         let known = &mut *self.known();
-        if let Some(served) = known.groups.get_mut(group) {
-            served.members = members.cloned().collect();
+        let Some(served) = known.groups.get_mut(group) else { return };
+        let before = std::mem::replace(&mut served.members, members.cloned().collect());
+        for member in &served.members {
+            known.members.entry(member.clone()).or_default().1 += 1;
         }
-        let mut before = std::mem::take(&mut known.members);
-        for member in known.groups.values().flat_map(|served| &served.members) {
-            let waiting = || before.remove(member).unwrap_or_default();
-            known.members.entry(member.clone()).or_insert_with(waiting);
+        for member in before {
+            known.members.entry(member).and_modify(|(_, groups)| *groups -= 1);
         }
+        known.members.retain(|_, (_, groups)| *groups > 0);
     }
 
     /// Whether a record lists that node. Without a driver there is none, and anybody may be.
@@ -152,7 +157,7 @@ impl Admission {
 
     /// The driver has taken a request of that node: it waits no longer.
     pub(crate) fn release(&self, node: &NodeId) {
-        if let Some(waiting) = self.known().members.get(node) {
+        if let Some((waiting, _)) = self.known().members.get(node) {
             waiting.give_back();
         }
     }
@@ -160,7 +165,7 @@ impl Admission {
     /// The lane of a request. `peer`: the sender, if the transport has authenticated it.
     pub(super) fn lane(&self, request: &Request, peer: Option<&NodeId>) -> Lane {
         let mut known = self.known();
-        let Some(any) = known.groups.values().next().map(|served| &served.who) else {
+        let Some(any) = &known.first else {
             return Lane::Unknown;
         };
         let from = &request.from;
@@ -175,7 +180,7 @@ impl Admission {
         }
         let honest = peer.is_none_or(|peer| *peer == from.node);
         match known.members.get(&from.node).filter(|_| honest) {
-            Some(waiting) => Lane::Member(waiting.clone()),
+            Some((waiting, _)) => Lane::Member(waiting.clone()),
             None => {
                 let who = any.clone();
                 match known.strangers.allows(self.clock.now(), STRANGERS_PER_SECOND) {

@@ -51,17 +51,20 @@ pub enum Plan {
     Resets,
     /// Connects, greets and leaves, again and again.
     Handshakes,
+    /// Agrees on plain frames, and sends one that never ends, or nonsense without reading the answers.
+    Frames,
 }
 
 impl Plan {
     /// All of them.
-    pub const ALL: [Plan; 10] = [
+    pub const ALL: [Plan; 11] = [
         Plan::HalfOpen,
         Plan::Greeted,
         Plan::Bodies,
         Plan::SlowReader,
         Plan::Resets,
         Plan::Handshakes,
+        Plan::Frames,
         Plan::Flood,
         Plan::Record,
         Plan::Terms,
@@ -81,6 +84,7 @@ impl Plan {
             Plan::SlowReader => "slow-reader",
             Plan::Resets => "resets",
             Plan::Handshakes => "handshakes",
+            Plan::Frames => "frames",
         }
     }
 }

@@ -392,6 +392,7 @@ async fn status_shows_who_leads_and_who_does_not_answer() {
         assert!(began.elapsed() < Duration::from_secs(30), "{out}");
     };
     assert!(out.starts_with("planner/main: n1 leads term "), "{out}");
+    assert!(out.contains("\n  heartbeats every "), "{out}");
     assert!(out.contains("won 2 of 3") || out.contains("won 3 of 3"), "{out}");
     for (node, address) in ["n0", "n1", "n2"].iter().zip(&addresses) {
         let row = out.lines().find(|line| line.trim_start().starts_with(node)).expect("a row");

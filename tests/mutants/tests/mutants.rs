@@ -215,7 +215,7 @@ stack! {
     a_drain_limit_that_is_ignored: DrainLimitIgnored, 300, ["E11"];
     an_end_of_work_that_is_not_told: WorkEndNotTold, 300, ["E12"];
     a_resignation_that_is_not_answered: ResignNotAnswered, 300, ["bounded"];
-    calls_that_are_never_forgotten: CallsNeverForgotten, 300, ["V1", "E12"];
+    calls_that_are_never_forgotten: CallsNeverForgotten, 300, ["V1", "E12", "readiness"];
     a_listener_that_is_left_open: ListenerLeftOpen, 300, ["shutdown"];
     a_storage_that_is_not_awaited: StorageNotAwaited, 300, ["shutdown"];
     an_end_that_is_not_told: EndNotTold, 300, ["shutdown"];

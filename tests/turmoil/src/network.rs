@@ -139,6 +139,12 @@ impl Network {
         self.state().ends.values().filter(|end| end.local == of).count()
     }
 
+    /// The numbers of all ends of connections: one that is made anew has others.
+    #[must_use]
+    pub fn ends(&self) -> Vec<u64> {
+        self.state().ends.keys().copied().collect()
+    }
+
     /// The sockets of one machine.
     #[must_use]
     pub fn sockets(&self, of: IpAddr) -> Arc<dyn Sockets> {

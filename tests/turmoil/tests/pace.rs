@@ -14,8 +14,8 @@ fn plan(seed: u64, round_trip: u64, fastest: Option<u64>) -> Plan {
 }
 
 /// How long it takes until somebody works again after the leader was killed.
-fn takes_over(mut cluster: Cluster) -> Duration {
-    cluster.run(ms(15_000));
+fn takes_over(mut cluster: Cluster, after: Duration) -> Duration {
+    cluster.run(after);
     let (leader, _) = cluster.leader().expect("somebody leads");
     cluster.kill(leader);
     let took = cluster.settle(ms(900)).expect("another one leads");
@@ -26,11 +26,25 @@ fn takes_over(mut cluster: Cluster) -> Duration {
 #[test]
 fn a_quick_network_has_work_go_on_sooner() {
     for seed in 0..3 {
-        let [quick, usual] =
-            [None, Some(50)].map(|fastest| takes_over(Cluster::settled(&plan(seed, 4, fastest))));
+        let [quick, usual] = [None, Some(50)]
+            .map(|fastest| takes_over(Cluster::settled(&plan(seed, 4, fastest)), ms(15_000)));
         println!("{quick:?}, and {usual:?} at the configured pace");
         assert!(quick < usual * 2 / 3, "{quick:?}, and {usual:?} at the configured pace");
     }
+}
+
+/// It has seen that the heartbeats of its leader could be quick, unless that fell silent.
+#[test]
+fn a_successor_finds_its_pace_sooner() {
+    let second_loss = |first_loss: fn(&mut Cluster, usize)| {
+        let mut cluster = Cluster::settled(&Plan { round_trip: ms(4), ..Plan::of(1, 5) });
+        cluster.run(ms(15_000));
+        let (leader, _) = cluster.leader().expect("somebody leads");
+        first_loss(&mut cluster, leader);
+        takes_over(cluster, ms(3_000))
+    };
+    let [killed, vanished] = [Cluster::kill, Cluster::vanish].map(second_loss);
+    assert!(killed < ms(100) && vanished >= ms(100), "{killed:?}, and {vanished:?}");
 }
 
 /// Half of a heartbeat that is quick is no time for a message to Australia.

@@ -197,6 +197,21 @@ fn connections_that_are_reset_cost_no_leader() {
     }
 }
 
+/// Two followers say nothing to each other: only pings tell whether their connections still carry.
+#[test]
+fn idle_connections_stay_unless_they_are_dead() {
+    let mut cluster = Cluster::settled(&Plan { fastest_heartbeat: Some(ms(50)), ..Plan::of(1, 3) });
+    cluster.run(ms(1_000));
+    let before = cluster.network().ends();
+    cluster.run(ms(45_000));
+    assert_eq!(cluster.network().ends(), before);
+    let (_, a, b) = roles(&cluster);
+    cluster.network().stall(cluster.address(a), cluster.address(b));
+    cluster.run(ms(45_000));
+    let after = cluster.network().ends();
+    assert!(before.iter().filter(|end| !after.contains(end)).count() >= 2, "{before:?} {after:?}");
+}
+
 /// A connection that stands and carries nothing is left for a new one.
 #[test]
 fn connections_that_stall_are_replaced() {

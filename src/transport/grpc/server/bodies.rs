@@ -9,10 +9,9 @@ use tokio::time::Sleep;
 use tonic::Status;
 use tonic::codegen::StdError;
 
-use super::standing::{Bytes, Room};
+use super::standing::{Bytes, Room, Standing};
 
-/// How long a request may take to arrive, from its first header to its last byte. A member's may go
-/// on for as long as more of it comes: the heartbeats of a leader are one request.
+/// How long a request may take to arrive, from its first header to its last byte.
 const ARRIVAL_MAX: Duration = Duration::from_secs(10);
 
 /// The body of a request, which must end soon.
@@ -25,8 +24,8 @@ pub(super) struct Request {
 }
 
 impl Request {
-    pub(super) fn new(body: Incoming, room: &Room) -> Request {
-        Request { body, bytes: room.for_bytes(), late: None }
+    pub(super) fn new(body: Incoming, standing: &Standing) -> Request {
+        Request { body, bytes: standing.room_for_bytes(), late: None }
     }
 }
 
@@ -44,9 +43,6 @@ impl Body for Request {
             let late = Status::deadline_exceeded("the request does not end");
             return Poll::Ready(Some(Err(late.into())));
         };
-        if self.bytes.are_unlimited() {
-            self.late = None;
-        }
         let len = match &frame {
             Some(Ok(frame)) => frame.data_ref().map_or(0, bytes::Bytes::len),
             _ => 0,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
-use super::super::link::Activity;
+use super::super::metered::Activity;
 use super::standing::Standing;
 use crate::clock;
 

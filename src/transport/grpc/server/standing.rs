@@ -124,18 +124,29 @@ impl Standing {
 
     /// Room for one more request; `None` if strangers have too many.
     pub(super) fn begin_request(self: &Arc<Standing>) -> Option<Room> {
+        self.has_room().then(|| self.take_room())
+    }
+
+    /// Whether there is room for one more request. If not, some of this connection are under way.
+    pub(super) fn has_room(&self) -> bool {
+        self.is_member()
+            || self.requests.load(Ordering::Relaxed) < OWN_REQUESTS
+            || self.port.requests.load(Ordering::Relaxed) < REQUESTS_MAX
+    }
+
+    pub(super) fn take_room(self: &Arc<Standing>) -> Room {
         self.has_asked.store(true, Ordering::Relaxed);
         let is_limited = !self.is_member();
-        let own = self.requests.load(Ordering::Relaxed);
-        let all = self.port.requests.load(Ordering::Relaxed);
-        if is_limited && own >= OWN_REQUESTS && all >= REQUESTS_MAX {
-            return None;
-        }
         if is_limited {
             self.requests.fetch_add(1, Ordering::Relaxed);
             self.port.requests.fetch_add(1, Ordering::Relaxed);
         }
-        Some(Room { standing: self.clone(), is_limited })
+        Room { standing: self.clone(), is_limited }
+    }
+
+    /// Room for a request that has not ended.
+    pub(super) fn room_for_bytes(&self) -> Bytes {
+        Bytes { port: (!self.is_member()).then(|| self.port.clone()), taken: 0 }
     }
 }
 
@@ -150,14 +161,6 @@ impl Drop for Standing {
 pub(super) struct Room {
     standing: Arc<Standing>,
     is_limited: bool,
-}
-
-impl Room {
-    /// Room for the request's body.
-    pub(super) fn for_bytes(&self) -> Bytes {
-        let port = self.is_limited.then(|| self.standing.port.clone());
-        Bytes { port, taken: 0 }
-    }
 }
 
 impl Drop for Room {
@@ -178,10 +181,6 @@ pub(super) struct Bytes {
 }
 
 impl Bytes {
-    pub(super) fn are_unlimited(&self) -> bool {
-        self.port.is_none()
-    }
-
     /// Takes room for some more. Returns whether there was any.
     pub(super) fn take(&mut self, len: usize) -> bool {
         let Some(port) = &self.port else { return true };
@@ -234,11 +233,10 @@ mod tests {
     #[tokio::test]
     async fn strangers_share_what_their_bodies_need() {
         let port = port();
-        let room = stranger(&port).begin_request().expect("room");
-        let mut large = room.for_bytes();
+        let mut large = stranger(&port).room_for_bytes();
         while large.take(OWN_BYTES) {}
         assert!(large.taken > BYTES_MAX, "{}", large.taken);
-        let mut small = room.for_bytes();
+        let mut small = stranger(&port).room_for_bytes();
         assert!(small.take(OWN_BYTES) && !small.take(1), "a short one has its room");
         drop((large, small));
         assert_eq!(port.bytes.load(Ordering::Relaxed), 0);

@@ -1,4 +1,4 @@
-//! Strangers that say no whole request: sockets, and frames of HTTP/2 written by hand.
+//! Strangers that say no whole request: sockets, and frames written by hand.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -111,6 +111,7 @@ async fn keep(plan: Plan, at: usize, whom: Whom<'_>, tally: &Tally) {
             Plan::Resets => reset(stream, tally).await,
             Plan::Bodies => send_bodies(stream, tally).await,
             Plan::Handshakes => greet_and_leave(stream).await,
+            Plan::Frames => send_plain_frames(stream, at.is_multiple_of(2), tally).await,
             Plan::Greeted => say(stream, &greeting(&[]), tally).await,
             _ => say(stream, [&b""[..], &PREFACE[..10], b"\0"][at % 3], tally).await,
         };
@@ -144,6 +145,22 @@ async fn say(mut stream: Stream, words: &[u8], tally: &Tally) -> Result<(), BoxE
 
 async fn greet_and_leave(mut stream: Stream) -> Result<(), BoxError> {
     Ok(stream.write_all(&greeting(&[])).await?)
+}
+
+async fn send_plain_frames(
+    mut stream: Stream,
+    endless: bool,
+    tally: &Tally,
+) -> Result<(), BoxError> {
+    let head = |len: u32| [&[1][..], &[0; 10], &len.to_be_bytes()].concat();
+    stream.write_all(&greeting(&[(0xf857, 1)])).await?;
+    if endless {
+        return say(stream, &[head(BODY), vec![0; BODY as usize - 1]].concat(), tally).await;
+    }
+    loop {
+        stream.write_all(&head(0).repeat(BATCH as usize)).await?;
+        tally.made.fetch_add(u64::from(BATCH), Ordering::Relaxed);
+    }
 }
 
 /// Has many answers made, and room for none of them. Its pings notice the end.

@@ -102,7 +102,7 @@ enum Shown {
 }
 use Shown::{Each, Sum};
 
-/// With heartbeats of 150 ms, seven a second to each, and leases of 450 ms.
+/// With heartbeats of 150 down to 30 ms, up to 34 a second to each, and leases of up to 450 ms.
 const PANELS: &[(&str, Shown)] = &[
     ("No leader now", Each(0.0, 5.0)),
     ("Leaderless seconds per hour", Each(0.0, 120.0)),
@@ -115,7 +115,7 @@ const PANELS: &[(&str, Shown)] = &[
     ("Time to leadership", Each(0.000_1, 10.0)),
     ("Round trips of heartbeats", Each(0.000_01, 1.0)),
     ("Duration of elections", Each(0.000_1, 60.0)),
-    ("Heartbeats", Each(0.5, 8.0)),
+    ("Heartbeats", Each(0.5, 80.0)),
     ("Bytes", Each(100.0, 100_000.0)),
     ("Votes", Each(0.0, 10.0)),
     ("Elections by outcome", Each(0.0, 100.0)),

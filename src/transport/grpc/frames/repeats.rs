@@ -1,0 +1,221 @@
+//! Messages as frames. A heartbeat is the one before it with another number, and so is its answer:
+//! both ends of a connection remember the last of each group in a slot, and a repeat is 23 bytes that
+//! nobody encodes, decodes or allocates for.
+
+use std::collections::HashMap;
+
+use super::super::codec::Coded;
+use super::{Head, Kind};
+use crate::message::{Reply, ReplyBody, Request, RequestId};
+use crate::types::GroupId;
+use crate::wire::{FRAME_LEN_MAX, WireError};
+
+/// How many slots anybody may use: each costs the other end up to 3 kB.
+const SLOTS_MIN: u16 = 4;
+/// How many a member may use. The heartbeats of further groups travel in full.
+pub(crate) const SLOTS_MAX: u16 = 16_384;
+
+/// A message that may be much like the one before it.
+pub(crate) trait Repeated: Coded + Clone + PartialEq {
+    /// Its group, if it is a heartbeat or may be the answer to one.
+    fn recurs_in(&self) -> Option<&GroupId>;
+    fn id(&self) -> RequestId;
+    fn set_id(&mut self, id: RequestId);
+}
+
+impl Repeated for Request {
+    fn recurs_in(&self) -> Option<&GroupId> {
+        self.is_heartbeat().then_some(&self.from.group)
+    }
+    fn id(&self) -> RequestId {
+        self.id
+    }
+    fn set_id(&mut self, id: RequestId) {
+        self.id = id;
+    }
+}
+
+impl Repeated for Reply {
+    fn recurs_in(&self) -> Option<&GroupId> {
+        matches!(self.body, ReplyBody::Append { .. }).then_some(&self.from.group)
+    }
+    fn id(&self) -> RequestId {
+        self.id
+    }
+    fn set_id(&mut self, id: RequestId) {
+        self.id = id;
+    }
+}
+
+/// Writes the messages of one direction. **Invariant:** each of its slots holds what that of the
+/// [`Decoder`] will hold, once that has read all that was written.
+#[derive(Debug)]
+pub(crate) struct Encoder<M> {
+    slots: HashMap<GroupId, (u16, Box<M>)>,
+    pub(crate) slots_max: u16,
+}
+
+impl<M: Repeated> Encoder<M> {
+    pub(crate) fn new() -> Encoder<M> {
+        Encoder { slots: HashMap::new(), slots_max: SLOTS_MIN }
+    }
+
+    /// Appends the frame of a message.
+    ///
+    /// # Errors
+    /// It is too long. Nothing was appended.
+    pub(crate) fn write(
+        &mut self,
+        call: u64,
+        message: &M,
+        out: &mut Vec<u8>,
+    ) -> Result<(), WireError> {
+        if let Some((slot, last)) = message.recurs_in().and_then(|of| self.slots.get_mut(of)) {
+            last.set_id(message.id());
+            if **last == *message {
+                let head = Head { kind: Kind::REPEAT, slot: *slot, call };
+                head.write(&message.id().0.to_be_bytes(), out);
+                return Ok(());
+            }
+        }
+        let mut content = Vec::with_capacity(256);
+        message.encode(&mut content);
+        if content.len() > FRAME_LEN_MAX {
+            return Err(WireError::FrameTooLong { len: content.len(), max: FRAME_LEN_MAX });
+        }
+        let slot = self.remember(message).unwrap_or(0);
+        Head { kind: Kind::MESSAGE, slot, call }.write(&content, out);
+        Ok(())
+    }
+
+    fn remember(&mut self, message: &M) -> Option<u16> {
+        let group = message.recurs_in()?;
+        let free = u16::try_from(self.slots.len() + 1).ok().filter(|free| *free <= self.slots_max);
+        let slot = self.slots.get(group).map(|(slot, _)| *slot).or(free)?;
+        self.slots.insert(group.clone(), (slot, Box::new(message.clone())));
+        Some(slot)
+    }
+}
+
+/// Reads the messages of one direction.
+#[derive(Debug)]
+pub(crate) struct Decoder<M> {
+    slots: Vec<Option<Box<M>>>,
+    pub(crate) slots_max: u16,
+}
+
+impl<M: Repeated> Decoder<M> {
+    pub(crate) fn new() -> Decoder<M> {
+        Decoder { slots: Vec::new(), slots_max: SLOTS_MIN }
+    }
+
+    /// The message of a frame that is one, or repeats one.
+    ///
+    /// # Errors
+    /// It cannot be read. Neither can its repeats: none is taken for what the slot held before.
+    pub(crate) fn read(&mut self, head: Head, content: &[u8]) -> Result<M, WireError> {
+        let slot = usize::from(head.slot);
+        let no_slot = || WireError::OutOfRange { field: "slot".into(), value: head.slot.into() };
+        if head.slot > self.slots_max {
+            return Err(no_slot());
+        }
+        if head.kind == Kind::REPEAT {
+            let last = self.slots.get(slot).and_then(Option::as_deref).ok_or_else(no_slot)?;
+            let id = content.try_into().map_err(|_| WireError::Missing { field: "id".into() })?;
+            let mut message = last.clone();
+            message.set_id(RequestId(u64::from_be_bytes(id)));
+            return Ok(message);
+        }
+        let message = M::decode(content);
+        if slot > 0 {
+            self.slots.resize(self.slots.len().max(slot + 1), None);
+            let recurring = message.as_ref().ok().filter(|message| message.recurs_in().is_some());
+            self.slots[slot] = recurring.cloned().map(Box::new);
+        }
+        message
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use rand::rngs::Xoshiro256PlusPlus;
+    use rand::{RngExt, SeedableRng};
+
+    use super::super::HEAD_LEN;
+    use super::*;
+    use crate::config::Config;
+    use crate::message::{ADVERTISED_LEN_MAX, Identity, RequestBody};
+    use crate::record::HardState;
+    use crate::types::{ClusterId, DiskId, NodeId, StartId, Term};
+
+    /// Of one of twice as many groups as there are slots. Now and then one thing is not as usual.
+    fn drawn(rng: &mut Xoshiro256PlusPlus) -> Request {
+        let to = NodeId::new("a").expect("a name");
+        let mut config = Config::new(ClusterId::new("c").expect("a name"), to.clone(), Vec::new());
+        let group = rng.random_range(0..2 * SLOTS_MIN);
+        config.group = GroupId::new(group.to_string()).expect("a name");
+        let mut seldom = || u64::from(rng.random_ratio(1, 20));
+        let state = HardState::new(DiskId(1), Duration::ZERO);
+        let from = Arc::new(Identity::of(&config, &state, StartId(seldom())));
+        let body = match seldom() {
+            0 => RequestBody::heartbeat(Duration::from_secs(seldom())),
+            _ => RequestBody::Resign,
+        };
+        let term = Term(seldom());
+        Request { from, to, id: RequestId(rng.random()), term, body, newer_start: None }
+    }
+
+    fn frame(encoder: &mut Encoder<Request>, request: &Request) -> Vec<u8> {
+        let mut frame = Vec::new();
+        encoder.write(7, request, &mut frame).expect("it is short");
+        frame
+    }
+
+    fn read(decoder: &mut Decoder<Request>, frame: &[u8]) -> Result<Request, WireError> {
+        decoder.read(Head::read(frame).expect("a head").0, &frame[HEAD_LEN..])
+    }
+
+    #[test]
+    fn what_is_read_is_what_was_written() {
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
+        let (mut encoder, mut decoder, mut repeats) = (Encoder::new(), Decoder::new(), 0);
+        for _ in 0..5_000 {
+            let request = drawn(&mut rng);
+            let frame = frame(&mut encoder, &request);
+            repeats += usize::from(frame.len() == 23);
+            assert_eq!(read(&mut decoder, &frame), Ok(request));
+        }
+        assert!((1_000..2_500).contains(&repeats), "{repeats}: half of the groups have a slot");
+    }
+
+    #[test]
+    fn the_repeat_of_what_was_unreadable_is_not_an_older_message() {
+        let (mut encoder, mut decoder) = (Encoder::new(), Decoder::new());
+        let body = RequestBody::heartbeat(Duration::ZERO);
+        let mut request = Request { body, ..drawn(&mut Xoshiro256PlusPlus::seed_from_u64(1)) };
+        read(&mut decoder, &frame(&mut encoder, &request)).expect("it is readable");
+        if let RequestBody::AppendEntries { advertised, .. } = &mut request.body {
+            *advertised = Some("x".repeat(ADVERTISED_LEN_MAX + 1).into());
+        }
+        for _ in 0..2 {
+            read(&mut decoder, &frame(&mut encoder, &request)).expect_err("it says too much");
+        }
+    }
+
+    #[test]
+    fn damaged_frames_take_no_more_slots_than_are_permitted() {
+        let mut rng = Xoshiro256PlusPlus::seed_from_u64(2);
+        let (mut encoder, mut decoder) = (Encoder::new(), Decoder::new());
+        for _ in 0..20_000 {
+            let mut frame = frame(&mut encoder, &drawn(&mut rng));
+            let at = rng.random_range(0..frame.len());
+            frame[at] = rng.random();
+            frame.truncate(rng.random_range(HEAD_LEN..frame.len() * 4));
+            let _ = read(&mut decoder, &frame);
+            assert!(decoder.slots.len() <= usize::from(SLOTS_MIN) + 1);
+        }
+    }
+}
