@@ -3,19 +3,18 @@
 #[path = "../../../tests/support/ports.rs"]
 mod ports;
 pub mod processes;
+pub mod spans;
 pub mod systems;
+pub mod usage;
 pub mod watch;
 
-/// The arguments of a program: a length, and the shortest intervals between heartbeats that leaders may
-/// go to, in milliseconds.
-///
-/// # Errors
-/// One is no number.
-pub fn length_and_intervals(default: u64) -> Result<(u64, Vec<u64>), std::num::ParseIntError> {
-    let mut numbers = std::env::args().skip(1).map(|text| text.parse());
-    let length = numbers.next().unwrap_or(Ok(default))?;
-    let intervals: Vec<u64> = numbers.collect::<Result<_, _>>()?;
-    Ok((length, if intervals.is_empty() { vec![50, 15] } else { intervals }))
+/// The arguments of a benchmark, or the words of `tried` where `cargo test` runs it.
+#[must_use]
+pub fn arguments(tried: &str) -> Vec<String> {
+    match std::env::args().any(|argument| argument == "--bench") {
+        true => std::env::args().skip(1).filter(|argument| argument != "--bench").collect(),
+        false => tried.split_whitespace().map(str::to_owned).collect(),
+    }
 }
 
 /// Where the files that are compiled once more look for the library.

@@ -1,12 +1,10 @@
 //! Three real processes on loopback, and how long they are without a leader.
 //!
-//! Counts from just before the signal until this process has read the survivors' lines: *elected*
-//! at the new leader, *known* at the other survivor, *exclusive* at the new leader (nothing is owed
-//! to the lost one any more). *Election* is what the new leader itself counts, from its decision
-//! to campaign until it is elected: without the death of the process.
+//! Counts from just before the signal until the times that the members name, all on the one clock of
+//! the machine. With several groups each figure is that of the last one.
 
-use std::collections::VecDeque;
-use std::io::{BufRead, BufReader};
+use std::collections::{BTreeSet, VecDeque};
+use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -14,9 +12,13 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::{available_parallelism, scope};
 use std::time::{Duration, Instant};
 
+use hustings::clock::Anchor;
+use hustings::types::Time;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::ports;
+use crate::spans::EXPORTED_WITHIN;
+use crate::usage::Usage;
 
 /// What went wrong, for a person.
 pub type Failure = Box<dyn std::error::Error>;
@@ -30,8 +32,10 @@ const TOLD_MAX: usize = 40;
 const SHOWN_MAX: usize = 160;
 /// The losses of leaders are spread over that: longer than an interval between two heartbeats.
 const PHASE: Duration = Duration::from_millis(100);
+/// A leader that has not found its pace by then goes on without.
+const PACE_LIMIT: Duration = Duration::from_secs(22);
 /// Longer than anything here takes: then the measurement has failed.
-const LIMIT: Duration = Duration::from_secs(30);
+const LIMIT: Duration = Duration::from_secs(120);
 
 /// What is measured.
 pub trait System {
@@ -47,11 +51,16 @@ pub trait System {
     /// output is read, since each line costs the machine a moment that an election may need.
     fn command(&self, at: usize, addresses: &[String], folder: &Path) -> Command;
 
-    /// What a line of a member's output says.
-    fn read(&self, line: &str) -> Option<Said>;
+    /// What a line of a member's output says, of when, and of which group.
+    fn read(&self, line: &str) -> Option<(Time, usize, Said)>;
 
-    /// Whether leaders say when they are exclusive, and how long their election took.
-    fn has_promises(&self) -> bool {
+    /// How many groups each member has.
+    fn groups(&self) -> usize {
+        1
+    }
+
+    /// Whether members say more than who leads, and hand over when they are told to.
+    fn is_hustings(&self) -> bool {
         false
     }
 
@@ -64,16 +73,24 @@ pub trait System {
 /// What a member says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Said {
+    /// It has decided to campaign.
+    Campaigns,
     /// It was elected.
     Leads,
     /// It knows who leads.
     Follows,
     /// It leads, and no former leader can act any more.
     IsExclusive,
-    /// A majority follows it. Its election took so long.
-    Established(Duration),
-    /// It leads, and has found another interval between heartbeats.
-    HasPace,
+    /// Its work has made a first guarded write.
+    Wrote,
+    /// Its call that hands over has returned.
+    Returned,
+    /// It syncs its disk.
+    Syncs,
+    /// It has started, with this interval between heartbeats.
+    Timing(Duration),
+    /// It leads, and has gone to this interval between heartbeats.
+    Pace(Duration),
 }
 
 /// How a leader is lost.
@@ -85,29 +102,76 @@ pub enum Loss {
     Stop,
     /// SIGTERM.
     Terminate,
+    /// It is told to hand over, and stays.
+    Transfer,
 }
 
-/// Names of the figures of [`Cluster::lose_leader`].
-pub const FIGURES: [&str; 4] = ["elected", "known", "exclusive", "election"];
+/// The times of a [`Trial`], and what ends each.
+pub const FIGURES: [(&str, Said); 6] = [
+    ("noticed", Said::Campaigns),
+    ("elected", Said::Leads),
+    ("known", Said::Follows),
+    ("exclusive", Said::IsExclusive),
+    ("work", Said::Wrote),
+    ("returned", Said::Returned),
+];
 
-/// A line of a member's output, and when it was read.
-type Heard = (usize, Instant, String);
+/// One loss of a leader.
+#[derive(Debug, Clone)]
+pub struct Trial {
+    /// Just before the signal.
+    pub began: Anchor,
+    /// The [`FIGURES`] that the system tells.
+    pub times: [Option<Duration>; FIGURES.len()],
+    /// The interval between the heartbeats of the lost leader.
+    pub heartbeat: Option<Duration>,
+    /// How often the busier survivor synced its disk until the last of those times.
+    pub syncs: usize,
+}
+
+impl Trial {
+    /// Until another leader was elected.
+    #[must_use]
+    pub fn elected(&self) -> Option<Duration> {
+        self.until(Said::Leads)
+    }
+
+    /// Until that was said.
+    #[must_use]
+    pub fn until(&self, said: Said) -> Option<Duration> {
+        self.times[figure(said)?]
+    }
+}
+
+fn figure(said: Said) -> Option<usize> {
+    FIGURES.iter().position(|(_, ends)| *ends == said)
+}
+
+/// What one member has said.
+struct Heard {
+    member: usize,
+    at: Time,
+    group: usize,
+    said: Said,
+}
 
 /// A cluster, whose members are killed when it is dropped; its folder is removed.
 pub struct Cluster {
     system: Box<dyn System>,
     folder: PathBuf,
     addresses: Vec<String>,
-    members: Vec<Option<Child>>,
-    /// Who was elected last.
-    leader: usize,
-    /// That one has found its interval between heartbeats.
-    has_pace: bool,
+    members: Vec<Child>,
+    /// Who was elected last in each group, and when.
+    leaders: Vec<(Time, usize)>,
+    /// The interval between heartbeats that leaders begin with, and that this one has gone to.
+    timing: Option<Duration>,
+    pace: Option<Duration>,
+    elections: usize,
     /// How many leaders were lost.
     lost: u32,
     told: VecDeque<String>,
-    sender: Sender<Heard>,
-    heard: Receiver<Heard>,
+    sender: Sender<(usize, String)>,
+    lines: Receiver<(usize, String)>,
 }
 
 impl std::fmt::Debug for Cluster {
@@ -117,7 +181,7 @@ impl std::fmt::Debug for Cluster {
 }
 
 impl Cluster {
-    /// Starts three members, and waits until one leads, alone if the system has promises.
+    /// Starts three members, and waits until one leads.
     ///
     /// # Errors
     /// They cannot be started, or nobody leads.
@@ -127,43 +191,41 @@ impl Cluster {
         let folder = format!("hustings-benches-{}-{number}", std::process::id());
         let folder = std::env::temp_dir().join(folder);
         std::fs::create_dir_all(&folder)?;
-        let (sender, heard) = channel();
+        let (sender, lines) = channel();
         let mut cluster = Cluster {
             folder,
+            leaders: vec![(Time::ZERO, 0); system.groups()],
             system: Box::new(system),
             addresses: NAMES.iter().map(|_| ports::free()).collect(),
             members: Vec::new(),
-            leader: 0,
-            has_pace: false,
+            timing: None,
+            pace: None,
+            elections: 0,
             lost: 0,
             told: VecDeque::new(),
             sender,
-            heard,
+            lines,
         };
         cluster.system.prepare(&cluster.folder)?;
         for at in 0..NAMES.len() {
             let child = cluster.spawn(at)?;
-            cluster.members.push(Some(child));
+            cluster.members.push(child);
         }
-        let awaited = match cluster.system.has_promises() {
-            true => Said::IsExclusive,
-            false => Said::Leads,
-        };
-        cluster.wait("nobody leads", |_, said| said == awaited)?;
+        cluster.wait("nobody leads", |heard| heard.said == Said::Leads)?;
         Ok(cluster)
     }
 
     fn spawn(&self, at: usize) -> Result<Child, Failure> {
         let mut command = self.system.command(at, &self.addresses, &self.folder);
         let program = command.get_program().to_string_lossy().into_owned();
-        command.stdin(Stdio::null()).stdout(Stdio::piped());
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let child = command.spawn().map_err(|error| format!("{program} does not start: {error}"));
         let mut child = child?;
         let output = child.stdout.take().ok_or("no output")?;
         let sender = self.sender.clone();
         std::thread::spawn(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
-                if sender.send((at, Instant::now(), line)).is_err() {
+                if sender.send((at, line)).is_err() {
                     return;
                 }
             }
@@ -171,155 +233,190 @@ impl Cluster {
         Ok(child)
     }
 
+    /// Kills these members, and starts them again.
+    fn restart(&mut self, members: std::ops::Range<usize>) -> Result<(), Failure> {
+        for member in &mut self.members[members.clone()] {
+            member.kill()?;
+            member.wait()?;
+        }
+        for at in members {
+            self.members[at] = self.spawn(at)?;
+        }
+        Ok(())
+    }
+
     /// The next line that says something.
-    fn hear(&mut self, patience: Duration) -> Option<(usize, Instant, Said)> {
-        let until = Instant::now() + patience;
+    fn hear(&mut self, until: Instant) -> Option<Heard> {
         loop {
             let left = until.saturating_duration_since(Instant::now());
-            let (at, when, line) = self.heard.recv_timeout(left).ok()?;
-            let said = self.system.read(&line);
-            self.told.push_back(format!("{} | {line:.SHOWN_MAX$}", NAMES[at]));
+            let (member, line) = self.lines.recv_timeout(left).ok()?;
+            self.told.push_back(format!("{} | {line:.SHOWN_MAX$}", NAMES[member]));
             if self.told.len() > TOLD_MAX {
                 self.told.pop_front();
             }
+            let Some((at, group, said)) = self.system.read(&line) else { continue };
             match said {
-                Some(Said::Leads) => (self.leader, self.has_pace) = (at, false),
-                Some(Said::HasPace) => self.has_pace |= at == self.leader,
+                Said::Leads => {
+                    self.leaders[group] = self.leaders[group].max((at, member));
+                    (self.pace, self.elections) = (None, self.elections + 1);
+                }
+                Said::Timing(heartbeat) => self.timing = self.timing.or(Some(heartbeat)),
+                Said::Pace(heartbeat) => self.pace = Some(heartbeat),
                 _ => {}
             }
-            if let Some(said) = said {
-                return Some((at, when, said));
-            }
+            return Some(Heard { member, at, group, said });
         }
+    }
+
+    fn listen(&mut self, length: Duration) {
+        let until = Instant::now() + length;
+        while self.hear(until).is_some() {}
     }
 
     fn failure(&self, what: &str) -> Failure {
         let told: String = self.told.iter().map(|line| format!("\n{line}")).collect();
-        format!("{what}{told}").into()
+        eprintln!("the last that was said:{told}");
+        what.into()
     }
 
-    /// Waits until a member says what is awaited, and fails with `failure` if none does.
-    fn wait(
-        &mut self,
-        failure: &str,
-        is_awaited: impl Fn(usize, Said) -> bool,
-    ) -> Result<(), Failure> {
+    /// Waits until what is awaited was said of every group, and fails with `failure` if it is not.
+    fn wait(&mut self, failure: &str, is_awaited: impl Fn(&Heard) -> bool) -> Result<(), Failure> {
         let until = Instant::now() + LIMIT;
-        while let Some((at, _, said)) = self.hear(until.saturating_duration_since(Instant::now())) {
-            if is_awaited(at, said) {
-                return Ok(());
+        let mut missing: BTreeSet<usize> = (0..self.leaders.len()).collect();
+        while !missing.is_empty() {
+            let heard = self.hear(until).ok_or_else(|| self.failure(failure))?;
+            if is_awaited(&heard) {
+                missing.remove(&heard.group);
             }
         }
-        Err(self.failure(failure))
+        Ok(())
     }
 
-    /// Listens for so long, and says how often another leader was elected.
-    pub fn watch(&mut self, length: Duration) -> usize {
-        let until = Instant::now() + length;
-        let mut elections = 0;
-        while let Some((.., said)) = self.hear(until.saturating_duration_since(Instant::now())) {
-            elections += usize::from(said == Said::Leads);
-        }
-        elections
+    /// How many leaders were elected so far.
+    pub fn elections(&mut self) -> usize {
+        self.listen(Duration::ZERO);
+        self.elections
     }
 
-    /// Waits until the leader has found its interval between heartbeats. On a machine that is too busy
-    /// it finds none, and goes on as it is.
+    /// The interval between the heartbeats of the leader, if that is known.
+    #[must_use]
+    pub fn heartbeat(&self) -> Option<Duration> {
+        self.pace.or(self.timing)
+    }
+
+    /// What the members have used.
+    #[must_use]
+    pub fn usage(&self) -> Usage {
+        Usage::of(self.members.iter().map(Child::id))
+    }
+
+    /// Waits until the leader has found its pace, and longer promises are over. On a machine that is
+    /// too busy it finds none, and goes on as it is.
     pub fn settle(&mut self) {
-        if self.system.finds_pace() && !self.has_pace {
-            let _ = self.wait("", |_, said| said == Said::HasPace);
-        }
+        let until = Instant::now() + PACE_LIMIT;
+        self.listen(Duration::ZERO);
+        while self.system.finds_pace() && self.pace.is_none() && self.hear(until).is_some() {}
+        self.listen(self.timing.unwrap_or(Duration::from_millis(50)) * 8);
     }
 
-    /// Takes the leader away, and brings it back once another one leads. Returns the [`FIGURES`]
-    /// that the system tells.
+    /// The one member that leads every group, once the others have handed over to it.
+    fn only_leader(&mut self) -> Result<usize, Failure> {
+        let until = Instant::now() + LIMIT;
+        while Instant::now() < until {
+            let (_, leader) = self.leaders[0];
+            if self.leaders.iter().all(|(_, other)| *other == leader) {
+                return Ok(leader);
+            }
+            for other in (0..NAMES.len()).filter(|other| *other != leader) {
+                self.order_transfer(other, leader)?;
+            }
+            self.settle();
+            self.settle();
+        }
+        Err(self.failure("no member keeps all groups"))
+    }
+
+    fn order_transfer(&mut self, from: usize, to: usize) -> Result<(), Failure> {
+        let input = self.members[from].stdin.as_mut().ok_or("no input")?;
+        Ok(input.write_all(format!("{}\n", NAMES[to]).as_bytes())?)
+    }
+
+    /// Whether its leader can be lost like that.
+    #[must_use]
+    pub fn knows(&self, loss: Loss) -> bool {
+        loss != Loss::Transfer || self.system.is_hustings()
+    }
+
+    /// Takes the leader away, and brings it back once another one leads.
     ///
     /// # Errors
     /// Nobody was elected, or the lost one does not come back.
-    pub fn lose_leader(&mut self, loss: Loss) -> Result<[Option<Duration>; 4], Failure> {
+    pub fn lose_leader(&mut self, loss: Loss) -> Result<Trial, Failure> {
         self.settle();
-        // The one lost before is back, all are settled, and longer promises are over. What was
-        // promised last is the older the later the leader goes between two heartbeats: that is
-        // spread evenly, or every trial would meet the same moment.
+        // What was promised last is the older the later the leader goes between two heartbeats: that
+        // is spread evenly, or every trial would meet the same moment.
         self.lost += 1;
-        let phase = PHASE.mul_f64((f64::from(self.lost) * 0.618_034).fract());
-        std::thread::sleep(Duration::from_millis(400) + phase);
-        // A starved machine may have changed the leader meanwhile.
-        while self.hear(Duration::ZERO).is_some() {}
-        let leader = self.leader;
-        let mut process = self.members[leader].take().ok_or("a member is missing")?;
-        let began = Instant::now();
-        kill_process(Pid::from_child(&process), loss.signal())?;
-        let times = self.succession(leader, began);
-        if loss == Loss::Stop && times.is_ok() {
-            kill_process(Pid::from_child(&process), Signal::CONT)?;
-            self.members[leader] = Some(process);
-        } else {
-            // One that was stopped does not die of anything less.
-            process.kill()?;
-            process.wait()?;
-            self.members[leader] = Some(self.spawn(leader)?);
+        self.listen(PHASE.mul_f64((f64::from(self.lost) * 0.618_034).fract()));
+        let leader = self.only_leader()?;
+        let (process, began) = (Pid::from_child(&self.members[leader]), Anchor::now());
+        match loss {
+            Loss::Kill => kill_process(process, Signal::KILL)?,
+            Loss::Stop => kill_process(process, Signal::STOP)?,
+            Loss::Terminate => kill_process(process, Signal::TERM)?,
+            Loss::Transfer => self.order_transfer(leader, (leader + 1) % NAMES.len())?,
         }
-        let times = times?;
-        self.wait("the lost leader does not come back", |at, said| {
-            at == leader && matches!(said, Said::Follows | Said::Leads)
-        })?;
-        Ok(times)
+        let trial = self.succession(leader, loss, began)?;
+        if loss == Loss::Stop && self.system.finds_pace() {
+            // A silence is a stumble to the others, after which they stay slow for longer and longer.
+            self.listen(EXPORTED_WITHIN);
+            self.restart(0..NAMES.len())?;
+            self.wait("nobody leads", |heard| heard.said == Said::Leads)?;
+        } else if loss != Loss::Transfer {
+            self.restart(leader..leader + 1)?;
+            self.wait("the lost leader does not come back", |heard| {
+                heard.member == leader && matches!(heard.said, Said::Follows | Said::Leads)
+            })?;
+        }
+        Ok(trial)
     }
 
     /// What the others say from then on.
-    fn succession(
-        &mut self,
-        lost: usize,
-        began: Instant,
-    ) -> Result<[Option<Duration>; 4], Failure> {
-        let awaited = if self.system.has_promises() { 4 } else { 2 };
-        let mut times = [None; 4];
-        while times.iter().take(awaited).any(Option::is_none) {
-            let heard = self.hear(LIMIT);
-            let (at, when, said) = heard.ok_or_else(|| self.failure("nobody leads"))?;
-            let after = when.duration_since(began);
-            let (figure, time) = match said {
-                _ if at == lost => continue,
-                Said::Leads => (0, after),
-                // Some leaders say that, too.
-                Said::Follows if at == self.leader => continue,
-                Said::Follows => (1, after),
-                Said::IsExclusive => (2, after),
-                Said::Established(election) => (3, election),
-                Said::HasPace => continue,
-            };
-            times[figure].get_or_insert(time);
+    fn succession(&mut self, lost: usize, loss: Loss, began: Anchor) -> Result<Trial, Failure> {
+        let mut trial =
+            Trial { began, times: Default::default(), heartbeat: self.heartbeat(), syncs: 0 };
+        let is_told = |figure: &usize| match FIGURES[*figure].1 {
+            Said::Leads | Said::Follows => true,
+            Said::Returned => loss == Loss::Transfer,
+            _ => self.system.is_hustings(),
+        };
+        let of_each_group = |figure| (0..self.leaders.len()).map(move |group| (figure, group));
+        let mut missing: BTreeSet<_> =
+            (0..FIGURES.len()).filter(is_told).flat_map(of_each_group).collect();
+        let (until, mut syncs) = (Instant::now() + LIMIT, NAMES.map(|_| Vec::new()));
+        while !missing.is_empty() {
+            let Heard { member, at, group, said } =
+                self.hear(until).ok_or_else(|| self.failure("nobody leads"))?;
+            let after = Some(at.since(began.at));
+            // Some leaders say that they follow themselves.
+            let is_own = said == Said::Follows && member == self.leaders[group].1;
+            if at < began.at || is_own || (member == lost) != (said == Said::Returned) {
+                continue;
+            }
+            if said == Said::Syncs {
+                syncs[member].push(after);
+            } else if let Some(figure) = figure(said).filter(|it| missing.remove(&(*it, group))) {
+                trial.times[figure] = trial.times[figure].max(after);
+            }
         }
-        Ok(times)
-    }
-
-    /// The CPU time that the members have used; zero where the system has no `/proc`.
-    #[must_use]
-    pub fn cpu_time(&self) -> Duration {
-        let ticks = self.members.iter().flatten().filter_map(|member| {
-            let stat = std::fs::read_to_string(format!("/proc/{}/stat", member.id())).ok()?;
-            // After the name in brackets: user and system time are fields 14 and 15 of the line.
-            let fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2);
-            fields.map(|field| field.parse::<u32>().ok()).sum::<Option<u32>>()
-        });
-        Duration::from_millis(10) * ticks.sum::<u32>()
-    }
-}
-
-impl Loss {
-    fn signal(self) -> Signal {
-        match self {
-            Loss::Kill => Signal::KILL,
-            Loss::Stop => Signal::STOP,
-            Loss::Terminate => Signal::TERM,
-        }
+        let last = trial.times.into_iter().max().flatten();
+        let counts = syncs.map(|syncs| syncs.iter().filter(|after| **after <= last).count());
+        Ok(Trial { syncs: counts.into_iter().max().unwrap_or(0), ..trial })
     }
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        for child in self.members.iter_mut().flatten() {
+        for child in &mut self.members {
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -350,12 +447,19 @@ pub fn saturated<T>(work: impl FnOnce() -> T) -> T {
     })
 }
 
-/// The value below which so many per cent of them lie, in milliseconds. Sorts them.
-///
-/// # Panics
-/// If there are none.
-#[must_use]
-pub fn percentile(values: &mut [Duration], percent: usize) -> f64 {
+/// The value below which so many per cent of them lie.
+pub fn percentile<T: Ord + Copy>(values: impl IntoIterator<Item = T>, percent: usize) -> Option<T> {
+    let mut values: Vec<T> = values.into_iter().collect();
     values.sort_unstable();
-    values[(values.len() * percent / 100).min(values.len() - 1)].as_secs_f64() * 1e3
+    values.get(values.len() * percent / 100).copied()
+}
+
+/// `p50 / p99` in milliseconds; nothing of none.
+pub fn spread(times: impl IntoIterator<Item = Duration> + Clone) -> String {
+    let shown = [50, 99].into_iter().filter_map(|percent| {
+        let ms = percentile(times.clone(), percent)?.as_secs_f64() * 1e3;
+        let decimals = usize::from(ms < 100.0) + usize::from(ms < 10.0);
+        Some(format!("{ms:.decimals$}"))
+    });
+    shown.collect::<Vec<_>>().join(" / ")
 }

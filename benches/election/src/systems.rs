@@ -1,127 +1,96 @@
 //! The systems that can be measured, and what their members say.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
+
+use hustings::clock::Anchor;
+use hustings::types::Time;
+use serde_json::Value;
 
 use crate::ports;
 use crate::processes::{Failure, NAMES, Said, System};
 
-/// The default interval of heartbeats in milliseconds. Who may go to no shorter one never changes it.
-const HEARTBEAT: u64 = 50;
-
-/// This library, by its example `node`.
+/// This library, by the program `member`.
+///
+/// | setting | |
+/// |---|---|
+/// | `heartbeat=MS`, `fastest=MS` | the configured interval between heartbeats, and the shortest one |
+/// | `groups=N` | so many groups, all led by the member that is lost |
+/// | `resident=MIB` | so much more memory in use |
+/// | `refused` | a refused connection counts as the death of a leader |
+/// | `tls` | mutual TLS, by certificates that `openssl` makes |
+/// | `traced` | every span is exported |
 #[derive(Debug, Clone)]
 pub struct Hustings {
-    program: PathBuf,
-    environment: Vec<(String, String)>,
-    uses_tls: bool,
-    fastest_heartbeat: u64,
-    trusts_refused: bool,
+    /// Where `member` is.
+    pub program: &'static str,
+    /// What differs from the defaults.
+    pub settings: Vec<String>,
+    /// Where spans go.
+    pub collector: String,
 }
 
 impl Hustings {
-    /// Builds the example. Its leaders keep the default interval.
-    ///
-    /// # Errors
-    /// It does not build.
-    pub fn build() -> Result<Hustings, Failure> {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        let this = std::env::current_exe()?;
-        let target =
-            this.parent().and_then(Path::parent).ok_or("this program lies in no target folder")?;
-        let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        cargo.args(["build", "--quiet", "--release", "--features", "otlp,tls"]);
-        cargo.args(["--example", "node", "--target-dir"]).arg(target);
-        if !cargo.current_dir(root).status()?.success() {
-            return Err("the example `node` does not build".into());
-        }
-        Ok(Hustings {
-            program: target.join("release/examples/node"),
-            environment: Vec::new(),
-            uses_tls: false,
-            fastest_heartbeat: HEARTBEAT,
-            trusts_refused: false,
-        })
-    }
-
-    /// With these variables in the environment of each member.
-    #[must_use]
-    pub fn with_environment(mut self, environment: &[(&str, String)]) -> Hustings {
-        let owned = |(name, value): &(&str, String)| ((*name).to_owned(), value.clone());
-        self.environment = environment.iter().map(owned).collect();
-        self
-    }
-
-    /// With mutual TLS, by certificates that `openssl` makes.
-    #[must_use]
-    pub fn with_tls(mut self) -> Hustings {
-        self.uses_tls = true;
-        self
-    }
-
-    /// Leaders may send a heartbeat every so many milliseconds.
-    #[must_use]
-    pub fn paced(mut self, fastest_heartbeat: u64) -> Hustings {
-        self.fastest_heartbeat = fastest_heartbeat;
-        self
-    }
-
-    /// A refused connection counts as the death of a leader.
-    #[must_use]
-    pub fn trusting_refused_connections(mut self) -> Hustings {
-        self.trusts_refused = true;
-        self
+    fn number<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
+        let mut numbers = self.settings.iter().filter_map(|setting| setting.split_once('='));
+        numbers.find(|(of, _)| *of == name)?.1.parse().ok()
     }
 }
 
 impl System for Hustings {
     fn prepare(&self, folder: &Path) -> Result<(), Failure> {
-        if self.uses_tls { make_certificates(&folder.join("certificates")) } else { Ok(()) }
+        let uses_tls = self.settings.iter().any(|setting| setting == "tls");
+        if uses_tls { make_certificates(&folder.join("tls")) } else { Ok(()) }
     }
 
     fn command(&self, at: usize, addresses: &[String], folder: &Path) -> Command {
-        let mut command = Command::new(&self.program);
-        command.args(["--id", NAMES[at], "--listen", &addresses[at]]);
-        command.arg("--data").arg(folder.join(NAMES[at]));
-        for (name, address) in NAMES.iter().zip(addresses).filter(|(name, _)| **name != NAMES[at]) {
-            command.args(["--peer", &format!("{name}={address}")]);
-        }
-        if self.uses_tls {
-            command.arg("--tls").arg(folder.join("certificates").join(NAMES[at]));
-        }
-        if self.trusts_refused {
-            command.arg("--trust-connection-refused");
-        }
-        command.args(["--fastest-heartbeat", &self.fastest_heartbeat.to_string()]);
-        command.envs(self.environment.iter().map(|(name, value)| (name, value)));
+        let mut command = Command::new(self.program);
+        command.arg(NAMES[at]).arg(folder).arg(listed(addresses)).args(&self.settings);
+        command.env("OTEL_EXPORTER_OTLP_ENDPOINT", &self.collector);
+        // Not every 5 s, so that who is killed has sent its part of the failover before.
+        command.env("OTEL_BSP_SCHEDULE_DELAY", "200");
+        command.env("OTEL_METRICS_EXPORTER", "none").env("RUST_LOG", "error");
         command
     }
 
-    fn read(&self, line: &str) -> Option<Said> {
-        Some(match () {
-            () if line.contains("established (election ") => Said::Established(election(line)?),
-            () if line.contains("elected leader of") => Said::Leads,
-            () if line.contains(" leader ") && line.contains("(leaderless") => Said::Follows,
-            () if line.contains("exclusive after") => Said::IsExclusive,
-            () if line.contains("heartbeats every") => Said::HasPace,
-            () => return None,
-        })
+    fn read(&self, line: &str) -> Option<(Time, usize, Said)> {
+        let [at, group, what, number] = line.split(' ').collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        let said = match what {
+            "campaigns" => Said::Campaigns,
+            "leads" => Said::Leads,
+            "follows" => Said::Follows,
+            "exclusive" => Said::IsExclusive,
+            "wrote" => Said::Wrote,
+            "returned" => Said::Returned,
+            "syncs" => Said::Syncs,
+            "timing" => Said::Timing(Duration::from_nanos(number.parse().ok()?)),
+            "pace" => Said::Pace(Duration::from_nanos(number.parse().ok()?)),
+            _ => return None,
+        };
+        Some((Time(at.parse().ok()?), group.parse().unwrap_or(0), said))
     }
 
-    fn has_promises(&self) -> bool {
+    fn groups(&self) -> usize {
+        self.number("groups").unwrap_or(1)
+    }
+
+    fn is_hustings(&self) -> bool {
         true
     }
 
     fn finds_pace(&self) -> bool {
-        self.fastest_heartbeat < HEARTBEAT
+        self.groups() == 1
+            && self.number("fastest").unwrap_or(10) < self.number("heartbeat").unwrap_or(50)
     }
 }
 
-/// The milliseconds of `established (election 6.913ms, ...`.
-fn election(line: &str) -> Option<Duration> {
-    let ms: f64 = line.split("(election ").nth(1)?.split("ms").next()?.parse().ok()?;
-    Some(Duration::from_secs_f64(ms / 1e3))
+/// `a=ADDRESS,b=ADDRESS,..`
+fn listed(addresses: &[String]) -> String {
+    let members = NAMES.iter().zip(addresses).map(|(name, address)| format!("{name}={address}"));
+    members.collect::<Vec<_>>().join(",")
 }
 
 /// A directory for each member, with its certificate, its key and the authority, by the commands of
@@ -172,22 +141,25 @@ impl System for Etcd {
         command
     }
 
-    fn read(&self, line: &str) -> Option<Said> {
-        match () {
-            () if line.contains(" became leader at term ") => Some(Said::Leads),
-            () if [" elected leader ", " changed leader "]
-                .iter()
-                .any(|text| line.contains(text)) =>
-            {
-                Some(Said::Follows)
-            }
-            () => None,
-        }
+    fn read(&self, line: &str) -> Option<(Time, usize, Said)> {
+        let said = match () {
+            () if line.contains(" became leader at term ") => Said::Leads,
+            () if line.contains(" elected leader ") => Said::Follows,
+            () if line.contains(" changed leader ") => Said::Follows,
+            () => return None,
+        };
+        // Of the wall clock, and less than a minute old where it matters.
+        let line: Value = serde_json::from_str(line).ok()?;
+        let second: f64 = line["ts"].as_str()?.get(17..26)?.parse().ok()?;
+        let Anchor { wall, at } = Anchor::now();
+        let now = wall.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs_f64();
+        Some((at.before(Duration::from_secs_f64((now - second).rem_euclid(60.0))), 0, said))
     }
 }
 
 /// hashicorp/raft, by a program `hashicorp-node` on PATH. That takes the flags below, and prints a
-/// line of JSON whenever its member sees another leader: `{"is_leader":false,"leader":"a"}`.
+/// line of JSON whenever its member sees another leader:
+/// `{"boottime_ns":1173422291708,"is_leader":false,"leader":"a"}`.
 #[derive(Debug, Clone, Copy)]
 pub struct Hashicorp {
     /// The heartbeat timeout in milliseconds; else the default, which is 1000.
@@ -198,9 +170,7 @@ impl System for Hashicorp {
     fn command(&self, at: usize, addresses: &[String], folder: &Path) -> Command {
         let mut command = Command::new("hashicorp-node");
         command.args(["--id", NAMES[at], "--listen", &addresses[at]]);
-        let members =
-            NAMES.iter().zip(addresses).map(|(name, address)| format!("{name}={address}"));
-        command.args(["--peers", &members.collect::<Vec<_>>().join(",")]);
+        command.args(["--peers", &listed(addresses)]);
         command.arg("--data").arg(folder.join(NAMES[at]));
         if let Some(timeout) = self.timeout {
             command.args(["--heartbeat-timeout", &format!("{timeout}ms")]);
@@ -209,13 +179,9 @@ impl System for Hashicorp {
         command
     }
 
-    fn read(&self, line: &str) -> Option<Said> {
-        match () {
-            () if line.contains("\"is_leader\":true") => Some(Said::Leads),
-            () if line.contains("\"is_leader\":false") && !line.contains("\"leader\":\"\"") => {
-                Some(Said::Follows)
-            }
-            () => None,
-        }
+    fn read(&self, line: &str) -> Option<(Time, usize, Said)> {
+        let line: Value = serde_json::from_str(line).ok()?;
+        let said = if line["is_leader"] == true { Said::Leads } else { Said::Follows };
+        (line["leader"] != "").then_some((Time(line["boottime_ns"].as_u64()?), 0, said))
     }
 }

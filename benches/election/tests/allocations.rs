@@ -3,12 +3,16 @@
 use std::time::Duration;
 
 use allocation_counter::measure;
+use hustings::Elector;
 use hustings::event::CallId;
 use hustings::node::{Input, Output};
 use hustings::telemetry::Spans;
 use hustings::types::TraceContext;
 use hustings_bare::Cluster;
 use hustings_benches::watch::Watch;
+
+#[path = "../../../tests/support/ports.rs"]
+mod ports;
 
 const ROUNDS: u64 = 1000;
 
@@ -80,5 +84,43 @@ fn nobody_who_watches_allocates_for_a_round_that_is_not_picked() {
         (0..10).for_each(|_| cluster.heartbeat_round());
         let spent = measure(|| (0..ROUNDS).for_each(|_| cluster.heartbeat_round()));
         assert_eq!(spent.count_total, 0);
+    }
+}
+
+/// Three whole members on this thread, with real sockets. An election, or a round that is shown to the
+/// observers, does allocate: one stretch without any is enough.
+#[test]
+fn heartbeats_allocate_nothing_from_socket_to_socket() {
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let peers = ["a", "b", "c"].map(|name| (name, ports::free()));
+    let members = peers.clone().map(|(name, address)| {
+        let builder = Elector::builder().cluster("test").node(name).listen(address);
+        let builder = builder.peers(peers.clone()).volatile().on_current_runtime();
+        runtime.block_on(builder.start()).expect("it starts")
+    });
+    let lead = || {
+        let [a, b, c] = members.each_ref().map(Elector::campaign);
+        let first = async {
+            tokio::select! { it = a => it, it = b => it, it = c => it }
+        };
+        runtime.block_on(first).expect("one leads")
+    };
+    let (mut leadership, mut spent) = (lead(), Vec::new());
+    while spent.last() != Some(&0) {
+        assert!(spent.len() < 60, "allocations while a lease grew by half a second: {spent:?}");
+        let until = leadership.valid_until() + Duration::from_millis(500);
+        let renewals = async {
+            while leadership.is_valid() && leadership.valid_until() < until {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        // Each `block_on` allocates a list for tasks that yield.
+        let count = measure(|| runtime.block_on(renewals)).count_total.saturating_sub(1);
+        spent.push(count.max(u64::from(!leadership.is_valid())));
+        if !leadership.is_valid() {
+            drop(leadership);
+            leadership = lead();
+        }
     }
 }

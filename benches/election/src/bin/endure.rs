@@ -16,7 +16,13 @@ use hustings::sim::stack::{Endurance, Surroundings, endure};
 const HOUR: Duration = Duration::from_secs(3600);
 
 fn main() -> Result<(), BoxError> {
-    let (hours, fastest) = hustings_benches::length_and_intervals(24)?;
+    let mut numbers = std::env::args().skip(1).map(|text| text.parse());
+    let hours = numbers.next().unwrap_or(Ok(24))?;
+    let mut fastest: Vec<u64> = numbers.collect::<Result<_, _>>()?;
+    if fastest.is_empty() {
+        // The first is none of their own finding.
+        fastest = vec![u64::MAX, 10];
+    }
     let mut out = io::stdout().lock();
     writeln!(
         out,
