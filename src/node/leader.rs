@@ -141,17 +141,17 @@ impl Leader {
         }
     }
 
-    /// Asked before anything else happens: does it still lead? (E6)
+    /// Asked before anything else happens: does it still lead (E6), and alone by now (E1)?
     #[inline]
     pub(super) fn check_quorum(&mut self, common: &mut Common, cause: LeadershipEnd) -> Next {
         if self.has_handed_over() || common.now < self.leads_until(common.now) {
+            self.announce_exclusive(common);
             return Next::Stay;
         }
         self.step_down(common, cause)
     }
 
     pub(super) fn tick(&mut self, common: &mut Common) -> Next {
-        self.announce_exclusive(common);
         // E8: user code waits for the no-op, and not for ever.
         if common.now >= self.established_by(common) {
             return self.step_down(common, LeadershipEnd::NotEstablished);

@@ -52,6 +52,22 @@ fn elected_and_exclusive_are_two_facts() {
     assert!(happened(&out, exclusive));
 }
 
+/// A driver with much to do may come with anything else before the tick that is due.
+#[test]
+fn exclusivity_is_told_first_by_whatever_comes_first() {
+    for input in [Input::WorkStarted, Input::Heartbeat, Input::Shutdown] {
+        let mut a = abc().start();
+        let asked = a.become_candidate();
+        for request in requests(&a.grant_owing(&asked[0], 10 * MS), RequestKind::AppendEntries) {
+            a.ack(&request);
+        }
+        a.now = a.now + 10 * MS;
+        let out = a.step(input.clone());
+        let first = out.events.first().map(|event| &event.kind);
+        assert_eq!(first, Some(&EventKind::BecameExclusive { after: 10 * MS }), "{input:?}");
+    }
+}
+
 /// E2: the largest remainder of the vote quorum counts, the own promise included.
 #[test]
 fn the_barrier_is_the_largest_remainder_of_the_quorum() {
