@@ -1,6 +1,6 @@
 //! Runs every story in `tests/stories`, and compares its output with the file.
 //!
-//! `HUSTINGS_REWRITE=1 cargo test --test stories` writes the output into the files instead;
+//! `HUSTINGS_REWRITE=1 cargo test -F sim --test stories` writes the output into the files instead;
 //! `HUSTINGS_STORY=07` runs only those with `07` in their name.
 
 use std::fs;

@@ -18,7 +18,7 @@ fn a_seed_is_a_run() {
     );
 }
 
-/// `HUSTINGS_SEED=7 cargo test --test sim adversary::replay -- --nocapture` tells the story of seed 7.
+/// `HUSTINGS_SEED=7 cargo test -F sim --test sim adversary::replay -- --nocapture` tells the story of seed 7.
 #[test]
 #[expect(clippy::print_stdout, reason = "the story is what was asked for")]
 fn replay() {

@@ -33,7 +33,7 @@ fn seeds_of_the_machine_hold() {
             let report = swarm::run(seed, Bias::None, Detail::Hash);
             assert!(
                 report.violation.is_none(),
-                "{report}\nreplay: HUSTINGS_SEED={seed} cargo test --test sim swarm::replay -- --nocapture"
+                "{report}\nreplay: HUSTINGS_SEED={seed} cargo test -F sim --test sim swarm::replay -- --nocapture"
             );
             elections += report.elections;
             exclusive += report.exclusive;
@@ -55,7 +55,7 @@ fn seeds_of_the_adversary_hold() {
             let (report, seen) = adversary::run_counting(seed, Detail::Hash);
             assert!(
                 report.violation.is_none(),
-                "{report}\nreplay: HUSTINGS_SEED={seed} cargo test --test sim adversary::replay -- --nocapture"
+                "{report}\nreplay: HUSTINGS_SEED={seed} cargo test -F sim --test sim adversary::replay -- --nocapture"
             );
             exclusive += report.exclusive;
             chains.add(&seen);
@@ -77,7 +77,7 @@ fn seeds_of_the_whole_stack_hold() {
             let report = stack::run(seed, Detail::Hash);
             assert!(
                 report.violation.is_none(),
-                "{report}\nreplay: HUSTINGS_SEED={seed} cargo test --test sim stack::replay -- --nocapture"
+                "{report}\nreplay: HUSTINGS_SEED={seed} cargo test -F sim --test sim stack::replay -- --nocapture"
             );
             elections += report.elections;
             exclusive += report.exclusive;

@@ -63,7 +63,7 @@ fn only_a_failing_seed_is_told() {
     assert_eq!(stack::shrink(0, 10), None);
 }
 
-/// `HUSTINGS_SEED=7 cargo test --test sim stack::replay -- --nocapture` tells what happens in seed 7.
+/// `HUSTINGS_SEED=7 cargo test -F sim --test sim stack::replay -- --nocapture` tells what happens in seed 7.
 #[test]
 #[expect(clippy::print_stdout, reason = "the log is what was asked for")]
 fn replay() {

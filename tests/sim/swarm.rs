@@ -22,12 +22,13 @@ fn a_seed_is_a_run() {
 }
 
 /// Byte for byte: these seeds give these runs, on every machine. When the machine's behaviour
-/// changes on purpose, `HUSTINGS_REWRITE=1 cargo test --test sim pinned` writes what they give now.
+/// changes on purpose, `HUSTINGS_REWRITE=1 cargo test -F sim --test sim pinned` writes what they give now.
 #[test]
 fn pinned_seeds_replay_to_the_last_event() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sim/pinned.txt");
-    let mut now =
-        String::from("# bias seed steps hash; HUSTINGS_REWRITE=1 cargo test --test sim pinned\n");
+    let mut now = String::from(
+        "# bias seed steps hash; HUSTINGS_REWRITE=1 cargo test -F sim --test sim pinned\n",
+    );
     for bias in Bias::ALL {
         for seed in 0..8 {
             let report = swarm::run(seed, bias, Detail::Hash);
@@ -93,7 +94,7 @@ fn what_must_come_right_can_go_wrong() {
     assert_eq!(Story::parse("s", dark).expect("parses").tell().failures, []);
 }
 
-/// `HUSTINGS_SEED=7 cargo test --test sim swarm::replay -- --nocapture` tells the story of seed 7.
+/// `HUSTINGS_SEED=7 cargo test -F sim --test sim swarm::replay -- --nocapture` tells the story of seed 7.
 #[test]
 #[expect(clippy::print_stdout, reason = "the story is what was asked for")]
 fn replay() {
@@ -108,7 +109,7 @@ fn replay() {
     assert!(report.violation.is_none(), "seed {seed} breaks a property");
 }
 
-/// `HUSTINGS_SEEDS=0..50000 HUSTINGS_BIAS=none cargo test --release --test sim swarm::hunt -- --nocapture`
+/// `HUSTINGS_SEEDS=0..50000 HUSTINGS_BIAS=none cargo test --release -F sim --test sim swarm::hunt -- --nocapture`
 /// runs those seeds, and says what the liveness properties measured.
 #[test]
 #[expect(clippy::print_stdout, reason = "the figures are what was asked for")]
@@ -167,7 +168,7 @@ fn bias() -> Bias {
     Bias::ALL.into_iter().find(|bias| bias.code() == code).expect("HUSTINGS_BIAS is a bias")
 }
 
-/// `HUSTINGS_SHRINK=7 HUSTINGS_BIAS=none cargo test --release --test sim swarm::shrinks -- --nocapture`
+/// `HUSTINGS_SHRINK=7 HUSTINGS_BIAS=none cargo test --release -F sim --test sim swarm::shrinks -- --nocapture`
 /// prints the short story of a failing seed.
 #[test]
 #[expect(clippy::print_stdout, reason = "the story is what was asked for")]

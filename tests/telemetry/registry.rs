@@ -175,7 +175,7 @@ fn read_names(path: &Path, named: &mut BTreeSet<String>) {
     }
 }
 
-/// `HUSTINGS_REWRITE=1 cargo test --test telemetry registry` writes the page.
+/// `HUSTINGS_REWRITE=1 cargo test -F agent,otel-sdk,sim,trace --test telemetry registry` writes the page.
 #[test]
 fn the_page_is_that_of_the_table() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/telemetry/registry.md");
