@@ -25,6 +25,7 @@ use hustings::wire::{encode_reply, encode_request};
 
 fn main() {
     write("wire_decode", messages());
+    write("frames", messages().iter().map(|message| frames(message)).collect());
     write("journal_reader", lines());
     write("story_parser", stories());
     write("slot_recovery", slots());
@@ -170,6 +171,24 @@ fn messages() -> Vec<Vec<u8>> {
         bytes
     };
     questions.into_iter().map(request).chain(answers.into_iter().map(reply)).collect()
+}
+
+/// The message and its repeat, among frames of every other kind.
+fn frames(message: &[u8]) -> Vec<u8> {
+    let frame = |kind: u8, call: u64, content: &[u8]| {
+        let len = u32::try_from(content.len()).expect("it is short");
+        [&[kind, 0, 1][..], &call.to_be_bytes(), &len.to_be_bytes(), content].concat()
+    };
+    [
+        frame(4, 0, format!("00-{:032x}-{:016x}-01", 7, 5).as_bytes()),
+        frame(5, 0, b"c=127.0.0.1:3"),
+        frame(1, 1, message),
+        frame(6, 0, &[]),
+        frame(2, 2, &301_u64.to_be_bytes()),
+        frame(3, 3, b"\x0ebusy"),
+        frame(7, 0, &[]),
+    ]
+    .concat()
 }
 
 /// One line of each kind of event that a cluster with troubles brings about.

@@ -9,6 +9,7 @@ mod allocations;
 mod configuration;
 mod cursor;
 mod decode_then_step;
+mod frames;
 mod journal_reader;
 mod slot_recovery;
 mod sources;
@@ -31,6 +32,7 @@ pub struct Target {
 /// Every target.
 pub const TARGETS: &[Target] = &[
     Target { name: "wire_decode", check: wire_decode::check },
+    Target { name: "frames", check: frames::check },
     Target { name: "decode_then_step", check: decode_then_step::check },
     Target { name: "slot_recovery", check: slot_recovery::check },
     Target { name: "journal_reader", check: journal_reader::check },

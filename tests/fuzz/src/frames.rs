@@ -1,0 +1,119 @@
+//! Plain frames to a running member, in virtual time: on a connection to its port, and on its own to
+//! a peer. None of its tasks panics, it greets whoever comes next, and it can leave.
+
+use std::cell::Cell;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{Arc, Once};
+use std::time::Duration;
+
+use hustings::sim::sockets::{Answer, Connection, Listening, Machine, Sockets};
+use hustings::{BoxError, Elector};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
+use tokio::sync::{Mutex, mpsc};
+use tokio::time::{sleep, timeout};
+
+const OFFER: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\x06\x04\0\0\0\0\0\xf8\x57\0\0\0\x01";
+const ACCEPT: &[u8] = b"hustings/1\n";
+const MS: Duration = Duration::from_millis(1);
+
+pub(crate) fn check(data: &[u8]) {
+    let before = panics();
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_time().start_paused(true).build().expect("a runtime");
+    let told = runtime.block_on(async { timeout(60_000 * MS, tell(data)).await });
+    told.expect("nothing hangs").expect("the member goes on");
+    assert_eq!(panics(), before, "a task of the member has panicked");
+}
+
+async fn tell(data: &[u8]) -> Result<(), BoxError> {
+    let ((port, inbound), (peer, outbound)) = (line(), line());
+    let sockets = Arc::new(Lines { inbound, outbound });
+    let builder = Elector::builder().cluster("fuzz").node("b").listen("127.0.0.1:2").volatile();
+    let builder = builder.peers([("a", "127.0.0.1:1"), ("b", "127.0.0.1:2")]);
+    let machine = Machine { seed: 1, clock_ppm: 0, disk_takes: MS, sockets };
+    let elector = machine.carry(builder).start().await?;
+    let mut streams = [open(&peer, ACCEPT).await?, open(&port, OFFER).await?];
+    // Until it has asked its peer something.
+    streams[0].read_exact(&mut [0; OFFER.len() + 1]).await?;
+    let (first, second) = data.split_at(data.len() / 2);
+    for part in [first, second] {
+        for stream in &mut streams {
+            // It may have hung up.
+            let _ = stream.write_all(part).await;
+        }
+        sleep(5 * MS).await;
+    }
+    let mut greeting = [0; ACCEPT.len()];
+    open(&port, OFFER).await?.read_exact(&mut greeting).await?;
+    assert_eq!(greeting, ACCEPT);
+    drop(streams);
+    elector.shutdown().await;
+    Ok(())
+}
+
+/// How often this thread has panicked: a runtime keeps that to itself.
+fn panics() -> usize {
+    thread_local!(static PANICS: Cell<usize> = const { Cell::new(0) });
+    static COUNTED: Once = Once::new();
+    COUNTED.call_once(|| {
+        let report = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            PANICS.set(PANICS.get() + 1);
+            report(panic);
+        }));
+    });
+    PANICS.get()
+}
+
+type Opener = mpsc::UnboundedSender<DuplexStream>;
+
+/// Makes a connection for the member to take, and greets on it.
+async fn open(line: &Opener, greeting: &[u8]) -> Result<DuplexStream, BoxError> {
+    let (mut near, far) = duplex(64 * 1024);
+    line.send(far)?;
+    near.write_all(greeting).await?;
+    Ok(near)
+}
+
+/// Connections that wait for the member.
+#[derive(Debug, Clone)]
+struct Line(Arc<Mutex<mpsc::UnboundedReceiver<DuplexStream>>>);
+
+fn line() -> (Opener, Line) {
+    let (opener, opened) = mpsc::unbounded_channel();
+    (opener, Line(Arc::new(Mutex::new(opened))))
+}
+
+impl Listening for Line {
+    fn local_addr(&self) -> io::Result<SocketAddr> {
+        Ok((Ipv4Addr::LOCALHOST, 2).into())
+    }
+
+    fn accept(&self) -> Answer<'_, Box<dyn Connection>> {
+        Box::pin(async {
+            let stream = self.0.lock().await.recv().await;
+            Ok(Box::new(stream.ok_or(io::ErrorKind::ConnectionRefused)?) as _)
+        })
+    }
+}
+
+#[derive(Debug)]
+struct Lines {
+    inbound: Line,
+    outbound: Line,
+}
+
+impl Sockets for Lines {
+    fn lookup<'a>(&'a self, _: &'a str, port: u16) -> Answer<'a, Vec<SocketAddr>> {
+        Box::pin(async move { Ok(vec![(Ipv4Addr::LOCALHOST, port).into()]) })
+    }
+
+    fn connect(&self, _: SocketAddr) -> Answer<'_, Box<dyn Connection>> {
+        self.outbound.accept()
+    }
+
+    fn listen<'a>(&'a self, _: &'a str, _: u16) -> Answer<'a, Box<dyn Listening>> {
+        Box::pin(async { Ok(Box::new(self.inbound.clone()) as _) })
+    }
+}
