@@ -24,6 +24,7 @@
 
 mod advertisement;
 mod applicants;
+mod by_node;
 mod calls;
 mod command;
 mod deadlines;

@@ -1,7 +1,6 @@
 //! Outgoing requests: heartbeats at once, and every other in a short task of its own, so that a dead
 //! peer delays no other.
 
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -9,6 +8,7 @@ use std::time::Duration;
 
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use super::by_node::ByNode;
 use super::mailbox::{Mail, MailSender};
 use super::observers::{Awaited, context_max};
 use crate::clock::Clock;
@@ -40,7 +40,7 @@ pub(super) struct Calls {
     clock: Clock,
     /// For each group and peer a token that every call under way holds: its reference count is
     /// their number.
-    tokens: Vec<BTreeMap<NodeId, Arc<()>>>,
+    tokens: Vec<ByNode<Arc<()>>>,
     /// For each group its question to the voters, while calls carry it.
     questions: Vec<Weak<Question>>,
     /// Held by each of those that is unanswered.
@@ -58,7 +58,7 @@ impl Calls {
         clock: Clock,
     ) -> Calls {
         let farewells = (0..groups).map(|_| (CancellationToken::new(), Weak::new())).collect();
-        let tokens = vec![BTreeMap::new(); groups];
+        let tokens = vec![ByNode::new(); groups];
         let questions = (0..groups).map(|_| Weak::new()).collect();
         Calls { transport, mail, clock, tokens, questions, unanswered: Arc::default(), farewells }
     }
@@ -213,7 +213,7 @@ impl Calls {
     pub(super) async fn finish(&self, limit: Duration) {
         let until = self.clock.now() + limit;
         let busy = || {
-            self.tokens.iter().flat_map(BTreeMap::values).any(|token| Arc::strong_count(token) > 1)
+            self.tokens.iter().flat_map(ByNode::values).any(|token| Arc::strong_count(token) > 1)
         };
         while busy() && self.clock.now() < until {
             self.clock.sleep(Duration::from_millis(1)).await;
@@ -222,11 +222,10 @@ impl Calls {
 
     fn token(&mut self, group: usize, to: &NodeId) -> Option<Arc<()>> {
         let peers = self.tokens.get_mut(group)?;
-        let token = match peers.get(to) {
-            Some(token) => token,
-            None => peers.entry(to.clone()).or_default(),
-        };
-        (Arc::strong_count(token) <= OUTSTANDING_MAX).then(|| token.clone())
+        if peers.get(to).is_none() {
+            peers.insert(to, Arc::default());
+        }
+        peers.get(to).filter(|token| Arc::strong_count(token) <= OUTSTANDING_MAX).cloned()
     }
 }
 

@@ -48,7 +48,7 @@ pub(super) struct Diagnosis {
 }
 
 impl Diagnosis {
-    pub(super) fn new(addresses: BTreeMap<NodeId, Arc<str>>) -> Diagnosis {
+    pub(super) fn new(addresses: Arc<BTreeMap<NodeId, Arc<str>>>) -> Diagnosis {
         Diagnosis {
             contacts: Contacts::new(addresses),
             anomalies: Anomalies::default(),

@@ -287,8 +287,8 @@ impl HeartbeatSampler {
     }
 
     /// The samples since the last call, in order.
-    pub(super) fn take_samples(&mut self) -> impl Iterator<Item = HeartbeatSample> + '_ {
-        self.samples.drain(..)
+    pub(super) fn take_samples(&mut self) -> impl Iterator<Item = HeartbeatSample> + use<> {
+        std::mem::take(&mut self.samples).into_iter()
     }
 
     fn unpick(&mut self, id: RequestId) -> Option<Time> {

@@ -1,9 +1,9 @@
 //! What this node has seen of each member, from which it describes the whole group.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::by_node::ByNode;
 use crate::event::{Event, EventKind, Role};
 use crate::message::{
     Identity, Reason, Reply, ReplyBody, Request, RequestBody, RequestId, RequestKind, Verdict,
@@ -19,9 +19,9 @@ const TELL_MIN: Duration = Duration::from_secs(1);
 /// What this node knows of the members beside what its core holds.
 #[derive(Debug)]
 pub(super) struct Members {
-    seen: BTreeMap<NodeId, Seen>,
+    seen: ByNode<Seen>,
     /// The newest request with a record to each: its answer waits for the disk.
-    appending: BTreeMap<NodeId, RequestId>,
+    appending: ByNode<RequestId>,
     own: Own,
     /// What was published last, and when.
     told: Vec<Shown>,
@@ -89,8 +89,8 @@ impl Shown {
 impl Members {
     pub(super) fn new(running_work: Arc<RunningWork>) -> Members {
         Members {
-            seen: BTreeMap::new(),
-            appending: BTreeMap::new(),
+            seen: ByNode::new(),
+            appending: ByNode::new(),
             own: Own::default(),
             told: Vec::new(),
             told_at: None,
@@ -164,12 +164,12 @@ impl Members {
         if from.cluster != own.cluster || from.group != own.group || from.node == own.node {
             return None;
         }
-        if !self.seen.contains_key(&from.node) {
+        if self.seen.get(&from.node).is_none() {
             if !is_member(node, &from.node) {
                 return None;
             }
             // Former members make room.
-            self.seen.retain(|other, _| is_member(node, other));
+            self.seen.retain(|other| is_member(node, other));
             let seen = Seen {
                 at: now,
                 incarnation: from.incarnation,
@@ -180,7 +180,7 @@ impl Members {
                 disk_latency: None,
                 status: None,
             };
-            self.seen.insert(from.node.clone(), seen);
+            self.seen.insert(&from.node, seen);
         }
         let seen = self.seen.get_mut(&from.node)?;
         // A message does not prove that a disk has healed: a grant does.
@@ -207,9 +207,9 @@ impl Members {
             if let RequestBody::AppendEntries { record: Some(_), .. } = request.body {
                 if self.appending.len() > MEMBERS_MAX {
                     // Left by members that were removed before they answered.
-                    self.appending.clear();
+                    self.appending = ByNode::new();
                 }
-                self.appending.insert(request.to.clone(), request.id);
+                self.appending.insert(&request.to, request.id);
             }
         }
     }

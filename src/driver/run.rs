@@ -107,6 +107,7 @@ impl Driver {
             due: Vec::new(),
             refusals_logged: (0, None),
         };
+        let addresses = Arc::new(setup.addresses);
         for (index, (config, state)) in configs.into_iter().zip(states).enumerate() {
             let now = clock.now();
             let io = &mut driver.io;
@@ -119,7 +120,7 @@ impl Driver {
             io.inbox.admission().serve(node.identity());
             let asker = Asker { mail: io.mail.clone(), group: index, gauges: gauges.clone() };
             let heartbeats = HeartbeatSampler::new(gauges, setup.sample_every);
-            let diagnosis = Diagnosis::new(setup.addresses.clone());
+            let diagnosis = Diagnosis::new(addresses.clone());
             let advertisement = Advertisement::new(setup.advertised.clone());
             let group = Group::new(
                 asker,

@@ -118,10 +118,15 @@ impl<C: Copy> Repeats<C> {
     /// what was told.
     pub(super) fn observe(&mut self, event: &Event, with: C, tell: &mut impl FnMut(Told<'_, C>)) {
         let Identity { group, node, cluster, .. } = Identity::clone(&event.who);
-        self.nodes
-            .entry((group, node, cluster))
-            .or_insert_with(Node::new)
-            .observe(event, with, tell);
+        let name = (group, node, cluster);
+        if event.leader.is_none() {
+            return self.nodes.entry(name).or_insert_with(Node::new).observe(event, with, tell);
+        }
+        // With a leader everything is new, and nothing need be remembered.
+        if let Some(mut node) = self.nodes.remove(&name) {
+            node.release(tell);
+        }
+        tell(Told::Event(event, with));
     }
 
     /// Tells what is held back and what was counted.
@@ -170,10 +175,6 @@ impl<C: Copy> Node<C> {
 
     /// Whether nothing like it happened lately. From now on it is known.
     fn is_new(&mut self, event: &Event) -> bool {
-        if event.leader.is_some() {
-            self.known.clear();
-            return true;
-        }
         let Some(sameness) = Sameness::of(&event.kind) else { return true };
         let now = event.at;
         if let Some((_, last)) = self.known.iter_mut().find(|(known, _)| *known == sameness) {

@@ -13,6 +13,9 @@ use self::members::Members;
 use crate::clock::Clock;
 use crate::observer::{DriverGauges, Gauges};
 
+#[path = "../../../src/driver/by_node.rs"]
+#[allow(dead_code, reason = "the library's file")]
+mod by_node;
 #[path = "../../../src/driver/heartbeats.rs"]
 #[allow(unreachable_pub, dead_code, reason = "the library's file")]
 mod heartbeats;

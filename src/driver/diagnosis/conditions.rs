@@ -124,6 +124,7 @@ impl Conditions {
             };
             self.next_at = self.next_at.min(next_at);
         }
+        self.open.shrink_to_fit();
         if !reports.is_empty() {
             let reported = self.open.iter().filter(|open| open.reported_at.is_some());
             self.published.send_replace(reported.map(|open| open.condition.clone()).collect());

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::driver::by_node::ByNode;
 use crate::node::Node;
 use crate::observer::condition::{PeerCause, PeerState};
 use crate::quorum::quorum;
@@ -12,8 +13,9 @@ use crate::types::{NodeId, Time};
 
 #[derive(Debug)]
 pub(super) struct Contacts {
-    addresses: BTreeMap<NodeId, Arc<str>>,
-    newest: BTreeMap<NodeId, Contact>,
+    /// Shared by all groups, until one adds a member.
+    addresses: Arc<BTreeMap<NodeId, Arc<str>>>,
+    newest: ByNode<Contact>,
 }
 
 #[derive(Debug)]
@@ -45,13 +47,13 @@ impl Distance {
 const DISTANCE_LASTS: Duration = Duration::from_secs(10);
 
 impl Contacts {
-    pub(super) fn new(addresses: BTreeMap<NodeId, Arc<str>>) -> Contacts {
-        Contacts { addresses, newest: BTreeMap::new() }
+    pub(super) fn new(addresses: Arc<BTreeMap<NodeId, Arc<str>>>) -> Contacts {
+        Contacts { addresses, newest: ByNode::new() }
     }
 
     /// Sets the address of a member that was added. What was known belongs to the former address.
     pub(super) fn set_address(&mut self, node: &NodeId, address: &str) {
-        self.addresses.insert(node.clone(), Arc::from(address));
+        Arc::make_mut(&mut self.addresses).insert(node.clone(), Arc::from(address));
         self.newest.remove(node);
     }
 
@@ -72,7 +74,7 @@ impl Contacts {
         let has_room = self.newest.len() <= MEMBERS_MAX * 2;
         if has_room {
             let contact = Contact { cause, answered: answers, distance: None };
-            self.newest.insert(node.clone(), contact);
+            self.newest.insert(node, contact);
         }
         has_room
     }
@@ -157,7 +159,7 @@ impl Contacts {
 
     #[cfg(test)]
     pub(super) fn is_empty(&self) -> bool {
-        self.newest.is_empty()
+        self.newest.len() == 0
     }
 }
 

@@ -35,7 +35,8 @@ fn a_condition_is_told_at_once_then_every_ten_seconds_and_when_it_ends() {
     use ConditionStage::{Began, Ended, Lasts};
     let mut out = Output::default();
     let node = first_start(&mut out);
-    let mut diagnosis = Diagnosis::new(BTreeMap::from([(name("b"), Arc::from("127.0.0.1:7301"))]));
+    let mut diagnosis =
+        Diagnosis::new(Arc::new(BTreeMap::from([(name("b"), Arc::from("127.0.0.1:7301"))])));
     diagnosis.record_output(ms(1), &node, &out);
     let failed = |to: &str, error| Input::CallFailed { id: RequestId(1), to: name(to), error };
     diagnosis.record_input(ms(2), &node, &failed("b", CallError::Refused));
@@ -78,7 +79,7 @@ fn a_condition_is_told_at_once_then_every_ten_seconds_and_when_it_ends() {
 fn strangers_cost_no_memory_and_no_readiness() {
     let mut out = Output::default();
     let node = first_start(&mut out);
-    let mut diagnosis = Diagnosis::new(BTreeMap::new());
+    let mut diagnosis = Diagnosis::new(Arc::default());
     let news = diagnosis.news(ms(1), &node, false);
     assert!(news.is_empty());
     for at in 0..500_u32 {
@@ -102,7 +103,7 @@ fn strangers_cost_no_memory_and_no_readiness() {
 fn what_should_not_have_come_is_told_by_what_it_is() {
     let mut out = Output::default();
     let node = first_start(&mut out);
-    let mut diagnosis = Diagnosis::new(BTreeMap::new());
+    let mut diagnosis = Diagnosis::new(Arc::default());
     let me = node.identity();
     let request = |from: Identity, to: &str| Input::Request {
         call: crate::event::CallId(1),

@@ -154,7 +154,7 @@ pub(crate) struct Followers(Vec<Progress>);
 
 impl Followers {
     pub(super) fn of(members: &[Member], me: &NodeId) -> Followers {
-        let mut followers = Followers::default();
+        let mut followers = Followers(Vec::with_capacity(members.len().saturating_sub(1)));
         for member in members.iter().filter(|member| member.node != *me) {
             followers.add(&member.node, member.voter);
         }

@@ -1,4 +1,5 @@
-//! Folds events into summaries of elections.
+//! Folds events into summaries of elections. They are short, and kept for each of many groups: lists
+//! grow by no more than they need.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -62,6 +63,7 @@ impl Group {
         }
         let number = self.next;
         self.next += 1;
+        self.elections.reserve_exact(1);
         self.elections.push_back((number, election));
         number
     }
@@ -169,6 +171,7 @@ impl Group {
                 asked.answers.remove(0);
                 asked.answers_left_out += 1;
             }
+            asked.answers.reserve_exact(1);
             return asked.answers.push(given);
         }
         let asked = Asked { answers: vec![given], answers_left_out: 0, leader: None };
@@ -302,6 +305,7 @@ fn round_started(campaign: &mut Campaign, term: &mut Term, event: &Event) {
         campaign.rounds.remove(ROUNDS_MAX / 2);
         campaign.rounds_left_out += 1;
     }
+    campaign.rounds.reserve_exact(1);
     campaign.rounds.push(Round {
         ballot: *ballot,
         round: *round,
@@ -329,6 +333,7 @@ fn sent(campaign: &mut Campaign, id: RequestId, to: &NodeId, kind: RequestKind, 
         RequestKind::TimeoutNow | RequestKind::Resign => None,
     };
     if let Some(requests) = requests.filter(|requests| requests.len() < REQUESTS_MAX) {
+        requests.reserve_exact(1);
         requests.push(Question { id, to: to.clone(), sent: now, answer: Answered::Open });
     }
 }
