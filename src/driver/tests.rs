@@ -122,6 +122,10 @@ impl Storage for Gated {
             .recv()
             .map_err(|error| StorageError::Other(error.to_string()))
     }
+
+    fn start_over(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
+        self.save(states)
+    }
 }
 
 /// What queues up behind a slow disk is written at once, and each write is answered.
@@ -163,6 +167,20 @@ async fn waiting_writes_share_one_sync() {
             panic!("{mail:?}")
         };
         assert_eq!(durable, write);
+    }
+    // Groups that start over are written one by one, unless many do.
+    for (groups, expected) in [(2, vec![1, 1]), (9, vec![9])] {
+        writer.write(job(4), &mail);
+        assert_eq!(saved.recv_timeout(PATIENCE), Ok(1));
+        (0..groups).for_each(|group| writer.write(Job { group, afresh: true, ..job(4) }, &mail));
+        open.send(()).expect("the writer waits");
+        for states in expected {
+            assert_eq!(saved.recv_timeout(PATIENCE), Ok(states));
+            open.send(()).expect("the writer waits");
+        }
+        for _ in 0..=groups {
+            assert!(matches!(next(&mut mailbox).await, Some(Mail::Input(_, Input::Persisted(_)))));
+        }
     }
     // The gate is closed for good: the disk fails from here on, and says so.
     drop(open);
