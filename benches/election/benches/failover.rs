@@ -129,10 +129,10 @@ fn failovers(plan: &Plan, clusters: &mut [Cluster], collector: &Collector) -> Re
     let mut lines = std::env::var_os("HUSTINGS_JSON").map(open).transpose()?;
     let figures = FIGURES.map(|(name, _)| name).join(" | ");
     println!(
-        "| ms, p50 / p99 of {} | | {figures} | heartbeat | syncs | elected, ratio |",
+        "| ms, p50 / p99 of {} | | {figures} | heartbeat | syncs | disk | elected, ratio |",
         plan.trials
     );
-    println!("|{}", "---|".repeat(FIGURES.len() + 5));
+    println!("|{}", "---|".repeat(FIGURES.len() + 6));
     let mut traced = Vec::new();
     for (how, loss) in &plan.losses {
         let mut measured = vec![Vec::new(); clusters.len()];
@@ -164,13 +164,14 @@ fn row(trials: &[Trial]) -> String {
     let heartbeat = spread(trials.iter().filter_map(|trial| trial.heartbeat));
     let syncs = percentile(trials.iter().map(|trial| trial.syncs), 50).filter(|syncs| *syncs > 0);
     let syncs = syncs.map_or(String::new(), |syncs| syncs.to_string());
-    times.chain([heartbeat, syncs]).collect::<Vec<_>>().join(" | ")
+    let disk = spread(trials.iter().filter_map(|trial| trial.disk));
+    times.chain([heartbeat, syncs, disk]).collect::<Vec<_>>().join(" | ")
 }
 
 fn json(system: &str, how: &str, is_saturated: bool, trial: &Trial) -> serde_json::Value {
     let mut line = serde_json::json!({ "system": system, "loss": how, "saturated": is_saturated });
     let times = FIGURES.iter().map(|(name, _)| *name).zip(trial.times);
-    for (name, time) in times.chain([("heartbeat", trial.heartbeat)]) {
+    for (name, time) in times.chain([("heartbeat", trial.heartbeat), ("disk", trial.disk)]) {
         line[format!("{name}_ms")] = time.map(|time| time.as_micros() as f64 / 1e3).into();
     }
     line["syncs"] = trial.syncs.into();

@@ -85,8 +85,8 @@ pub enum Said {
     Wrote,
     /// Its call that hands over has returned.
     Returned,
-    /// It syncs its disk.
-    Syncs,
+    /// It syncs its disk, which takes so long.
+    Syncs(Duration),
     /// It has started, with this interval between heartbeats.
     Timing(Duration),
     /// It leads, and has gone to this interval between heartbeats.
@@ -127,6 +127,8 @@ pub struct Trial {
     pub heartbeat: Option<Duration>,
     /// How often the busier survivor synced its disk until the last of those times.
     pub syncs: usize,
+    /// The longest of the syncs that a survivor began before another leader was elected.
+    pub disk: Option<Duration>,
 }
 
 impl Trial {
@@ -224,11 +226,14 @@ impl Cluster {
         let output = child.stdout.take().ok_or("no output")?;
         let sender = self.sender.clone();
         std::thread::spawn(move || {
-            for line in BufReader::new(output).lines().map_while(Result::ok) {
+            let mut output = BufReader::new(output);
+            for line in (&mut output).lines().map_while(Result::ok) {
                 if sender.send((at, line)).is_err() {
                     return;
                 }
             }
+            // To end now would take a tenth of a millisecond from the election.
+            std::thread::sleep(PHASE);
         });
         Ok(child)
     }
@@ -382,8 +387,13 @@ impl Cluster {
 
     /// What the others say from then on.
     fn succession(&mut self, lost: usize, loss: Loss, began: Anchor) -> Result<Trial, Failure> {
-        let mut trial =
-            Trial { began, times: Default::default(), heartbeat: self.heartbeat(), syncs: 0 };
+        let mut trial = Trial {
+            began,
+            times: Default::default(),
+            heartbeat: self.heartbeat(),
+            syncs: 0,
+            disk: None,
+        };
         let is_told = |figure: &usize| match FIGURES[*figure].1 {
             Said::Leads | Said::Follows => true,
             Said::Returned => loss == Loss::Transfer,
@@ -402,14 +412,16 @@ impl Cluster {
             if at < began.at || is_own || (member == lost) != (said == Said::Returned) {
                 continue;
             }
-            if said == Said::Syncs {
-                syncs[member].push(after);
+            if let Said::Syncs(took) = said {
+                syncs[member].push((after, took));
             } else if let Some(figure) = figure(said).filter(|it| missing.remove(&(*it, group))) {
                 trial.times[figure] = trial.times[figure].max(after);
             }
         }
         let last = trial.times.into_iter().max().flatten();
-        let counts = syncs.map(|syncs| syncs.iter().filter(|after| **after <= last).count());
+        let votes = syncs.iter().flatten().filter(|(after, _)| *after < trial.elected());
+        trial.disk = votes.map(|(_, took)| *took).max();
+        let counts = syncs.map(|syncs| syncs.iter().filter(|(after, _)| *after <= last).count());
         Ok(Trial { syncs: counts.into_iter().max().unwrap_or(0), ..trial })
     }
 }

@@ -65,7 +65,7 @@ impl System for Hustings {
             "exclusive" => Said::IsExclusive,
             "wrote" => Said::Wrote,
             "returned" => Said::Returned,
-            "syncs" => Said::Syncs,
+            "syncs" => Said::Syncs(Duration::from_nanos(number.parse().ok()?)),
             "timing" => Said::Timing(Duration::from_nanos(number.parse().ok()?)),
             "pace" => Said::Pace(Duration::from_nanos(number.parse().ok()?)),
             _ => return None,

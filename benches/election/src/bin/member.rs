@@ -166,18 +166,25 @@ impl Teller {
 /// Tells of each write and of each copy: those of one group are a sync each, and so are those of many.
 struct Told(FileStorage, Teller);
 
+impl Told {
+    fn synced<T>(&mut self, write: impl FnOnce(&mut FileStorage) -> T) -> T {
+        let begun = clock::now();
+        let outcome = write(&mut self.0);
+        self.1.tell(begun, &GroupId::default(), "syncs", nanos(clock::now().since(begun)));
+        outcome
+    }
+}
+
 impl Storage for Told {
     fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError> {
         self.0.load(group)
     }
 
     fn save(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
-        self.1.tell(clock::now(), &GroupId::default(), "syncs", 0);
-        self.0.save(states)
+        self.synced(|storage| storage.save(states))
     }
 
     fn settle(&mut self) -> Result<(), StorageError> {
-        self.1.tell(clock::now(), &GroupId::default(), "syncs", 0);
-        self.0.settle()
+        self.synced(FileStorage::settle)
     }
 }
