@@ -262,6 +262,9 @@ pub struct Config {
     /// The shortest interval between heartbeats that this member goes to as leader, while the machine
     /// and the network are quick and even. Default none: [`Timing::heartbeat`] throughout.
     pub fastest_heartbeat: Option<Duration>,
+    /// Whether as leader it sends an unanswered heartbeat again within the interval, up to three times
+    /// (V12). Default yes.
+    pub repeat_heartbeats: bool,
     /// Whether the storage forgets everything at a restart. All members must agree. Default no.
     pub volatile: bool,
     /// Whether this node only joins a cluster that exists. It never forms a new one, and waits
@@ -301,6 +304,7 @@ impl Config {
             timing: Timing::default(),
             priority: 100,
             fastest_heartbeat: None,
+            repeat_heartbeats: true,
             volatile: false,
             join_existing: false,
             trust_connection_refused: false,

@@ -336,28 +336,30 @@ impl Driver {
         let now = self.io.clock.now();
         let mut due = std::mem::take(&mut self.due);
         due.extend(self.io.deadlines.due(now).map(|(_, at)| at));
-        let mut has_sent = false;
+        let mut next_round = Time::NEVER;
         for at in due.drain(..) {
             self.with_group(at, |group| {
                 group.drive_deadline()?;
-                has_sent |= group.group.node.heartbeats_sent_at() >= Some(now);
+                if group.group.node.heartbeats_sent_at() >= Some(now) {
+                    next_round = next_round.min(now + group.group.node.timing().heartbeat);
+                }
                 Ok(())
             });
         }
         self.due = due;
-        if has_sent {
-            self.align_heartbeats(now);
+        if next_round != Time::NEVER {
+            self.align_heartbeats(next_round);
         }
     }
 
-    /// Has every group that leads send its heartbeats when one does, if half of its interval is
-    /// over: after some rounds all of them leave together, and share writes and wake-ups.
-    fn align_heartbeats(&mut self, now: Time) {
+    /// Has every group send its heartbeats now that would before the next round, so that they share
+    /// writes and wake-ups. A new leader falls in with the others, and never hurries them.
+    fn align_heartbeats(&mut self, next_round: Time) {
         for at in 0..self.groups.len() {
             self.with_group(at, |group| {
-                let half = group.group.node.timing().heartbeat / 2;
-                let sent = group.group.node.heartbeats_sent_at();
-                match sent.is_some_and(|sent| now.since(sent) >= half) {
+                let node = &group.group.node;
+                let due = node.heartbeats_sent_at().map(|sent| sent + node.timing().heartbeat);
+                match due.is_some_and(|due| due < next_round) {
                     true => group.receive(Input::Heartbeat),
                     false => Ok(()),
                 }

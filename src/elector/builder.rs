@@ -539,6 +539,7 @@ impl ElectorBuilder {
         if self.timing.is_none() {
             groups::slow_down(&mut configs);
         }
+        groups::limit_repeats(&mut configs);
         groups::widen_slots(&mut configs);
         self.run(configs).await
     }

@@ -9,6 +9,8 @@ use crate::types::NodeId;
 
 /// The heartbeats of so many groups at the default interval cost three members a seventh of a slow core.
 const GROUPS_AT_DEFAULT: usize = 200;
+/// With all their repeats, so many send as much.
+const REPEATING_MAX: usize = GROUPS_AT_DEFAULT / 4;
 /// What the election of one group adds to those of the others, on a slow core.
 const ELECTION_COST: Duration = Duration::from_micros(200);
 
@@ -25,6 +27,15 @@ pub(super) fn slow_down(configs: &mut [Config]) {
     let times = u32::try_from(configs.len().div_ceil(GROUPS_AT_DEFAULT)).unwrap_or(u32::MAX);
     for config in configs {
         config.timing = Timing::of(Timing::default().heartbeat * times);
+    }
+}
+
+/// Has many groups repeat no heartbeats. Theirs are late rather than lost, and repeats would make them
+/// later still: leases would lapse, and elections keep the members too busy to recover.
+pub(super) fn limit_repeats(configs: &mut [Config]) {
+    let are_few = configs.len() <= REPEATING_MAX;
+    for config in configs {
+        config.repeat_heartbeats = are_few;
     }
 }
 

@@ -24,7 +24,7 @@ pub(crate) struct Progress {
     contact: Time,
     /// When it last answered anything at all.
     pub(super) heard: Time,
-    /// Its answer to the newest heartbeat is missing, and it was there lately.
+    /// The newest heartbeat is to be repeated: its answer is missing, and it was there lately.
     pub(super) awaited: bool,
     newest_reply: RequestId,
     /// The newest record that its disk holds, if that disk counts.

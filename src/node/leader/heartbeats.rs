@@ -26,7 +26,7 @@ impl Leader {
         self.rounds.begin(common.next_request, common.now);
         let lately = common.now.before(common.timing.election_timeout_max);
         for follower in self.followers.iter_mut() {
-            follower.awaited = follower.heard >= lately;
+            follower.awaited = common.config.repeat_heartbeats && follower.heard >= lately;
         }
         for follower in self.followers.iter() {
             self.send_heartbeat(common, follower);
