@@ -39,6 +39,7 @@ mod mailbox;
 mod members;
 mod observers;
 mod pace;
+mod reconnect;
 mod run;
 mod session;
 mod step;

@@ -16,6 +16,7 @@ use super::heartbeats::HeartbeatSampler;
 use super::io::{Io, OpenRequest};
 use super::mailbox::{Mail, Mailbox, Quota};
 use super::observers::Observers;
+use super::reconnect::Reconnect;
 use super::step::{GroupMut, HasLeft};
 use super::writer::Writer;
 use super::{Handle, Setup, Started, Stopped};
@@ -72,6 +73,7 @@ struct Driver {
     /// Cancelled when that group has left; for the last one, when everything is released.
     ended: Vec<CancellationToken>,
     by_name: HashMap<GroupId, usize>,
+    reconnect: Reconnect,
     /// Emptied after each turn, its memory kept.
     due: Vec<usize>,
     /// How many refused requests the log has counted, and when.
@@ -104,6 +106,7 @@ impl Driver {
             groups: Vec::with_capacity(configs.len()),
             ended: Vec::new(),
             by_name: HashMap::new(),
+            reconnect: Reconnect::default(),
             due: Vec::new(),
             refusals_logged: (0, None),
         };
@@ -161,7 +164,7 @@ impl Driver {
     async fn serve(mut self) {
         while self.groups.iter().any(Option::is_some) {
             self.show_observers().await;
-            let mut deadline = self.io.deadlines.first();
+            let mut deadline = self.io.deadlines.first().min(self.reconnect.deadline());
             if self.io.deadlines.has_line() {
                 deadline = deadline.min(self.io.clock.now() + LINE_LOOK);
             }
@@ -177,6 +180,9 @@ impl Driver {
             }
             if self.has_paused() {
                 self.catch_up().await;
+            }
+            if self.reconnect.deadline() <= woke {
+                self.receive_held();
             }
             self.drive_deadlines();
             self.io.gauges.count_busy(self.io.clock.now().since(woke));
@@ -231,22 +237,43 @@ impl Driver {
                 for at in 0..self.groups.len() {
                     self.with_group(at, |group| group.receive(input.clone()));
                 }
+                self.reconnect.record_input(self.io.clock.now(), &input);
+                self.receive_held();
             }
-            Mail::MemberRequest(request) => {
-                self.io.inbox.admission().release(&request.request.from.node);
-                self.receive_request(request);
-            }
+            Mail::MemberRequest(request) => self.receive_member_request(request),
             Mail::StrangerRequest(request) => {
-                self.receive_request(request);
+                self.receive_request(self.group_of(&request), request);
                 self.log_refusals();
             }
         }
     }
 
-    fn receive_request(&mut self, request: InboundRequest) {
-        let InboundRequest { request, context, peer, reply } = request;
-        // A group that is not here is refused, with a reason, by one that is.
-        let at = self.by_name.get(&request.from.group).copied().unwrap_or(0);
+    /// A group that is not here is refused, with a reason, by one that is.
+    fn group_of(&self, inbound: &InboundRequest) -> usize {
+        self.by_name.get(&inbound.request.from.group).copied().unwrap_or(0)
+    }
+
+    fn receive_member_request(&mut self, inbound: InboundRequest) {
+        let at = self.group_of(&inbound);
+        if let Some(Some(group)) = self.groups.get(at)
+            && let Some(until) = self.reconnect.holds_until(&group.node, &inbound.request)
+            && self.io.clock.now() < until
+        {
+            return self.reconnect.hold(inbound, until);
+        }
+        self.io.inbox.admission().release(&inbound.request.from.node);
+        self.receive_request(at, inbound);
+    }
+
+    /// Receives the requests that waited for a reconnect, as if they came now.
+    fn receive_held(&mut self) {
+        for inbound in self.reconnect.release() {
+            self.receive_member_request(inbound);
+        }
+    }
+
+    fn receive_request(&mut self, at: usize, inbound: InboundRequest) {
+        let InboundRequest { request, context, peer, reply } = inbound;
         self.with_group(at, |group| {
             let (group_index, is_traced) = (group.group.index, context.is_valid());
             let call = group.io.open_request(OpenRequest { group: group_index, reply, is_traced });
@@ -368,11 +395,11 @@ impl Driver {
     }
 
     async fn finish(self) {
-        let Driver { mailbox, transport, groups, io, .. } = self;
+        let Driver { mailbox, transport, groups, reconnect, io, .. } = self;
         let Io { clock, calls, writer, open_requests, observers, .. } = io;
         // Their guards are revoked before the listener closes; who still asks hears that nobody is
         // here.
-        drop(groups);
+        drop((groups, reconnect));
         let _unread = mailbox.close_requests();
         calls.finish(CALLS_MAX).await;
         drop(open_requests);

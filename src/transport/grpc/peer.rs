@@ -112,6 +112,8 @@ impl Peer {
                             let refused = error.kind() == io::ErrorKind::ConnectionRefused;
                             inbox.peer_lost(self.to.node.clone(), refused).await;
                         }
+                        // Another attempt now would fail alike, and be in the way of an election.
+                        tokio::time::sleep(BACKOFF_MIN).await;
                         break;
                     }
                 }
