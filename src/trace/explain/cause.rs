@@ -103,7 +103,7 @@ impl Cause {
             }
             Cause::NoQuorum => "bring {} back: any majority elects a leader at once.",
             Cause::Unknown => {
-                "see whether {} runs and can be reached; ask again with the journals of all members."
+                "see whether {} can be reached; ask again with the journals of all members."
             }
         }
     }
