@@ -140,7 +140,7 @@ async fn a_voter_answers_when_its_reconnect_has_ended_or_after_a_slot() {
 
 #[tokio::test(start_paused = true)]
 async fn late_answers_add_to_the_heartbeats_of_few_groups_and_not_of_many() {
-    for (groups, times) in [(2, 3), (51, 1)] {
+    for (groups, times) in [(50, 3), (51, 1)] {
         let switch = Switch::default();
         let _electors = switch.start(groups).await;
         switch.state().delay = 30 * MS;

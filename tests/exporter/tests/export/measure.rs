@@ -1,7 +1,7 @@
 //! What exporting costs a heartbeat, whatever the collector does. Figures, and no test:
 //!
 //! ```text
-//! cargo test --release --test export measure -- --ignored --nocapture
+//! cargo test --release -p hustings-exporter --test export measure -- --ignored --nocapture
 //! ```
 
 use std::io::Write;
