@@ -12,10 +12,10 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::{Router, routing::get};
 use hustings::{BoxError, Elector, Leadership};
-use tokio::{net::TcpListener, signal::unix, sync::oneshot};
+use tokio::{net::TcpListener, signal, sync::oneshot};
 
 #[tokio::main]
-async fn main() -> Result<(), BoxError> {
+pub(crate) async fn main() -> Result<(), BoxError> {
     tracing_subscriber::fmt().init();
     let replica = std::env::args().nth(1).ok_or("which replica: 0, 1 or 2?")?;
     let elector = Elector::builder()
@@ -41,8 +41,11 @@ async fn main() -> Result<(), BoxError> {
     let serving = tokio::spawn(serving.into_future());
 
     // The handlers do the work; this keeps the replica willing to lead, until it is told to stop.
-    let mut sigterm = unix::signal(unix::SignalKind::terminate())?;
-    elector.while_leader_until(sigterm.recv(), until_lost).await?;
+    #[cfg(unix)]
+    let mut shutdown = signal::unix::signal(signal::unix::SignalKind::terminate())?;
+    #[cfg(windows)]
+    let mut shutdown = signal::windows::ctrl_c()?;
+    elector.while_leader_until(shutdown.recv(), until_lost).await?;
     drop(stop);
     Ok(serving.await??)
 }

@@ -7,10 +7,10 @@
 
 use axum::{Router, routing::get};
 use hustings::{BoxError, Elector, Leadership};
-use tokio::{net::TcpListener, signal::unix, time};
+use tokio::{net::TcpListener, signal, time};
 
 #[tokio::main]
-async fn main() -> Result<(), BoxError> {
+pub(crate) async fn main() -> Result<(), BoxError> {
     tracing_subscriber::fmt().init();
     let replica = std::env::args().nth(1).ok_or("which replica: 0, 1 or 2?")?;
     let elector = Elector::builder()
@@ -27,8 +27,11 @@ async fn main() -> Result<(), BoxError> {
     let member = elector.clone();
     let pages = Router::new().route("/status", get(async move || member.readiness().to_json()));
     tokio::spawn(async { axum::serve(http, pages).await });
-    let mut sigterm = unix::signal(unix::SignalKind::terminate())?;
-    Ok(elector.while_leader_until(sigterm.recv(), work).await?)
+    #[cfg(unix)]
+    let mut shutdown = signal::unix::signal(signal::unix::SignalKind::terminate())?;
+    #[cfg(windows)]
+    let mut shutdown = signal::windows::ctrl_c()?;
+    Ok(elector.while_leader_until(shutdown.recv(), work).await?)
 }
 
 async fn work(lead: Leadership) -> Result<(), BoxError> {

@@ -6,11 +6,12 @@
 //! ```
 
 use hustings::{BoxError, Elector, Leadership};
+#[cfg(unix)]
 use sd_notify::{NotifyState, notify, watchdog_enabled};
-use tokio::{signal::unix, time};
+use tokio::{signal, time};
 
 #[tokio::main]
-async fn main() -> Result<(), BoxError> {
+pub(crate) async fn main() -> Result<(), BoxError> {
     tracing_subscriber::fmt().init();
     let replica = std::env::args().nth(1).ok_or("which replica: 0, 1 or 2?")?;
     let elector = Elector::builder()
@@ -22,12 +23,17 @@ async fn main() -> Result<(), BoxError> {
         .start()
         .await?;
 
+    #[cfg(unix)]
     tokio::spawn(report(elector.clone()));
-    let mut sigterm = unix::signal(unix::SignalKind::terminate())?;
-    Ok(elector.while_leader_until(sigterm.recv(), work).await?)
+    #[cfg(unix)]
+    let mut shutdown = signal::unix::signal(signal::unix::SignalKind::terminate())?;
+    #[cfg(windows)]
+    let mut shutdown = signal::windows::ctrl_c()?;
+    Ok(elector.while_leader_until(shutdown.recv(), work).await?)
 }
 
 /// Without systemd nobody listens, and nothing happens.
+#[cfg(unix)]
 async fn report(elector: Elector) -> std::io::Result<()> {
     let mut health = elector.watch_health();
     while health.unready().is_some() {

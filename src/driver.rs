@@ -24,6 +24,8 @@
 
 mod advertisement;
 mod applicants;
+#[cfg(feature = "_internals")]
+pub(crate) mod bench;
 mod by_node;
 mod calls;
 mod command;

@@ -342,6 +342,7 @@ impl Elector {
     /// may end.
     ///
     /// ```no_run
+    /// # #[cfg(unix)]
     /// # async fn example(elector: hustings::elector::Elector) -> Result<(), Box<dyn std::error::Error>> {
     /// use tokio::signal::unix::{SignalKind, signal};
     ///

@@ -28,6 +28,7 @@ pub mod telemetry {}
 #[doc = include_str!("guide/alerts.md")]
 pub mod alerts {}
 
+#[cfg_attr(doctest, cfg(feature = "agent"))]
 #[doc = include_str!("guide/links.md")]
 #[doc = include_str!("guide/agents.md")]
 pub mod agents {}
@@ -40,6 +41,7 @@ pub mod forensics {}
 #[doc = include_str!("guide/guarantees.md")]
 pub mod guarantees {}
 
+#[cfg_attr(doctest, cfg(all(feature = "otel-sdk", feature = "trace")))]
 #[doc = include_str!("guide/links.md")]
 #[doc = include_str!("guide/testing.md")]
 pub mod testing {}

@@ -171,6 +171,15 @@ pub mod telemetry;
 #[cfg(feature = "trace")]
 pub mod trace;
 
+/// Private code that benchmarks and fuzz targets call. Not part of the API.
+#[cfg(feature = "_internals")]
+#[doc(hidden)]
+pub mod internals {
+    pub use crate::driver::bench::Watch;
+    pub use crate::telemetry::otlp::check_settings;
+    pub use crate::transport::grpc::address::check_address;
+}
+
 // Pages, not code.
 #[cfg(doc)]
 pub mod guide;

@@ -56,7 +56,7 @@ mod json;
 mod keys;
 mod metrics;
 #[cfg(feature = "otlp")]
-mod otlp;
+pub(crate) mod otlp;
 pub mod registry;
 #[cfg(feature = "otel-sdk")]
 mod sampler;

@@ -35,32 +35,18 @@
 //!
 //! Memory does not grow with the input: a record is given away as soon as it is read.
 
-// Each names its file, so that `tests/trace` can build them without the rest of the library.
-#[path = "trace/agents.rs"]
 pub mod agents;
-#[path = "trace/check.rs"]
 mod check;
-#[path = "trace/clocks.rs"]
 mod clocks;
-#[path = "trace/explain.rs"]
 pub mod explain;
-#[path = "trace/fact.rs"]
 mod fact;
-#[path = "trace/happening.rs"]
 mod happening;
-#[path = "trace/input.rs"]
 mod input;
-#[path = "trace/journal.rs"]
 mod journal;
-#[path = "trace/name.rs"]
 mod name;
-#[path = "trace/render.rs"]
 pub mod render;
-#[path = "trace/span.rs"]
 mod span;
-#[path = "trace/telling.rs"]
 mod telling;
-#[path = "trace/value.rs"]
 mod value;
 
 use std::fmt;

@@ -1,9 +1,22 @@
-//! Electors as users hold them, in real time: who waits, waits for a condition, with a generous
-//! limit.
+//! Electors as applications use them, with real threads and real time.
 
-#[path = "support/brake.rs"]
-mod brake;
-#[path = "elector/elections.rs"]
-mod elections;
-#[path = "support/waiting.rs"]
-mod waiting;
+mod support;
+
+mod elector {
+    mod blocked_log;
+    mod cancel;
+    mod conditions;
+    mod contention;
+    mod disks;
+    mod elections;
+    mod groups;
+    mod handle;
+    mod healing;
+    mod joining;
+    mod leader;
+    mod leaving;
+    mod membership;
+    mod readiness;
+    mod undisturbed;
+    mod work;
+}

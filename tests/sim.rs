@@ -1,17 +1,18 @@
-//! The simulator over many seeds, graphs and faults.
+//! Simulated clusters: scripted scenarios, random seeds and connectivity graphs.
 
-/// How many doses of seeds run here, where nothing is optimized.
+/// Multiplies the number of seeds. `tests/mutants` is optimized, and runs them with a larger factor.
 const DOSES: u64 = 1;
 
-#[path = "sim/adversary.rs"]
-mod adversary;
-#[path = "sim/graph.rs"]
-mod graph;
-#[path = "sim/idle.rs"]
-mod idle;
-#[path = "sim/seeds.rs"]
-mod seeds;
-#[path = "sim/stack.rs"]
-mod stack;
-#[path = "sim/swarm.rs"]
-mod swarm;
+mod support;
+
+mod sim {
+    mod adversary;
+    mod graph;
+    mod idle;
+    mod scenarios;
+    mod seeds;
+    mod stack;
+    mod stories;
+    mod swarm;
+    mod volume;
+}

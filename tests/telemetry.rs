@@ -1,39 +1,32 @@
-//! The election trace, from events to exported spans.
+//! Spans, metrics and log lines, from events to the OTLP exporter.
 
-#[path = "telemetry/stage.rs"]
-mod stage;
+mod support;
 
-#[path = "telemetry/application.rs"]
-mod application;
-#[path = "telemetry/audit.rs"]
-mod audit;
-#[path = "telemetry/budget.rs"]
-mod budget;
-#[path = "telemetry/clocks.rs"]
-mod clocks;
-#[path = "telemetry/collective.rs"]
-mod collective;
-#[path = "telemetry/elections.rs"]
-mod elections;
-#[path = "telemetry/heartbeats.rs"]
-mod heartbeats;
-#[path = "telemetry/incidents.rs"]
-mod incidents;
-#[path = "telemetry/leaderships.rs"]
-mod leaderships;
-#[path = "telemetry/live.rs"]
-mod live;
-#[path = "telemetry/logs.rs"]
-mod logs;
-#[path = "telemetry/metrics.rs"]
-mod metrics;
-#[path = "telemetry/plays.rs"]
-mod plays;
-#[path = "telemetry/registry.rs"]
-mod registry;
-#[path = "telemetry/sampling.rs"]
-mod sampling;
-#[path = "telemetry/traps.rs"]
-mod traps;
-#[path = "support/waiting.rs"]
-mod waiting;
+mod telemetry {
+    mod agent;
+    mod application;
+    mod audit;
+    mod budget;
+    mod clocks;
+    mod collective;
+    #[cfg(feature = "otlp")]
+    mod disabled;
+    mod elections;
+    #[cfg(feature = "_test-deps")]
+    mod export;
+    mod heartbeats;
+    mod incidents;
+    mod leaderships;
+    mod live;
+    mod logs;
+    mod metrics;
+    mod plays;
+    mod registry;
+    mod sampling;
+    #[cfg(feature = "otlp")]
+    mod silent_collector;
+    mod stage;
+    #[cfg(feature = "otlp")]
+    mod stderr;
+    mod traps;
+}

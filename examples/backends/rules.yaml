@@ -1,7 +1,7 @@
 # Alerts on elections, for members that export every 10 s, as `telemetry::init` has them do. A member that is gone has no end in
 # Prometheus: its last values stay for five minutes. So these rules ask when somebody last had contact with a leader, and not who says
 # that it leads.
-# Each has a part in the guide that says what to do. Tested with members that are killed (tests/exporter/tests/backends/alerts.rs), and by
+# Each has a part in the guide that says what to do. Tested with members that are killed (tests/processes/backends/alerts.rs), and by
 # rules_test.yaml: promtool test rules examples/backends/rules_test.yaml
 groups:
   - name: hustings

@@ -12,9 +12,9 @@ use hustings::transport::memory::MemoryNetwork;
 use hustings::types::{NodeId, Term};
 use tempfile::TempDir;
 
-use crate::exporter::Exporter;
-use crate::name;
-use crate::teller::Teller;
+use super::exporter::Exporter;
+use super::name;
+use super::teller::Teller;
 
 /// Longer than anything here takes, even on a busy machine.
 const LIMIT: Duration = Duration::from_secs(60);

@@ -103,21 +103,3 @@ fn finish(seed: u64, mut simulation: Simulation, play: impl FnOnce(&mut Simulati
     simulation.end();
     report
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_seed_is_a_run() {
-        for seed in 0..20 {
-            let first = run(seed, Detail::Hash);
-            let second = run(seed, Detail::Hash);
-            assert_eq!(
-                (first.fingerprint, first.steps),
-                (second.fingerprint, second.steps),
-                "seed {seed}"
-            );
-        }
-    }
-}

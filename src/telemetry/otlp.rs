@@ -8,3 +8,20 @@ mod settings;
 
 pub use init::{Exporter, Init, InitError, init};
 pub use settings::Resolved;
+
+/// Fuzz target: any settings resolve to something usable, or are refused with a reason.
+#[cfg(feature = "_internals")]
+pub fn check_settings(endpoint: Option<&str>, variable: impl Fn(&str) -> Option<String>) {
+    let service = settings::Service::new("fuzz");
+    let resolved = match Resolved::from(service, endpoint, variable) {
+        Ok(resolved) => resolved,
+        Err(refused) => {
+            assert!(!refused.name.is_empty() && !refused.reason.is_empty(), "{refused:?}");
+            return;
+        }
+    };
+    assert!(!resolved.to_string().is_empty() && !resolved.service().is_empty());
+    if let Some(endpoint) = resolved.endpoint() {
+        assert!(endpoint.contains("://"), "{endpoint}");
+    }
+}

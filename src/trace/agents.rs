@@ -12,13 +12,9 @@
 //! assert!(Costs::of(&acts).rows.is_empty());
 //! ```
 
-#[path = "agents/costs.rs"]
 mod costs;
-#[path = "agents/graph.rs"]
 mod graph;
-#[path = "agents/request.rs"]
 mod request;
-#[path = "agents/stats.rs"]
 mod stats;
 
 use std::collections::HashMap;

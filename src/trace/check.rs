@@ -30,25 +30,15 @@
 //! Spans name no disk: what differs between two starts may be due to a disk that was replaced. Where
 //! S2, S3, S4, S5 and D1 depend on that, they take journals.
 
-#[path = "check/clocks.rs"]
 mod clocks;
-#[path = "check/elections.rs"]
 mod elections;
-#[path = "check/findings.rs"]
 mod findings;
-#[path = "check/group.rs"]
 mod group;
-#[path = "check/leases.rs"]
 mod leases;
-#[path = "check/life.rs"]
 mod life;
-#[path = "check/log.rs"]
 mod log;
-#[path = "check/outcome.rs"]
 mod outcome;
-#[path = "check/ranges.rs"]
 mod ranges;
-#[path = "check/votes.rs"]
 mod votes;
 
 use std::collections::BTreeMap;

@@ -20,35 +20,20 @@
 //!
 //! A cause that the evidence does not carry stays [unknown](Cause::Unknown).
 
-#[path = "explain/account.rs"]
 mod account;
-#[path = "explain/agent_state.rs"]
 mod agent_state;
-#[path = "explain/campaign.rs"]
 mod campaign;
-#[path = "explain/cause.rs"]
 mod cause;
-#[path = "explain/diagnose.rs"]
 mod diagnose;
-#[path = "explain/eras.rs"]
 mod eras;
-#[path = "explain/history.rs"]
 mod history;
-#[path = "explain/impasse.rs"]
 mod impasse;
-#[path = "explain/incident.rs"]
 mod incident;
-#[path = "explain/moment.rs"]
 mod moment;
-#[path = "explain/scene.rs"]
 mod scene;
-#[path = "explain/slo.rs"]
 mod slo;
-#[path = "explain/spread.rs"]
 mod spread;
-#[path = "explain/state.rs"]
 mod state;
-#[path = "explain/stats.rs"]
 mod stats;
 
 use super::{Ballot, Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, Source};

@@ -1,8 +1,6 @@
 //! The lines of a journal: `{"v":2,"event":{...}}`. Version 1 has other words for some things.
 
-#[path = "journal/kind.rs"]
 mod kind;
-#[path = "journal/scan.rs"]
 mod scan;
 
 use std::collections::{HashMap, VecDeque};

@@ -21,33 +21,19 @@
 //! writes that took, and how long nobody led. Names and texts of a trace are hostile input: nothing
 //! of them becomes markup.
 
-#[path = "render/campaign.rs"]
 mod campaign;
-#[path = "render/election.rs"]
 mod election;
-#[path = "render/group.rs"]
 mod group;
-#[path = "render/lane.rs"]
 mod lane;
-#[path = "render/leadership.rs"]
 mod leadership;
-#[path = "render/mermaid.rs"]
 mod mermaid;
-#[path = "render/message.rs"]
 mod message;
-#[path = "render/moment.rs"]
 mod moment;
-#[path = "render/network.rs"]
 mod network;
-#[path = "render/page.rs"]
 mod page;
-#[path = "render/picture.rs"]
 mod picture;
-#[path = "render/sketch.rs"]
 mod sketch;
-#[path = "render/tasks.rs"]
 mod tasks;
-#[path = "render/words.rs"]
 mod words;
 
 use std::collections::BTreeMap;

@@ -32,7 +32,7 @@ use super::{AddressRule, Inbox, PendingHeartbeat, Transport, TransportError};
 use crate::message::{CallError, Reply, Request};
 use crate::types::{NodeId, TraceContext};
 
-mod address;
+pub(crate) mod address;
 pub(crate) mod codec;
 mod error;
 mod exchange;

@@ -5,9 +5,9 @@ use std::future::Future;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use crate::brake::{Brake, Braked};
-use crate::electors::{builder, members_with, node};
-use crate::waiting::{patiently, until};
+use crate::support::brake::{Brake, Braked};
+use crate::support::electors::{builder, members_with, node};
+use crate::support::waiting::{patiently, until};
 use hustings::elector::{Elector, LeadError, Leadership, StartError};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::NodeId;

@@ -6,8 +6,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::electors::{members, node};
-use crate::waiting::{PATIENCE, until};
+use crate::support::electors::{members, node};
+use crate::support::waiting::{PATIENCE, until};
 use hustings::elector::{Elector, LeadError, Leadership, TransferDone, TransferError, Willingness};
 use hustings::event::Role;
 use hustings::transport::memory::MemoryNetwork;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use crate::waiting::{PATIENCE, until};
+use crate::support::waiting::{PATIENCE, until};
 use hustings::config::Timing;
 use hustings::elector::{Elector, ElectorBuilder, Health};
 use hustings::event::{Event, EventKind};

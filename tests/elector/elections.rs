@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use crate::brake::{Brake, Braked};
-use crate::waiting::{PATIENCE, patiently, until, until_told};
+use crate::support::brake::{Brake, Braked};
+use crate::support::waiting::{PATIENCE, patiently, until, until_told};
 use hustings::config::Timing;
 use hustings::elector::{
     Cause, Elector, ElectorBuilder, LeadError, Leadership, LossCause, ProclaimError, ResignError,
@@ -18,7 +18,7 @@ use hustings::observer::explain::{Answered, ElectionSummary, Perspective, Questi
 use hustings::record::HardState;
 use hustings::storage::{Storage, StorageError};
 use hustings::transport::memory::MemoryNetwork;
-use hustings::types::{GroupId, NodeId, Term};
+use hustings::types::{GroupId, NodeId};
 use tokio::sync::{mpsc, oneshot};
 
 fn node(at: usize) -> NodeId {
@@ -884,59 +884,43 @@ async fn a_leadership_is_lost_before_its_end_is_told() {
     drop(patiently(proclaimed).await);
 }
 
-/// The leader that a campaign is against, if it is against one.
-type Against = Option<(NodeId, Term)>;
-
-/// A follower that stood still waits for a heartbeat before it looks at its own deadline.
+/// After a stall, a follower waits one heartbeat and a round trip before it acts on its deadline. The
+/// times are its own, so a busy machine can only make the wait longer.
 #[tokio::test]
-async fn a_follower_that_stood_still_does_not_campaign() {
-    // A busy machine may keep the heartbeat for longer than the follower waits. Twice is no accident.
-    let mut campaigns = 0;
-    for _ in 0..3 {
-        let (led, against) = stand_still().await;
-        campaigns += usize::from(against.contains(&led));
-    }
-    assert!(campaigns < 2, "it campaigned before it had listened, {campaigns} times of 3");
-}
-
-/// Has a follower stand still for longer than any election timeout. Returns who leads, and against
-/// whom that follower has campaigned.
-async fn stand_still() -> (Against, Vec<Against>) {
-    let brakes = [Brake::default(), Brake::default(), Brake::default()];
-    // The leader against which each campaigned.
-    let campaigns: [Arc<Mutex<Vec<Against>>>; 3] = Default::default();
+async fn a_follower_that_stalled_listens_before_it_campaigns() {
+    let brakes: [Brake; 3] = Default::default();
+    let events: [Arc<Mutex<Vec<Event>>>; 3] = Default::default();
     let network = MemoryNetwork::new(1);
     let cluster = Cluster::start_on(&network, 3, |at, builder| {
-        let campaigns = campaigns[at].clone();
-        let transport = Braked(network.transport(&node(at)), brakes[at].clone());
-        builder.transport(transport).observer(move |event: &Event| {
-            if let EventKind::ElectionStarted { previous, .. } = &event.kind {
-                campaigns.lock().expect("unpoisoned").push(previous.clone());
-            }
-        })
+        let events = events[at].clone();
+        builder
+            .fastest_heartbeat(calm().heartbeat)
+            .transport(Braked(network.transport(&node(at)), brakes[at].clone()))
+            .observer(move |event: &Event| events.lock().expect("unpoisoned").push(event.clone()))
     })
     .await;
-    let (leader, lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
+    let (leader, _lead) = first_to_lead(&cluster.electors, &[0, 1, 2]).await;
     cluster.leader(&[0, 1, 2]).await;
     let still = cluster.others(leader)[0];
+    // No heartbeat reaches it any more, so only the wait can delay its campaign.
+    network.cut(&node(leader), &node(still));
     brakes[still].set(true);
-    // For longer than any election timeout.
-    patiently(cluster.electors[leader].proclaim("x")).await.expect("the others suffice");
-    until("it stands still", || brakes[still].stands()).await;
-    let began = Instant::now();
-    until("its deadline passes", || {
-        (began.elapsed() > calm().election_timeout_max * 2).then_some(())
+    until("it stalls", || brakes[still].stands()).await;
+    let began = hustings::clock::now();
+    let resumed = until("its deadline passes", || {
+        Some(hustings::clock::now())
+            .filter(|now| now.since(began) > calm().election_timeout_max * 3)
     })
     .await;
     brakes[still].set(false);
-    patiently(cluster.electors[leader].proclaim("y")).await.expect("it leads");
-    let mut proclaimed = cluster.electors[still].watch();
-    patiently(proclaimed.wait_for(|view| view.leader == Some(node(leader))))
-        .await
-        .expect("it follows");
-    let heard = || cluster.electors[still].proclaimed().is_some_and(|value| value == "y");
-    until("it has caught up", heard).await;
-    assert!(lead.is_valid());
-    let against = campaigns[still].lock().expect("unpoisoned").clone();
-    (Some((node(leader), lead.fence().term())), against)
+    let campaigned = until("it campaigns", || {
+        let events = events[still].lock().expect("unpoisoned");
+        let mut later = events.iter().filter(|event| event.at >= resumed);
+        later
+            .find(|event| matches!(event.kind, EventKind::ElectionStarted { .. }))
+            .map(|event| event.at)
+    })
+    .await;
+    let waited = campaigned.since(resumed);
+    assert!(waited >= calm().heartbeat + calm().round_trip_max, "it listened for {waited:?}");
 }

@@ -10,8 +10,8 @@ use hustings::transport::memory::MemoryNetwork;
 use hustings::transport::{Inbox, Transport, TransportError};
 use hustings::types::{GroupId, NodeId, TraceContext};
 
-use crate::electors::{builder, node};
-use crate::waiting::{patiently, until};
+use crate::support::electors::{builder, node};
+use crate::support::waiting::{patiently, until};
 
 const GROUPS: [&str; 4] = ["billing", "mail", "reports", "search"];
 

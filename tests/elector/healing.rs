@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
-use crate::waiting::{PATIENCE, until, until_told};
+use crate::support::waiting::{PATIENCE, until, until_told};
 use hustings::config::Timing;
 use hustings::elector::{ConditionKind, DiskState, Elector, Health};
 use hustings::event::Role;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::ports;
-use crate::waiting::until;
+use crate::support::ports;
+use crate::support::waiting::until;
 use hustings::config::Timing;
 use hustings::elector::Elector;
 use hustings::event::Role;

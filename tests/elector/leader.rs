@@ -4,8 +4,8 @@ use hustings::elector::{Elector, StartError};
 use hustings::message::ADVERTISED_LEN_MAX;
 use hustings::transport::memory::MemoryNetwork;
 
-use crate::electors::{builder, members_with, node};
-use crate::waiting::{patiently, until, until_told};
+use crate::support::electors::{builder, members_with, node};
+use crate::support::waiting::{patiently, until, until_told};
 
 async fn work_until_lost(elector: Elector) {
     let _ = elector

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::ports;
-use crate::waiting::{PATIENCE, until};
+use crate::support::ports;
+use crate::support::waiting::{PATIENCE, until};
 use hustings::config::Timing;
 use hustings::elector::{Elector, MembershipError};
 use hustings::event::{Event, EventKind, Role};

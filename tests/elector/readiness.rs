@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
 
-use crate::ports;
-use crate::waiting::PATIENCE;
+use crate::support::ports;
+use crate::support::waiting::PATIENCE;
 use hustings::config::Timing;
 use hustings::elector::{Elector, ElectorBuilder, Health, Unready};
 use hustings::event::{Event, EventKind, RecordCause};

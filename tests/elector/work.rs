@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use crate::brake::{Brake, Braked};
-use crate::electors::{builder, members, members_with, node};
-use crate::ports;
-use crate::waiting::{PATIENCE, patiently, until};
+use crate::support::brake::{Brake, Braked};
+use crate::support::electors::{builder, members, members_with, node};
+use crate::support::ports;
+use crate::support::waiting::{PATIENCE, patiently, until};
 use hustings::config::Timing;
 use hustings::elector::{Elector, ElectorBuilder, Leadership, LossCause};
 use hustings::event::{Event, EventKind, LeadershipEnd, Revocation, Role};

@@ -18,11 +18,12 @@ fn a_seed_is_a_run() {
     );
 }
 
-/// `HUSTINGS_SEED=7 cargo test -F sim --test sim adversary::replay -- --nocapture` tells the story of seed 7.
+/// `HUSTINGS_SEED=7 cargo test -F sim --test sim adversary::replay -- --ignored --nocapture` tells the story of seed 7.
 #[test]
 #[expect(clippy::print_stdout, reason = "the story is what was asked for")]
+#[ignore = "a manual tool: set HUSTINGS_SEED"]
 fn replay() {
-    let Ok(seed) = std::env::var("HUSTINGS_SEED") else { return };
+    let seed = std::env::var("HUSTINGS_SEED").expect("set HUSTINGS_SEED");
     let seed = seed.parse().expect("HUSTINGS_SEED is a number");
     let report = adversary::run(seed, Detail::All);
     for line in &report.log {

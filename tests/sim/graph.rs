@@ -6,7 +6,7 @@
 use hustings::sim::graph::{Case, Graph, Survey, cases, survey};
 
 /// One case in so many runs where nothing is optimized.
-const THINNED: usize = 8 / crate::DOSES as usize;
+const THINNED: usize = 16 / crate::DOSES as usize;
 /// How many threads: the outcome does not depend on it.
 const JOBS: usize = 2;
 

@@ -13,7 +13,7 @@ use hustings::sim::swarm::{self, Bias};
 use crate::DOSES;
 
 /// Runs the seeds on this many threads.
-const THREADS: u64 = 4;
+const THREADS: u64 = 2;
 
 fn side_by_side(seeds: u64, run: fn(Range<u64>)) {
     let each = seeds / THREADS;
@@ -26,14 +26,14 @@ fn side_by_side(seeds: u64, run: fn(Range<u64>)) {
 
 #[test]
 fn seeds_of_the_machine_hold() {
-    side_by_side(160 * DOSES, |seeds| {
+    side_by_side(80 * DOSES, |seeds| {
         let runs = usize::try_from(seeds.end - seeds.start).expect("a small number");
         let (mut elections, mut exclusive, mut commits, mut wipes) = (0, 0, 0, 0);
         for seed in seeds {
             let report = swarm::run(seed, Bias::None, Detail::Hash);
             assert!(
                 report.violation.is_none(),
-                "{report}\nreplay: HUSTINGS_SEED={seed} cargo test -F sim --test sim swarm::replay -- --nocapture"
+                "{report}\nreplay: HUSTINGS_SEED={seed} cargo test -F sim --test sim swarm::replay -- --ignored --nocapture"
             );
             elections += report.elections;
             exclusive += report.exclusive;
@@ -48,14 +48,14 @@ fn seeds_of_the_machine_hold() {
 
 #[test]
 fn seeds_of_the_adversary_hold() {
-    side_by_side(400 * DOSES, |seeds| {
+    side_by_side(200 * DOSES, |seeds| {
         let runs = seeds.end - seeds.start;
         let (mut chains, mut exclusive) = (Chains::default(), 0);
         for seed in seeds {
             let (report, seen) = adversary::run_counting(seed, Detail::Hash);
             assert!(
                 report.violation.is_none(),
-                "{report}\nreplay: HUSTINGS_SEED={seed} cargo test -F sim --test sim adversary::replay -- --nocapture"
+                "{report}\nreplay: HUSTINGS_SEED={seed} cargo test -F sim --test sim adversary::replay -- --ignored --nocapture"
             );
             exclusive += report.exclusive;
             chains.add(&seen);
@@ -70,14 +70,14 @@ fn seeds_of_the_adversary_hold() {
 
 #[test]
 fn seeds_of_the_whole_stack_hold() {
-    side_by_side(24 * DOSES, |seeds| {
+    side_by_side(12 * DOSES, |seeds| {
         let runs = usize::try_from(seeds.end - seeds.start).expect("a small number");
         let (mut elections, mut exclusive) = (0, 0);
         for seed in seeds {
             let report = stack::run(seed, Detail::Hash);
             assert!(
                 report.violation.is_none(),
-                "{report}\nreplay: HUSTINGS_SEED={seed} cargo test -F sim --test sim stack::replay -- --nocapture"
+                "{report}\nreplay: HUSTINGS_SEED={seed} cargo test -F sim --test sim stack::replay -- --ignored --nocapture"
             );
             elections += report.elections;
             exclusive += report.exclusive;
@@ -88,4 +88,20 @@ fn seeds_of_the_whole_stack_hold() {
             "{elections} elections, {exclusive} exclusive"
         );
     });
+}
+
+/// The same seed gives the same run, to the last act.
+#[test]
+fn a_seed_of_the_whole_stack_is_a_run() {
+    for seed in 0..2 * DOSES {
+        let first = stack::run(seed, Detail::Hash);
+        let second = stack::run(seed, Detail::All);
+        assert_eq!(
+            (first.fingerprint, first.steps),
+            (second.fingerprint, second.steps),
+            "seed {seed}"
+        );
+    }
+    let other = |seed| stack::run(seed, Detail::Hash).fingerprint;
+    assert_ne!(other(1), other(2));
 }

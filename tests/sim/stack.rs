@@ -41,36 +41,22 @@ fn a_cluster_is_not_blamed_for_earlier_faults() {
     }
 }
 
-/// The same seed gives the same run, to the last act.
-#[test]
-fn a_seed_is_a_run() {
-    for seed in 0..4 {
-        let first = stack::run(seed, Detail::Hash);
-        let second = stack::run(seed, Detail::All);
-        assert_eq!(
-            (first.fingerprint, first.steps),
-            (second.fingerprint, second.steps),
-            "seed {seed}"
-        );
-    }
-    let other = |seed| stack::run(seed, Detail::Hash).fingerprint;
-    assert_ne!(other(1), other(2));
-}
-
 /// A seed without a violation has no story.
 #[test]
 fn only_a_failing_seed_is_told() {
     assert_eq!(stack::shrink(0, 10), None);
 }
 
-/// `HUSTINGS_SEED=7 cargo test -F sim --test sim stack::replay -- --nocapture` tells what happens in seed 7.
+/// `HUSTINGS_SEED=7 cargo test -F sim --test sim stack::replay -- --ignored --nocapture` tells what happens in seed 7.
 #[test]
 #[expect(clippy::print_stdout, reason = "the log is what was asked for")]
+#[ignore = "a manual tool: set HUSTINGS_SEED"]
 fn replay() {
-    let Ok(seed) = std::env::var("HUSTINGS_SEED") else { return };
+    let seed = std::env::var("HUSTINGS_SEED").expect("set HUSTINGS_SEED");
     let report = stack::run(seed.parse().expect("HUSTINGS_SEED is a number"), Detail::All);
     for line in &report.log {
         println!("{line}");
     }
     println!("{report}");
+    assert!(report.violation.is_none(), "seed {seed} breaks a property");
 }

@@ -94,11 +94,12 @@ fn what_must_come_right_can_go_wrong() {
     assert_eq!(Story::parse("s", dark).expect("parses").tell().failures, []);
 }
 
-/// `HUSTINGS_SEED=7 cargo test -F sim --test sim swarm::replay -- --nocapture` tells the story of seed 7.
+/// `HUSTINGS_SEED=7 cargo test -F sim --test sim swarm::replay -- --ignored --nocapture` tells the story of seed 7.
 #[test]
 #[expect(clippy::print_stdout, reason = "the story is what was asked for")]
+#[ignore = "a manual tool: set HUSTINGS_SEED"]
 fn replay() {
-    let Ok(seed) = std::env::var("HUSTINGS_SEED") else { return };
+    let seed = std::env::var("HUSTINGS_SEED").expect("set HUSTINGS_SEED");
     let seed = seed.parse().expect("HUSTINGS_SEED is a number");
     let report = swarm::run(seed, bias(), Detail::All);
     for line in &report.log {
@@ -109,12 +110,13 @@ fn replay() {
     assert!(report.violation.is_none(), "seed {seed} breaks a property");
 }
 
-/// `HUSTINGS_SEEDS=0..50000 HUSTINGS_BIAS=none cargo test --release -F sim --test sim swarm::hunt -- --nocapture`
+/// `HUSTINGS_SEEDS=0..50000 HUSTINGS_BIAS=none cargo test --release -F sim --test sim swarm::hunt -- --ignored --nocapture`
 /// runs those seeds, and says what the liveness properties measured.
 #[test]
 #[expect(clippy::print_stdout, reason = "the figures are what was asked for")]
+#[ignore = "a manual tool: set HUSTINGS_SEEDS"]
 fn hunt() {
-    let Ok(seeds) = std::env::var("HUSTINGS_SEEDS") else { return };
+    let seeds = std::env::var("HUSTINGS_SEEDS").expect("set HUSTINGS_SEEDS");
     let (from, to) = seeds.split_once("..").expect("HUSTINGS_SEEDS is FROM..TO");
     let (from, to): (u64, u64) = (from.parse().expect("a number"), to.parse().expect("a number"));
     let (began, mut broken, mut steps) = (Instant::now(), Vec::new(), 0);
@@ -168,12 +170,13 @@ fn bias() -> Bias {
     Bias::ALL.into_iter().find(|bias| bias.code() == code).expect("HUSTINGS_BIAS is a bias")
 }
 
-/// `HUSTINGS_SHRINK=7 HUSTINGS_BIAS=none cargo test --release -F sim --test sim swarm::shrinks -- --nocapture`
+/// `HUSTINGS_SHRINK=7 HUSTINGS_BIAS=none cargo test --release -F sim --test sim swarm::shrinks -- --ignored --nocapture`
 /// prints the short story of a failing seed.
 #[test]
 #[expect(clippy::print_stdout, reason = "the story is what was asked for")]
+#[ignore = "a manual tool: set HUSTINGS_SHRINK"]
 fn shrinks() {
-    let Ok(seed) = std::env::var("HUSTINGS_SHRINK") else { return };
+    let seed = std::env::var("HUSTINGS_SHRINK").expect("set HUSTINGS_SHRINK");
     let seed = seed.parse().expect("HUSTINGS_SHRINK is a number");
     match hustings::sim::shrink(seed, bias(), 2000) {
         Some(shrunk) => println!(

@@ -4,8 +4,6 @@
 //! identities. Time stands still unless a test moves it, and the disk is instant unless a test
 //! takes it in hand.
 
-#![allow(dead_code, reason = "each test binary uses its part")]
-
 use std::sync::Arc;
 use std::time::Duration;
 

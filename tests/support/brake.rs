@@ -1,7 +1,5 @@
 //! Makes a driver's loop stand still, as a process does that is stopped; and an observer.
 
-#![allow(dead_code, unreachable_pub, reason = "each test uses a part")]
-
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;

@@ -1,6 +1,5 @@
 //! Electors over the network in memory, in real time: who waits, waits for a condition, with a
 //! generous limit.
-#![allow(dead_code, reason = "each test needs some of it")]
 
 use std::time::Duration;
 

@@ -1,10 +1,9 @@
 //! A client of `grpc.health.v1.Health`, from the published description of the service.
-#![allow(dead_code, reason = "each test needs some of it")]
 
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
-use crate::waiting::patiently;
+use crate::support::waiting::patiently;
 use bytes::Buf as _;
 use prost::Message;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder, Streaming};

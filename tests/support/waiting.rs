@@ -1,5 +1,4 @@
 //! Waits for conditions, with a generous limit.
-#![allow(dead_code, reason = "each test needs some of it")]
 
 use std::future::Future;
 use std::time::{Duration, Instant};
@@ -86,5 +85,17 @@ pub(crate) fn wait_for<S: Seen>(what: &str, mut holds: impl FnMut() -> S) -> S::
         }
         wait.check();
         std::thread::park_timeout(LOOK);
+    }
+}
+
+/// For a condition in another process, where asking is costly and an alert can take a minute.
+pub(crate) fn poll<T>(what: &str, mut holds: impl FnMut() -> Option<T>) -> T {
+    let wait = Wait(what, Instant::now(), 2 * PATIENCE);
+    loop {
+        if let Some(found) = holds() {
+            return found;
+        }
+        wait.check();
+        std::thread::park_timeout((wait.1.elapsed() / 20).clamp(LOOK, 50 * LOOK));
     }
 }

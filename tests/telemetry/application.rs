@@ -26,7 +26,7 @@ use tracing_subscriber::layer::{Layer, SubscriberExt};
 
 use super::logs::{Listener, listen, told};
 use super::stage::*;
-use crate::waiting::{patiently, until};
+use crate::support::waiting::{patiently, until};
 
 /// Members of a cluster, where their elections are exported, and where the application's own spans
 /// are.

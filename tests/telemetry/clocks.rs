@@ -14,7 +14,7 @@ use opentelemetry::Value;
 use super::application::member;
 use super::metrics::{Measured, sum};
 use super::stage::*;
-use crate::waiting::{patiently, until};
+use crate::support::waiting::{patiently, until};
 
 const AHEAD: Duration = Duration::from_secs(2);
 

@@ -11,7 +11,7 @@ use opentelemetry_sdk::trace::SpanData;
 
 use super::application::{World, member};
 use super::stage::*;
-use crate::waiting::{patiently, until};
+use crate::support::waiting::{patiently, until};
 
 /// The events that tell of the group, each with its span.
 fn told(exported: &Exported) -> Vec<(SpanData, opentelemetry::trace::Event)> {

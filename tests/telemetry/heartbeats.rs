@@ -14,7 +14,7 @@ use opentelemetry::trace::{SpanId, SpanKind};
 use opentelemetry_sdk::trace::SpanData;
 
 use super::stage::*;
-use crate::waiting::until;
+use crate::support::waiting::until;
 
 struct Cluster {
     exported: Exported,

@@ -20,7 +20,8 @@ use opentelemetry_sdk::metrics::exporter::PushMetricExporter;
 use opentelemetry_sdk::metrics::{PeriodicReader, SdkMeterProvider, Temporality};
 
 use super::stage::*;
-use crate::waiting::until;
+use crate::support::process;
+use crate::support::waiting::until;
 
 /// One data point, whatever its type.
 #[derive(Debug, Clone)]
@@ -416,6 +417,9 @@ fn counters_of_closed_sets_begin_at_zero() {
 /// long.
 #[test]
 fn a_provider_that_is_installed_later_is_seen() {
+    if process::passed_in_child() {
+        return;
+    }
     let measured = Measured::default();
     let mut a = Player::with("late", Spans::builder().anchor(anchor).build());
     a.stand(10, 1);

@@ -31,7 +31,7 @@ const LOSSES: [(&str, Loss); 4] = [
     ("transfer", Loss::Transfer),
 ];
 
-/// `cargo test` runs it too, and then only to see that it runs.
+/// `cargo test --benches` runs it too, and then only to see that it runs.
 const TRIED: &str = "1 idle=1 kill stop term transfer hustings,heartbeat=200,fastest=200,traced \
                      hustings,heartbeat=200,groups=40";
 

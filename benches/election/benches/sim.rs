@@ -11,7 +11,7 @@ use hustings::sim::swarm::{self, Bias};
 use hustings::sim::{Cluster, Detail};
 
 fn main() {
-    // `cargo test` runs it too, and then only to see that it runs.
+    // `cargo test --benches` runs it too, and then only to see that it runs.
     let quick = !std::env::args().any(|arg| arg == "--bench");
     let scale = if quick { 1 } else { 100 };
     for names in [&["a", "b", "c"][..], &["a", "b", "c", "d", "e"]] {

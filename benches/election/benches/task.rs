@@ -4,7 +4,6 @@
 
 #![expect(clippy::print_stdout, reason = "the figures are what was asked for")]
 
-#[path = "support/end.rs"]
 mod end;
 
 use std::collections::HashMap;

@@ -4,13 +4,13 @@
 //! *core* is the machine alone; *off* what the driver does without telemetry: it counts; *sampled
 //! out* with spans, for a heartbeat that was not picked; *sampled* with spans for each.
 
-#[path = "support/end.rs"]
 mod end;
 
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
+use hustings::internals::Watch;
 use hustings::telemetry::{ElectionSampler, Spans};
 use hustings_bare::Cluster;
-use hustings_benches::watch::Watch;
+use hustings_benches::watch::three;
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 
 use end::End;
@@ -27,9 +27,6 @@ fn traced(every: u64) -> Watch {
 type Kind = (&'static str, fn() -> Cluster);
 
 fn clusters() -> [Kind; 4] {
-    fn three(watch: impl Fn() -> Watch) -> Cluster {
-        Cluster::watched((0..3).map(|_| watch()))
-    }
     [
         ("core", || Cluster::led(3)),
         ("off", || three(Watch::counting)),

@@ -1,116 +1,25 @@
-//! The driver's part of a step: its counts of heartbeats, the state of the members, the observers, the propagator. The
-//! first two are private to the library, and compiled once more from the same files.
+//! Attaches the driver's bookkeeping to a cluster of bare cores.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
-
+use hustings::internals::Watch;
 use hustings::node::{Input, Node, Output};
-use hustings::observer::{Notice, Observer, Propagator};
-use hustings::types::{GroupId, Time, TraceContext};
+use hustings::types::{Time, TraceContext};
+use hustings_bare::Cluster;
 
-use self::heartbeats::HeartbeatSampler;
-use self::members::Members;
-use crate::clock::Clock;
-use crate::observer::{DriverGauges, Gauges};
+/// A cluster of three with a leader, each member with its own `watch()`.
+#[must_use]
+pub fn three(watch: impl Fn() -> Watch) -> Cluster {
+    Cluster::watched((0..3).map(|_| Attached(watch())))
+}
 
-#[path = "../../../src/driver/by_node.rs"]
-#[allow(dead_code, reason = "the library's file")]
-mod by_node;
-#[path = "../../../src/driver/heartbeats.rs"]
-#[allow(unreachable_pub, dead_code, reason = "the library's file")]
-mod heartbeats;
-#[path = "../../../src/driver/members.rs"]
-#[allow(unreachable_pub, dead_code, reason = "the library's file")]
-mod members;
-
-/// Who watches a member, and how much of it.
 #[derive(Debug)]
-pub struct Watch {
-    heartbeats: Option<HeartbeatSampler>,
-    members: Members,
-    every: u64,
-    telemetry: Option<Telemetry>,
-    group: GroupId,
-}
+struct Attached(Watch);
 
-struct Telemetry {
-    observer: Box<dyn Observer>,
-    propagator: Box<dyn Propagator>,
-}
-
-impl std::fmt::Debug for Telemetry {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Telemetry").finish_non_exhaustive()
-    }
-}
-
-impl Watch {
-    /// What the driver does without telemetry: it counts, and remembers what the others said.
-    #[must_use]
-    pub fn counting() -> Watch {
-        Watch {
-            heartbeats: None,
-            members: Members::new(Arc::default()),
-            every: u64::MAX,
-            telemetry: None,
-            group: GroupId::default(),
-        }
-    }
-
-    /// With telemetry, and one round of heartbeats picked in so many.
-    #[must_use]
-    pub fn with(telemetry: impl Observer + Propagator + Clone, every: u64) -> Watch {
-        let (observer, propagator) = (Box::new(telemetry.clone()), Box::new(telemetry));
-        Watch { every, telemetry: Some(Telemetry { observer, propagator }), ..Watch::counting() }
-    }
-}
-
-impl hustings_bare::Watch for Watch {
+impl hustings_bare::Watch for Attached {
     fn before(&mut self, now: Time, node: &Node, input: &Input) {
-        let every = self.every;
-        let heartbeats = self.heartbeats.get_or_insert_with(|| {
-            let gauges =
-                Gauges::new(node.identity().clone(), Arc::new(DriverGauges::new(Arc::default())));
-            HeartbeatSampler::new(Arc::new(gauges), every)
-        });
-        heartbeats.record_input(now, &Clock, node, input);
-        self.members.record_input(now, node, input);
+        self.0.before(now, node, input);
     }
 
     fn after(&mut self, now: Time, node: &Node, out: &Output, contexts: &mut Vec<TraceContext>) {
-        let Some(heartbeats) = &mut self.heartbeats else { return };
-        self.members.record_output(out);
-        if let Some(telemetry) = &mut self.telemetry {
-            for event in &out.events {
-                let _ = catch_unwind(AssertUnwindSafe(|| telemetry.observer.observe(event)));
-            }
-        }
-        heartbeats.record_output(now, node, out);
-        for sample in heartbeats.take_samples() {
-            let notice = Notice::Heartbeat(sample);
-            if let Some(telemetry) = &mut self.telemetry {
-                let _ = catch_unwind(AssertUnwindSafe(|| telemetry.observer.notice(&notice)));
-            }
-        }
-        std::hint::black_box(
-            match out.requests.iter().any(hustings::message::Request::is_heartbeat) {
-                true => self.members.news(now, node),
-                false => self.members.news_of_status(now, node),
-            },
-        );
-        let Some(telemetry) = &mut self.telemetry else { return };
-        let mut election = None;
-        for request in &out.requests {
-            let answer = catch_unwind(AssertUnwindSafe(|| {
-                let election =
-                    election.get_or_insert_with(|| telemetry.propagator.election(&self.group));
-                std::hint::black_box(election);
-                match request.is_heartbeat() && !heartbeats.is_picked(request.id) {
-                    true => TraceContext::NONE,
-                    false => telemetry.propagator.request(&self.group, request.id),
-                }
-            }));
-            contexts.push(answer.unwrap_or_default());
-        }
+        self.0.after(now, node, out, contexts);
     }
 }

@@ -7,11 +7,12 @@ use axum::Router;
 use hustings::agent::Agent;
 use hustings::telemetry::{self, Exporter, Init};
 use hustings::{BoxError, Elector};
+#[cfg(unix)]
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio::process::{Child, Command};
-use tokio::signal::unix;
+use tokio::signal;
 
 use crate::ports;
 
@@ -76,6 +77,15 @@ pub fn exporter(agent: &Agent) -> Result<Option<Exporter>, BoxError> {
     Ok(Some(telemetry::init(init)?))
 }
 
+/// Completes at SIGTERM, or at Ctrl-C on Windows.
+pub fn shutdown_signal() -> std::io::Result<impl Future<Output = Option<()>>> {
+    #[cfg(unix)]
+    let mut shutdown = signal::unix::signal(signal::unix::SignalKind::terminate())?;
+    #[cfg(windows)]
+    let mut shutdown = signal::windows::ctrl_c()?;
+    Ok(async move { shutdown.recv().await })
+}
+
 /// Serves there until the process is asked to leave, and exports what is left.
 pub async fn serve(
     pages: Router,
@@ -83,10 +93,10 @@ pub async fn serve(
     exporter: Option<Exporter>,
 ) -> Result<(), BoxError> {
     let http = TcpListener::bind(address).await?;
-    let mut sigterm = unix::signal(unix::SignalKind::terminate())?;
+    let shutdown = shutdown_signal()?;
     tokio::select! {
         ended = async { axum::serve(http, pages).await } => ended?,
-        _ = sigterm.recv() => {}
+        _ = shutdown => {}
     }
     if let Some(exporter) = exporter {
         exporter.shutdown();
@@ -134,9 +144,12 @@ impl Group {
         }
     }
 
-    /// Asks all to leave, and waits until they have.
+    /// Asks all to leave, and waits until they have. Windows has no SIGTERM: there they are killed.
     pub async fn stop(mut self) -> Result<(), BoxError> {
         for child in self.running.values_mut() {
+            #[cfg(windows)]
+            child.start_kill()?;
+            #[cfg(unix)]
             if let Some(process) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
                 kill_process(process, Signal::TERM)?;
             }

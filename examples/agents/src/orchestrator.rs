@@ -11,7 +11,6 @@ use axum::routing::post;
 use hustings::agent::{Agent, Backlog, Task};
 use hustings::{BoxError, Leadership};
 use tokio::net::TcpListener;
-use tokio::signal::unix;
 use tokio::task::JoinSet;
 use tracing::Instrument;
 
@@ -61,8 +60,8 @@ where
     tokio::spawn(async { axum::serve(http, pages).await });
 
     let me = Orchestrator { name: name.to_owned(), plan, ledger, post: Post::default() };
-    let mut sigterm = unix::signal(unix::SignalKind::terminate())?;
-    elector.while_leader_until(sigterm.recv(), |lead| me.clone().lead(lead, carry)).await?;
+    let shutdown = crate::group::shutdown_signal()?;
+    elector.while_leader_until(shutdown, |lead| me.clone().lead(lead, carry)).await?;
     if let Some(exporter) = exporter {
         exporter.shutdown();
     }

@@ -4,25 +4,15 @@
 //! `terminal` takes the terminal and gives it back. A [`View`] tells what there is to see as a
 //! [`Scene`], which is text, and `draw` puts that in its places.
 
-#[path = "screen/card.rs"]
 mod card;
-#[path = "screen/draw.rs"]
 mod draw;
-#[path = "screen/export.rs"]
 mod export;
-#[path = "screen/lanes.rs"]
 mod lanes;
-#[path = "screen/members.rs"]
 mod members;
-#[path = "screen/moment.rs"]
 mod moment;
-#[path = "screen/play.rs"]
 mod play;
-#[path = "screen/simulated.rs"]
 mod simulated;
-#[path = "screen/terminal.rs"]
 mod terminal;
-#[path = "screen/text.rs"]
 mod text;
 
 use std::time::Duration;

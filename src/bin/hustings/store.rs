@@ -10,9 +10,7 @@ use hustings::trace::explain::Moment;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 
-#[path = "store/jaeger.rs"]
 mod jaeger;
-#[path = "store/tempo.rs"]
 mod tempo;
 
 /// A backend that is slower has another trouble.
@@ -201,5 +199,4 @@ fn read<T: DeserializeOwned>(url: &str, answer: &[u8]) -> Result<T, String> {
 }
 
 #[cfg(test)]
-#[path = "store/tests.rs"]
 mod tests;

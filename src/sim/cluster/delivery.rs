@@ -142,7 +142,7 @@ impl Cluster {
     }
 
     /// About every eighth message travels as the bytes of the real codec, and so does every damaged
-    /// one. For all of them it would take half of the time, and `tests/wire.rs` covers the codec. A
+    /// one. For all of them it would take half of the time, and `tests/transport/wire.rs` covers the codec. A
     /// damaged message that can still be decoded is dropped, as the checksum of a link would do.
     fn on_the_wire<T>(&mut self, message: T, encode: impl FnOnce(&T, &mut Vec<u8>)) -> Frame<T> {
         let truncated = self.truncations.chance(self.faults.truncate);

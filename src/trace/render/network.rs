@@ -8,7 +8,6 @@ use super::sketch::{Sketch, escape, width};
 use crate::trace::Name;
 use crate::trace::agents::{Edge, Graph};
 
-#[path = "network/layout.rs"]
 mod layout;
 
 use layout::{Arrow, Layout, Place};

@@ -17,7 +17,6 @@ use super::{Chart, Story, words};
 use crate::trace::{Fact, Role};
 use tasks::TasksData;
 
-#[path = "page/tasks.rs"]
 mod tasks;
 
 const TEMPLATE: &str = include_str!("page.html");

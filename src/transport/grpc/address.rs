@@ -58,6 +58,19 @@ impl Address {
     }
 }
 
+/// Fuzz target: any text is an address that survives a round trip, or is refused with a reason.
+#[cfg(feature = "_internals")]
+pub fn check_address(text: &str) {
+    match Address::parse(text) {
+        Ok(address) => {
+            let again = Address::parse(&address.authority());
+            assert_eq!(again.as_ref().ok(), Some(&address), "{again:?}");
+            std::hint::black_box(address.is_loopback());
+        }
+        Err(error) => assert!(!error.to_string().is_empty()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

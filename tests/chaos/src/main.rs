@@ -9,8 +9,8 @@
 //! cargo run -p hustings-chaos -- --strangers --seconds 60                   # every kind of stranger at once, and no other fault
 //! ```
 //!
-//! It needs Linux, root, and the programs `ip` and `cc`; without them it says `not run` and why,
-//! which is a failure only if it is `--required`. The seed decides which faults are made, and when;
+//! It needs Linux, root, and the programs `ip` and `cc`; without them it fails, and says why.
+//! The seed decides which faults are made, and when;
 //! the processes run as they like.
 //!
 //! Whether the checker sees what members do wrong is tried by hand, with members that forget a rule:
@@ -78,7 +78,7 @@ usage: hustings-chaos [--seconds 60] [--seed N] [--members 3|5] [--only FAULT,..
   --heartbeat milliseconds; strangers and members share this machine, which may be too busy for the default of 50
   --strict    counts what happens beside a twin on a copied disk, too
   --keep      keeps the folder with the diaries; it is kept as well when a rule was broken
-  --required  where it cannot run, that is a failure";
+  --required  the default: where it cannot run, that is a failure";
 const KNOWN: &[&str] = &[
     "--seconds",
     "--seed",
@@ -119,16 +119,13 @@ fn run(arguments: impl Iterator<Item = String>) -> Outcome {
         println!("{USAGE}");
         return Ok(ExitCode::SUCCESS);
     }
-    let not_run = |what: &str| {
-        println!("not run: {what}");
-        Ok(if options.has("--required") { ExitCode::FAILURE } else { ExitCode::SUCCESS })
-    };
+    let cancannot_run = |what: &str| Err(format!("cannot run: {what}").into());
     if !rustix::process::geteuid().is_root() {
-        return not_run("needs root");
+        return cannot_run("needs root");
     }
     if options.has("--script") {
         return script::run(options.or("--seed", chance())?, options.has("--keep"))
-            .or_else(|what| not_run(&what));
+            .or_else(|what| cannot_run(&what));
     }
     let control =
         options.has("--control").then(|| options.get::<Control>("--control")).transpose()?;
@@ -143,7 +140,7 @@ fn run(arguments: impl Iterator<Item = String>) -> Outcome {
         let means = siege::Means::read(&options, seconds)?;
         return match Cluster::new(folder.clone(), (members, 2), &[Kind::Asks], Clocks::Real, seed) {
             Ok(cluster) => besiege(cluster, means, &folder, options.has("--keep")),
-            Err(what) => not_run(&what),
+            Err(what) => cannot_run(&what),
         };
     }
     let (kinds, clocks, faults) = match control {
@@ -154,7 +151,7 @@ fn run(arguments: impl Iterator<Item = String>) -> Outcome {
     };
     let mut cluster = match Cluster::new(folder.clone(), (members, 2), kinds, clocks, seed) {
         Ok(cluster) => cluster,
-        Err(what) => return not_run(&what),
+        Err(what) => return cannot_run(&what),
     };
     let title = format!("seed {seed}, {members} members, {seconds} s");
     println!("{title}");

@@ -1,24 +1,48 @@
-//! A short run of each kind. It needs root, for network namespaces; without, it says `not run`, and
-//! `HUSTINGS_CHAOS=required` makes that a failure.
+//! Each kind of chaos run. `.ci/run` takes `short_run`, and `.ci/full` all of them.
 
 use std::process::Command;
+use std::sync::{Mutex, PoisonError};
 
-/// One after the other: each wants the machine for itself.
+fn passes(arguments: &str) {
+    // Each run needs the machine to itself.
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut run = Command::new(env!("CARGO_BIN_EXE_hustings-chaos"));
+    assert!(run.args(arguments.split(' ')).status().expect("it runs").success(), "{arguments}");
+}
+
 #[test]
-fn members_keep_what_is_promised_and_faults_on_purpose_are_found() {
-    for arguments in [
-        &["--strangers", "--seconds", "8"][..],
-        &["--strangers", "--tls", "--seconds", "8"],
-        &["--seconds", "60"],
-        &["--seconds", "15", "--control", "work"],
-        &["--seconds", "15", "--control", "clocks"],
-        &["--script"],
-    ] {
-        let mut run = Command::new(env!("CARGO_BIN_EXE_hustings-chaos"));
-        run.args(arguments);
-        if std::env::var("HUSTINGS_CHAOS").is_ok_and(|wanted| wanted == "required") {
-            run.arg("--required");
-        }
-        assert!(run.status().expect("it runs").success(), "{arguments:?}");
+#[ignore = "needs root, ip and cc"]
+fn short_run() {
+    passes("--seconds 10");
+}
+
+mod long {
+    use super::passes;
+
+    #[test]
+    #[ignore = "needs root, ip and cc"]
+    fn a_minute_of_faults_breaks_no_rule() {
+        passes("--seconds 60");
+    }
+
+    #[test]
+    #[ignore = "needs root, ip and cc"]
+    fn unauthenticated_clients_cost_no_lease() {
+        passes("--strangers --seconds 8");
+        passes("--strangers --tls --seconds 8");
+    }
+
+    #[test]
+    #[ignore = "needs root, ip and cc"]
+    fn deliberate_violations_are_found() {
+        passes("--seconds 15 --control work");
+        passes("--seconds 15 --control clocks");
+    }
+
+    #[test]
+    #[ignore = "needs root, ip and cc"]
+    fn members_survive_address_and_dns_faults() {
+        passes("--script");
     }
 }

@@ -4,12 +4,12 @@
 use std::time::Duration;
 
 use hustings::config::{Config, Timing};
+use hustings::internals::{check_address, check_settings};
 use hustings::node::{Input, Node, Output};
 use hustings::record::HardState;
 use hustings::types::{ClusterId, DiskId, GroupId, Incarnation, NodeId, Time, TraceContext};
 
 use crate::cursor::Cursor;
-use crate::sources::{check_address, check_settings};
 
 /// How many steps a node must survive with a configuration.
 const STEPS_MAX: usize = 24;

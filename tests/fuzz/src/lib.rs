@@ -12,12 +12,8 @@ mod decode_then_step;
 mod frames;
 mod journal_reader;
 mod slot_recovery;
-mod sources;
 mod story_parser;
 mod wire_decode;
-
-/// Where `address.rs` looks for its error: see `sources`.
-pub(crate) use hustings::transport;
 
 pub use allocations::{ALLOCATION_MAX, guarded};
 
@@ -55,3 +51,6 @@ impl Target {
         guarded(|| (self.check)(data));
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -247,3 +247,9 @@ impl Model for Protocol {
         properties::all(self)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    mod leases;
+    mod model;
+}

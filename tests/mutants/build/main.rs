@@ -24,7 +24,7 @@ fn main() -> io::Result<()> {
     for watched in watched.chain([texts.clone(), here.join("build")]) {
         println!("cargo::rerun-if-changed={}", watched.display());
     }
-    println!("cargo::rustc-check-cfg=cfg(feature, values(\"grpc\", \"otel-sdk\", \"otlp\"))");
+    println!("cargo::rustc-check-cfg=cfg(feature, values(any()))");
 
     let mut faults = Vec::new();
     for (path, text) in files(&texts)? {

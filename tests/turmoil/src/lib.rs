@@ -11,8 +11,8 @@
 //!
 //! ```text
 //! cargo test -p hustings-turmoil                                                      # scenes, and 150 seeds
-//! HUSTINGS_SEEDS=0..5000 cargo test -p hustings-turmoil hunt -- --nocapture           # as many seeds as you like
-//! HUSTINGS_SEED=7 cargo test -p hustings-turmoil replay -- --nocapture                # what happens in one
+//! HUSTINGS_SEEDS=0..5000 cargo test -p hustings-turmoil hunt -- --ignored --nocapture           # as many seeds as you like
+//! HUSTINGS_SEED=7 cargo test -p hustings-turmoil replay -- --ignored --nocapture                # what happens in one
 //! ```
 //!
 //! # What is checked
@@ -42,3 +42,13 @@ pub mod history;
 pub mod member;
 pub mod network;
 pub mod play;
+
+#[cfg(test)]
+mod tests {
+    mod moments;
+    mod pace;
+    mod paths;
+    mod replicas;
+    mod seeds;
+    mod sockets;
+}

@@ -44,10 +44,7 @@ fn main() -> Result<ExitCode, Failure> {
     let mut out = io::stdout().lock();
     let mut counts = format!("{}\n", compiler()?);
     for (at, (name, _)) in REPEATED.iter().enumerate() {
-        let [Some(once), Some(twice)] = [count(at, TIMES)?, count(at, 2 * TIMES)?] else {
-            writeln!(out, "not run: there is no valgrind here")?;
-            return Ok(ExitCode::SUCCESS);
-        };
+        let [once, twice] = [count(at, TIMES)?, count(at, 2 * TIMES)?];
         writeln!(counts, "{:7}  {name}", (twice - once) / TIMES)?;
     }
     write!(out, "{counts}")?;
@@ -57,8 +54,12 @@ fn main() -> Result<ExitCode, Failure> {
     }
     let before = std::fs::read_to_string(COUNTS)?;
     if before.lines().next() != counts.lines().next() {
-        writeln!(out, "not compared: instructions.txt is of another compiler")?;
-        return Ok(ExitCode::SUCCESS);
+        let recorded = before.lines().next().unwrap_or_default();
+        writeln!(
+            out,
+            "instructions.txt is for {recorded}: use that compiler, or set HUSTINGS_REWRITE=1"
+        )?;
+        return Ok(ExitCode::FAILURE);
     }
     let changed = changed(&before, &counts)?;
     if changed.is_empty() {
@@ -122,20 +123,22 @@ fn election(times: u64) {
     (0..times).for_each(|_| cluster.replace_leader());
 }
 
-/// The instructions of this program when it repeats that. `None` where there is no `valgrind`.
-fn count(which: usize, times: u64) -> Result<Option<u64>, Failure> {
+/// The instructions of this program when it repeats that.
+fn count(which: usize, times: u64) -> Result<u64, Failure> {
     let mut valgrind = Command::new("valgrind");
     valgrind.args(["--tool=cachegrind", "--cache-sim=no", "--cachegrind-out-file=/dev/null"]);
     valgrind.arg(std::env::current_exe()?).args([which.to_string(), times.to_string()]);
     let output = match valgrind.output() {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            return Err("valgrind is not on PATH: install it".into());
+        }
         output => output?,
     };
     let said = String::from_utf8_lossy(&output.stderr);
     let count = said.lines().find_map(|line| line.split_once(" refs:")).map(|(_, count)| count);
     let digits = count.map(|count| count.chars().filter(char::is_ascii_digit).collect::<String>());
     match digits.filter(|_| output.status.success()) {
-        Some(digits) => Ok(Some(digits.parse()?)),
+        Some(digits) => Ok(digits.parse()?),
         None => Err(format!("valgrind does not count: {said}").into()),
     }
 }

@@ -20,7 +20,6 @@ use hustings::agent::{Agent, AgentSpan, Relation, Sender, inject};
 use hustings::{BoxError, Leadership};
 use hustings_agents::group::{self, Group, Plan};
 use hustings_agents::store::Store;
-use tokio::signal::unix;
 
 const MODERATORS: &[&str] = &["moderator-0", "moderator-1", "moderator-2"];
 const ANALYSTS: &[&str] = &["economist", "engineer", "lawyer"];
@@ -84,7 +83,7 @@ async fn moderate(name: &str, folder: &Path) -> Result<(), BoxError> {
     let exporter = group::exporter(&Agent::new(name).role("moderator"))?;
     let elector = Plan::read(folder)?.elector(name, folder, exporter.as_ref()).await?;
     let board = board(folder)?;
-    let mut sigterm = unix::signal(unix::SignalKind::terminate())?;
+    let shutdown = hustings_agents::group::shutdown_signal()?;
     let put = async |lead: Leadership| {
         let leader = name.to_owned();
         let fence = lead.fence();
@@ -107,7 +106,7 @@ async fn moderate(name: &str, folder: &Path) -> Result<(), BoxError> {
             tokio::time::sleep(LOOK).await;
         }
     };
-    elector.while_leader_until(sigterm.recv(), put).await?;
+    elector.while_leader_until(shutdown, put).await?;
     if let Some(exporter) = exporter {
         exporter.shutdown();
     }
@@ -119,7 +118,7 @@ async fn moderate(name: &str, folder: &Path) -> Result<(), BoxError> {
 async fn react(name: &str, folder: &Path, query: &'static str) -> Result<(), BoxError> {
     let exporter = group::exporter(&Agent::new(name).role("expert"))?;
     let (board, agent) = (board(folder)?, Agent::new(name));
-    let mut sigterm = unix::signal(unix::SignalKind::terminate())?;
+    let shutdown = hustings_agents::group::shutdown_signal()?;
     let work = async {
         loop {
             let reader = name.to_owned();
@@ -150,7 +149,7 @@ async fn react(name: &str, folder: &Path, query: &'static str) -> Result<(), Box
     };
     let ended: Result<(), BoxError> = tokio::select! {
         ended = work => ended,
-        _ = sigterm.recv() => Ok(()),
+        _ = shutdown => Ok(()),
     };
     if let Some(exporter) = exporter {
         exporter.shutdown();

@@ -409,6 +409,5 @@ fn cells(group: &Group, node: &NodeId) -> Vec<String> {
     ]
 }
 
-#[path = "members/tests.rs"]
 #[cfg(test)]
 mod tests;

@@ -395,6 +395,5 @@ fn cells(name: &str, member: &Member, names: &[String], width: usize) -> Vec<Str
     ]
 }
 
-#[path = "play/tests.rs"]
 #[cfg(test)]
 pub(super) mod tests;

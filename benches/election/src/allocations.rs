@@ -1,0 +1,120 @@
+//! `cargo test -p hustings-benches -- --nocapture`: the steady state allocates nothing.
+
+use std::time::Duration;
+
+use allocation_counter::measure;
+use hustings::event::CallId;
+use hustings::internals::Watch;
+use hustings::node::{Input, Output};
+use hustings::telemetry::Spans;
+use hustings::types::TraceContext;
+use hustings::{Elector, Timing};
+use hustings_bare::Cluster;
+
+use crate::ports;
+use crate::watch::three;
+
+const ROUNDS: u64 = 1000;
+
+#[test]
+fn a_heartbeat_allocates_nothing_at_a_follower() {
+    let mut cluster = Cluster::led(3);
+    let (now, request, node) = cluster.heartbeat();
+    let mut out = Output::default();
+    let mut step = |call| {
+        let request = request.clone();
+        node.step(
+            now,
+            Input::Request { call: CallId(call), request, context: TraceContext::NONE, peer: None },
+            &mut out,
+        );
+        let answers = out.replies.len();
+        out.clear();
+        answers
+    };
+    let mut answers: usize = (0..10).map(&mut step).sum();
+    assert_eq!(answers, 10, "warm");
+    let spent = measure(|| answers = (10..10 + ROUNDS).map(&mut step).sum());
+    println!("heartbeat at a follower: {} allocations in {ROUNDS} steps", spent.count_total);
+    assert_eq!(answers as u64, ROUNDS, "every heartbeat was answered");
+    assert_eq!(spent.count_total, 0);
+}
+
+#[test]
+fn a_round_of_heartbeats_allocates_nothing_at_the_leader_either() {
+    let mut cluster = Cluster::led(3);
+    (0..10).for_each(|_| cluster.heartbeat_round());
+    let spent = measure(|| (0..ROUNDS).for_each(|_| cluster.heartbeat_round()));
+    println!(
+        "round of heartbeats, 3 members: {} allocations in {ROUNDS} rounds",
+        spent.count_total
+    );
+    assert_eq!(spent.count_total, 0);
+}
+
+/// Each of these heartbeats carries the timing.
+#[test]
+fn a_round_at_a_changed_pace_allocates_nothing() {
+    let mut cluster = Cluster::led(3);
+    cluster.change_pace(Duration::from_millis(15));
+    (0..10).for_each(|_| cluster.heartbeat_round());
+    let spent = measure(|| (0..ROUNDS).for_each(|_| cluster.heartbeat_round()));
+    assert_eq!(spent.count_total, 0);
+}
+
+#[test]
+fn an_election_allocates_little() {
+    let mut cluster = Cluster::led(3);
+    let spent = measure(|| cluster.replace_leader());
+    println!(
+        "an election, 3 members: {} allocations, {} bytes",
+        spent.count_total, spent.bytes_total
+    );
+    assert!(spent.count_total > 0, "the counter counts");
+}
+
+/// What the driver adds without telemetry, and with telemetry for the rounds that are not picked:
+/// nothing.
+#[test]
+fn nobody_who_watches_allocates_for_a_round_that_is_not_picked() {
+    let watched: [fn() -> Watch; 2] =
+        [Watch::counting, || Watch::with(Spans::builder().build(), u64::MAX)];
+    for watch in watched {
+        let mut cluster = three(watch);
+        (0..10).for_each(|_| cluster.heartbeat_round());
+        let spent = measure(|| (0..ROUNDS).for_each(|_| cluster.heartbeat_round()));
+        assert_eq!(spent.count_total, 0);
+    }
+}
+
+/// Three whole members on this thread, with real sockets. Elections, changes of the heartbeat
+/// interval and sampled rounds do allocate, so the interval is long and fixed, and sampling is off.
+#[test]
+fn heartbeats_allocate_nothing_from_socket_to_socket() {
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let heartbeat = Duration::from_millis(500);
+    let peers = ["a", "b", "c"].map(|name| (name, ports::free()));
+    let members = peers.clone().map(|(name, address)| {
+        let builder = Elector::builder().cluster("test").node(name).listen(address);
+        let builder = builder.peers(peers.clone()).volatile().on_current_runtime();
+        let builder = builder.timing(Timing::of(heartbeat)).fastest_heartbeat(heartbeat);
+        runtime.block_on(builder.heartbeats_per_trace(u32::MAX).start()).expect("it starts")
+    });
+    let [a, b, c] = members.each_ref().map(Elector::campaign);
+    let first = async {
+        tokio::select! { it = a => it, it = b => it, it = c => it }
+    };
+    let leadership = runtime.block_on(first).expect("one leads");
+    let renew = async |rounds: u32| {
+        let until = leadership.valid_until() + heartbeat * rounds;
+        while leadership.valid_until() < until {
+            assert!(leadership.is_valid(), "the lease lapsed");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    // The first rounds spread the members' states and size the buffers.
+    runtime.block_on(renew(6));
+    // Each `block_on` allocates a list for tasks that yield.
+    assert_eq!(measure(|| runtime.block_on(renew(10))).count_total.saturating_sub(1), 0);
+}

@@ -1,0 +1,159 @@
+//! What the programs export, read back from the real Jaeger, Tempo, collector and Prometheus.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+use std::sync::{Mutex, PoisonError};
+
+use crate::support::backends::program::{escaped, get, get_json};
+use crate::support::backends::prometheus::Prometheus;
+use crate::support::backends::servers;
+use hustings::trace::Reader;
+use hustings::trace::agents::{Act, Kind, Request, requests};
+
+use crate::support::waiting::wait_for;
+
+/// Has a hundred tasks done, while leaders and workers are killed.
+fn delegate(endpoint: &str) {
+    let mut show = Command::new(env!("CARGO_BIN_EXE_delegation"));
+    show.args(["--tasks", "100", "--kills", "4"]);
+    play(show.env("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint));
+}
+
+/// One program at a time: each has many processes.
+fn play(program: &mut Command) {
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    let played = program.env("RUST_LOG", "off").output().expect("it runs");
+    let told = String::from_utf8_lossy(&played.stdout).into_owned();
+    assert!(played.status.success(), "{told}{}", String::from_utf8_lossy(&played.stderr));
+}
+
+fn read(answer: &[u8]) -> Vec<Act> {
+    let mut reader = Reader::new().with_acts();
+    reader.read("an answer", answer, &mut |read| drop(read.expect("it can be read")));
+    reader.take_acts()
+}
+
+/// A request that another leader went on with, and of which nothing is missing.
+fn is_whole_and_resumed(request: &Request) -> bool {
+    let has = |kind| request.acts.iter().any(|act| act.kind == kind);
+    request.resumed > 0 && has(Kind::Announced) && has(Kind::Reported)
+}
+
+/// One trace has what two leaders had done, and who waited; and it leads back to their elections.
+fn assert_told(request: &Request) {
+    let leaders: BTreeSet<_> =
+        request.acts.iter().filter_map(|act| act.election.as_ref()).collect();
+    assert!(!leaders.is_empty(), "{request}");
+    assert!(!request.waited.is_zero() && !request.worked.is_zero(), "{request}");
+    assert!(request.to_string().contains(" went on with it\n"), "{request}");
+}
+
+#[test]
+#[ignore = "needs jaeger"]
+fn jaeger_shows_one_trace_for_a_task_with_two_leaders() {
+    let (_jaeger, page, [endpoint, _]) = servers::jaeger();
+    delegate(&endpoint);
+    let request = wait_for("a task with two leaders", || {
+        (0..3).find_map(|at| {
+            let search =
+                format!("service=orchestrator-{at}&operation=task.resume&limit=50&lookback=1h");
+            let acts = read(&get(&page, &format!("/api/traces?{search}"))?);
+            requests(&acts).into_iter().find(is_whole_and_resumed)
+        })
+    });
+    assert_told(&request);
+    // A click leads from the task to the election that allowed it.
+    let trace = get_json(&page, &format!("/api/traces/{:032x}", request.trace)).expect("the trace");
+    let spans = trace["data"][0]["spans"].as_array().expect("spans");
+    let tags = spans.iter().flat_map(|span| span["tags"].as_array().into_iter().flatten());
+    let election = tags.into_iter().find(|tag| tag["key"] == "raft.link.authorized_by");
+    let election = election.and_then(|tag| tag["value"].as_str()).expect("a link");
+    wait_for("the election", || {
+        let found = get(&page, &format!("/api/traces/{election}"))?;
+        String::from_utf8_lossy(&found).contains("raft.election.won").then_some(())
+    });
+}
+
+#[test]
+#[ignore = "needs tempo"]
+fn live_tempo_finds_the_requests_that_met_a_change_of_leader() {
+    let (_tempo, page, endpoint) = servers::tempo();
+    delegate(&endpoint);
+    let request = wait_for("a task with two leaders", || {
+        let query = escaped("{ name = \"task.resume\" }");
+        let found = get_json(&page, &format!("/api/search?limit=100&q={query}"))?;
+        found["traces"].as_array()?.iter().find_map(|trace| {
+            let id = trace["traceID"].as_str()?;
+            let acts = read(&get(&page, &format!("/api/v2/traces/{id}"))?);
+            requests(&acts).into_iter().find(is_whole_and_resumed)
+        })
+    });
+    assert_told(&request);
+}
+
+/// Of requests that went well a share is kept, here none.
+#[test]
+#[ignore = "needs otelcol"]
+fn the_collector_keeps_every_request_that_met_a_change_of_leader() {
+    let (collector, endpoint) = servers::otelcol(&["otelcol.yaml"], "0", None);
+    delegate(&endpoint);
+    let file = collector.folder().join("traces.jsonl");
+    let kept = wait_for("a task with two leaders", || {
+        let text = std::fs::read(&file).ok()?;
+        // The last line may still be under way.
+        let end = text.iter().rposition(|byte| *byte == b'\n')?;
+        let acts = read(&text[..end]);
+        let kept = requests(&acts);
+        kept.iter().any(is_whole_and_resumed).then_some(kept)
+    });
+    let met = |request: &&Request| {
+        request.acts.iter().any(|act| act.kind == Kind::Waited || act.error.is_some())
+    };
+    let others: Vec<String> =
+        kept.iter().filter(|request| !met(request)).map(ToString::to_string).collect();
+    assert!(others.is_empty(), "{}", others.join("\n"));
+}
+
+/// What leaders and workers say of themselves. Whoever is killed takes its last measurements along.
+#[test]
+#[ignore = "needs prometheus"]
+fn prometheus_shows_how_tasks_wait_and_what_they_take() {
+    let prometheus = Prometheus::start(1);
+    let mut variables = prometheus.variables();
+    // Agents are measured where nobody wants their traces, too.
+    variables.push(("OTEL_TRACES_EXPORTER", "none".to_owned()));
+    variables.push(("OTEL_EXPORTER_OTLP_ENDPOINT", "http://127.0.0.1:9".to_owned()));
+    let mut show = Command::new(env!("CARGO_BIN_EXE_delegation"));
+    // So many that the last measurements of who is killed are few of all.
+    play(show.args(["--tasks", "400", "--kills", "4"]).envs(variables));
+    let sum = |metric: &str| {
+        let query = format!("sum({metric})");
+        wait_for(&query, || prometheus.answer(&query))[0]
+    };
+    let done = sum("agent_task_duration_seconds_count{agent_task_outcome=\"done\"}");
+    assert!((200.0..=400.0).contains(&done), "{done} tasks were done");
+    assert!(sum("agent_task_assignments_total") >= done);
+    assert!(sum("agent_task_scheduling_duration_seconds_count") >= done);
+    assert!(sum("agent_task_resumptions_total") >= 1.0);
+    let input = sum("gen_ai_client_inference_usage_input_tokens_total");
+    assert!((200.0 * 1680.0..=410.0 * 1680.0).contains(&input), "{input} tokens");
+    let coordination = sum("agent_task_time_seconds_total{agent_task_phase=\"coordination\"}");
+    assert!(coordination > 0.0 && sum("agent_task_time_seconds_total") > coordination);
+}
+
+/// Others take longer as well, since they wait for it.
+#[test]
+#[ignore = "needs prometheus"]
+fn the_alert_names_who_slowed_down_and_nobody_else() {
+    let prometheus = Prometheus::start(20);
+    let variables = prometheus.variables();
+    play(Command::new(env!("CARGO_BIN_EXE_cascade")).envs(variables));
+    let named = |agent: &str| {
+        let of =
+            format!("alertname=\"AgentSlow\", gen_ai_agent_name{agent}, alertstate=\"firing\"");
+        prometheus.answer(&format!("last_over_time(ALERTS{{{of}}}[1h])"))
+    };
+    assert!(named("=\"researcher\"").is_some(), "it was not named");
+    assert_eq!(named("!=\"researcher\""), None, "somebody was accused");
+}

@@ -1,0 +1,170 @@
+//! One member as a process of its own: gRPC, a data folder, and the story of its elections on
+//! standard output.
+//!
+//! ```text
+//! cargo run --example node -- --id a --listen 127.0.0.1:7301 --peer b=127.0.0.1:7302 --peer c=127.0.0.1:7303 --data DIR
+//! ```
+//!
+//! SIGTERM and Ctrl-C hand leadership over and leave; kill -9 is what the others must survive. It
+//! exits with 3 if another process runs on a copy of its folder: to start it again would only make
+//! that one stop. Built with `--features otlp` and with `OTEL_EXPORTER_OTLP_ENDPOINT` set, it exports
+//! every election as a trace.
+
+#[path = "../support/exporter.rs"]
+#[allow(dead_code, reason = "what only `watch` needs")]
+mod exporter;
+mod options;
+
+use std::io::{self, Write};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use hustings::clock::{self, Anchor};
+use hustings::config::Timing;
+use hustings::elector::{BoxError, Cause, Elector, LeadError, Leadership};
+use hustings::event::notation::Line;
+use hustings::event::{Event, StopCause};
+use hustings::observer::journal::Journal;
+
+use exporter::Exporter;
+use options::Options;
+
+fn main() -> ExitCode {
+    main_with(std::env::args().skip(1))
+}
+
+#[tokio::main]
+pub(crate) async fn main_with(arguments: impl Iterator<Item = String>) -> ExitCode {
+    let options = match Options::parse(arguments) {
+        Ok(Some(options)) => options,
+        Ok(None) => {
+            print_line(options::USAGE);
+            return ExitCode::SUCCESS;
+        }
+        Err(text) => {
+            let _ = writeln!(io::stderr(), "{text}");
+            return ExitCode::from(2);
+        }
+    };
+    let data = options.data.display().to_string();
+    match run(options).await {
+        Ok(StopCause::Shutdown) => ExitCode::SUCCESS,
+        Ok(StopCause::DuplicateNode) => {
+            let _ = writeln!(
+                io::stderr(),
+                "node: another process runs on a copy of {data}: give each a folder of its own"
+            );
+            ExitCode::from(3)
+        }
+        Err(error) => {
+            let _ = writeln!(io::stderr(), "node: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+async fn run(options: Options) -> Result<StopCause, BoxError> {
+    let exporter = exporter::from_env("node")?;
+    if let Some(exporter) = &exporter {
+        print_line(&exporter.resolved());
+    }
+    let elector = start(&options, exporter.as_ref()).await?;
+    let asked_to_stop = async {
+        asked_to_stop().await;
+        print_line("stopping: leadership is handed over first");
+    };
+    // Whatever runs beside it, such as an HTTP server, is a task of its own, and serves until this
+    // has returned.
+    match elector.while_leader_until(asked_to_stop, work).await {
+        // Why it stopped is told below.
+        Ok(()) | Err(LeadError::Stopped) => {}
+        Err(error) => return Err(error.into()),
+    }
+    if let Some(exporter) = exporter {
+        exporter.shutdown();
+    }
+    Ok(match elector.view().cause {
+        Cause::Stopped(cause) => cause,
+        _ => StopCause::Shutdown,
+    })
+}
+
+async fn start(options: &Options, exporter: Option<&Exporter>) -> Result<Elector, BoxError> {
+    let origin = clock::now();
+    let (all, width) = (options.all, options.id.len());
+    let mut builder = Elector::builder()
+        .cluster(&options.cluster)
+        .node(&options.id)
+        .listen(&options.listen)
+        .peers(options.members())
+        .data_dir(&options.data)
+        .timing(Timing::of(Duration::from_millis(options.heartbeat_ms)))
+        .observer(move |event: &Event| {
+            if all || !event.kind.is_routine() {
+                print_line(&Line { event, origin, width }.to_string());
+            }
+        });
+    if let Some(fastest) = options.fastest_heartbeat_ms {
+        builder = builder.fastest_heartbeat(Duration::from_millis(fastest));
+    }
+    if options.trust_connection_refused {
+        builder = builder.trust_connection_refused();
+    }
+    if options.insecure {
+        builder = builder.insecure();
+    }
+    if let Some(directory) = &options.tls {
+        #[cfg(feature = "tls")]
+        {
+            builder = builder.tls(hustings::transport::grpc::Tls::from_directory(directory)?);
+        }
+        #[cfg(not(feature = "tls"))]
+        return Err(format!(
+            "--tls {} needs this program built with --features tls",
+            directory.display()
+        )
+        .into());
+    }
+    if let Some(path) = &options.journal {
+        builder = builder.observer(Journal::create(path)?);
+    }
+    if let Some(exporter) = exporter {
+        let ahead = Duration::from_millis(options.clock_ahead_ms);
+        let anchor = move || {
+            let Anchor { wall, at } = Anchor::now();
+            Anchor { wall: wall + ahead, at }
+        };
+        let spans = exporter.spans_for(&options.cluster, &options.id).anchor(anchor);
+        builder = builder.telemetry(spans.peers(options.members()).rpc_system("grpc").build());
+    }
+    Ok(builder.start().await?)
+}
+
+/// The work of a leader, here only to say that it leads.
+async fn work(lead: Leadership) -> Result<(), BoxError> {
+    print_line(&format!("leading alone, fencing token {}", lead.fence().get()));
+    let cause = lead.lost().await;
+    print_line(&format!("no longer leading: {}", cause.code()));
+    Ok(())
+}
+
+async fn asked_to_stop() {
+    let interrupted = tokio::signal::ctrl_c();
+    #[cfg(unix)]
+    {
+        use tokio::signal::unix::{SignalKind, signal};
+        if let Ok(mut terminated) = signal(SignalKind::terminate()) {
+            tokio::select! {
+                _ = interrupted => {}
+                _ = terminated.recv() => {}
+            }
+            return;
+        }
+    }
+    let _ = interrupted.await;
+}
+
+/// A reader that has gone away does not stop a member.
+fn print_line(line: &str) {
+    let _ = writeln!(io::stdout(), "{line}");
+}

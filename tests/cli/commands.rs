@@ -1,0 +1,533 @@
+//! The command-line tool as users run it: its output and its exit status.
+
+use std::io::{Read, Write};
+use std::path::{Path, PathBuf};
+use std::process::{ChildStdin, Command, Output, Stdio};
+use std::time::Duration;
+
+use hustings::Elector;
+use hustings::record::{HardState, Member, Record, RecordId};
+use hustings::storage::Storage;
+use hustings::storage::file::FileStorage;
+use hustings::types::{ClusterId, DiskId, GroupId, NodeId, Term};
+
+use crate::support::ports;
+
+fn hustings(arguments: &[&str], directory: &Path) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_hustings"));
+    command
+        .args(arguments)
+        .current_dir(directory)
+        .stdin(Stdio::null())
+        .output()
+        .expect("the tool runs")
+}
+
+/// In a directory of its own; exit status, standard output, standard error.
+pub(super) fn run(arguments: &[&str]) -> (i32, String, String) {
+    let directory = tempfile::tempdir().expect("a directory");
+    told(&hustings(arguments, directory.path()))
+}
+
+fn told(output: &Output) -> (i32, String, String) {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    (output.status.code().unwrap_or(-1), text(&output.stdout), text(&output.stderr))
+}
+
+fn story(directory: &Path, text: &str) -> PathBuf {
+    let file = directory.join("s.txt");
+    std::fs::write(&file, text).expect("a story");
+    file
+}
+
+/// Runs a story with that text and these flags. Returns status, output, errors, and the file's text
+/// afterwards.
+fn run_story(text: &str, flags: &[&str]) -> (i32, String, String, String) {
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = story(directory.path(), text);
+    let (status, out, err) =
+        told(&hustings(&[&["sim", "run", "s.txt"], flags].concat(), directory.path()));
+    (status, out, err, std::fs::read_to_string(file).expect("the story"))
+}
+
+const GOOD: &str = "nodes a b c\nstart a b c\nrun until leader\nexpect changes = 1\n";
+
+#[test]
+fn a_story_that_goes_as_expected_is_told() {
+    let (status, out, err, file) = run_story(GOOD, &[]);
+    assert_eq!((status, err.as_str()), (0, ""));
+    assert!(out.contains("| ") && out.contains("elected leader of T1"), "{out}");
+    assert_eq!(file, GOOD, "the file is left alone");
+    assert_eq!(run_story(GOOD, &["--quiet"]).1, "");
+}
+
+#[test]
+fn a_story_is_rewritten_on_demand_and_then_compared() {
+    let (status, out, _, file) = run_story(GOOD, &["--rewrite"]);
+    assert_eq!((status, &out), (0, &file));
+    assert_eq!(run_story(&file, &[]).0, 0);
+    let forged = file.replacen("elected leader", "anointed leader", 1);
+    let (status, _, err, kept) = run_story(&forged, &[]);
+    assert_eq!(status, 1);
+    assert!(
+        err.contains("the output differs") && err.contains("- |") && err.contains("anointed"),
+        "{err}"
+    );
+    assert_eq!(kept, forged);
+}
+
+#[test]
+fn an_expectation_that_is_not_met_names_its_line() {
+    let (status, _, err, _) = run_story("nodes a b c\nstart a\nrun 1s\nexpect leader a\n", &[]);
+    assert_eq!(status, 1);
+    assert_eq!(err.trim_end(), "s.txt: line 4: expected leader a, seen: leader none");
+}
+
+#[test]
+fn a_story_that_does_not_parse_is_pointed_at() {
+    let (status, out, err, _) = run_story("nodes a b\n  start x\n", &[]);
+    assert_eq!((status, out.as_str()), (2, ""));
+    assert_eq!(
+        err,
+        "s.txt:2:9: expected a node of a b, found x\n  |\n2 |   start x\n  |         ^\n"
+    );
+}
+
+#[test]
+fn a_story_that_is_not_there_is_named() {
+    let (status, _, err) = run(&["sim", "run", "nowhere.txt"]);
+    assert_eq!(status, 2);
+    assert!(err.starts_with("nowhere.txt: "), "{err}");
+}
+
+#[test]
+fn the_stories_of_this_repository_hold() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let output = hustings(&["sim", "run", "--quiet", "tests/stories/scenario_24_chain.txt"], root);
+    assert_eq!(told(&output), (0, String::new(), String::new()));
+}
+
+#[test]
+fn a_hunt_tells_its_totals() {
+    let (status, out, err) = run(&["sim", "hunt", "--seeds", "0..12", "--jobs", "2"]);
+    assert_eq!((status, err.as_str()), (0, ""), "{out}");
+    for words in ["12  seeds", "steps", "elections", "exclusive terms", "p50", "verdict: holds"] {
+        assert!(out.contains(words), "{words}: {out}");
+    }
+}
+
+#[test]
+fn every_net_can_be_cast() {
+    for net in ["swarm", "promises", "disks", "volatile", "losses", "leases"] {
+        assert_eq!(run(&["sim", "hunt", "--seeds", "5", "--net", net]).0, 0, "{net}");
+    }
+}
+
+#[test]
+fn graphs_end_in_a_verdict() {
+    let (status, out, _) = run(&["sim", "graph", "--nodes", "3", "--jobs", "2"]);
+    assert_eq!(status, 0, "{out}");
+    for words in [
+        "8 undirected graphs of 3 nodes, 96 cases",
+        "84  with a quorum-connected node",
+        "verdict: holds",
+    ] {
+        assert!(out.contains(words), "{words}: {out}");
+    }
+    let (status, out, _) = run(&["sim", "graph", "--nodes", "5", "--sample", "50"]);
+    assert!(status == 0 && out.contains("50 cases"), "{out}");
+    let (status, out, _) = run(&["sim", "graph", "--nodes", "3", "--directed", "--case", "518"]);
+    assert!(status == 0 && out.starts_with("a->b a->c b-c, a led, stale: c, seed 518\n"), "{out}");
+}
+
+/// By the samples of a real run.
+#[test]
+fn recorded_elections_are_judged() {
+    let sample =
+        |node| format!("{}/tests/trace/samples/{node}.journal.gz", env!("CARGO_MANIFEST_DIR"));
+    let [a, b, c] = ["a", "b", "c"].map(sample);
+    let (status, out, err) = run(&["check", "--strict", &a, &b, &c]);
+    assert_eq!((status, err.as_str()), (0, ""), "{out}");
+    assert!(out.contains("holds       S1  a term has at most one leader (3 terms)"), "{out}");
+    let (status, out, _) = run(&["check", &b]);
+    assert!(status == 2 && out.contains("missing: events of a, in T3"), "{out}");
+    let (status, out, _) = run(&["check", "nowhere"]);
+    assert!(status == 2 && out.contains("nowhere: cannot be opened"), "{out}");
+    let (status, out, _) = run(&["who", "--term", "3", &a, &b, &c]);
+    assert!(status == 0 && out.starts_with("demo/main T3: b leads by 3 of 3 votes"), "{out}");
+    assert_eq!(run(&["who", "--term", "9", &a]).0, 2);
+}
+
+/// By the trace of a task whose leader was killed.
+#[test]
+fn what_agents_did_is_told() {
+    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/trace/samples/delegation.json.gz");
+    let (status, out, err) = run(&["request", sample]);
+    assert_eq!((status, &*err), (0, ""), "{out}");
+    assert!(out.contains("another leader went on with it") && out.contains("\nTrace: "), "{out}");
+    let task = out.split(',').next().expect("its name");
+    assert_eq!(run(&["request", task, sample]).1, out);
+    let (status, _, err) = run(&["request", "trip-none", sample]);
+    assert_eq!((status, err.contains("no task trip-none")), (2, true), "{err}");
+    for (arguments, told) in [
+        (&["costs", sample][..], "0.001760 EUR"),
+        (&["costs", "--by", "leader", sample], "agents/main/"),
+        (
+            &["graph", sample],
+            "single points of failure: researcher, small were part of all 2 requests",
+        ),
+        (&["graph", "--format", "mermaid", sample], "flowchart LR"),
+        (&["graph", "--format", "dot", sample], "digraph agents"),
+    ] {
+        let (status, out, err) = run(arguments);
+        assert!(status == 0 && out.contains(told), "{arguments:?}: {out}{err}");
+    }
+    let elections = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/trace/samples/a.journal.gz");
+    let (status, _, err) = run(&["graph", elections]);
+    assert_eq!((status, err.contains("no agent is told of there")), (2, true), "{err}");
+}
+
+#[test]
+fn what_is_asked_wrongly_is_named() {
+    for (arguments, culprit) in [
+        (&["sim", "hunt", "--seeds", "9..2"][..], "9..2"),
+        (&["sim", "hunt", "--seeds", "few"], "few"),
+        (&["sim", "hunt"], "--seeds"),
+        (&["sim", "hunt", "--seeds", "1", "--net", "fish"], "fish"),
+        (&["sim", "hunt", "--seeds", "1", "--jobs", "0"], "--jobs"),
+        (&["sim", "graph", "--nodes", "9"], "--nodes"),
+        (&["sim", "graph", "--nodes", "6", "--directed"], "--nodes 6"),
+        (&["sim", "graph", "--nodes", "3", "--case", "96"], "--case 96"),
+        (&["sim", "graph", "--sample", "0"], "--sample"),
+        (&["sim", "run"], "<STORY>"),
+        (&["sim", "rum"], "rum"),
+        (&["disk", "recover", "a", "--fence-floor", "few"], "few"),
+        (&["--vote"], "--vote"),
+    ] {
+        let (status, out, err) = run(arguments);
+        assert_eq!((status, out.as_str()), (2, ""), "{arguments:?}: {err}");
+        assert!(err.contains(culprit), "{arguments:?}: {err}");
+    }
+}
+
+#[test]
+fn help_shows_examples() {
+    for command in
+        [["sim", "run"], ["sim", "hunt"], ["sim", "graph"], ["disk", "show"], ["disk", "recover"]]
+    {
+        let (status, out, _) = run(&[&command[..], &["--help"]].concat());
+        assert!(status == 0 && out.contains("Examples:") && out.contains("Exit status"), "{out}");
+    }
+}
+
+/// Ctrl-C stops a hunt, which prints its totals so far.
+#[cfg(target_os = "linux")]
+#[test]
+fn an_interrupted_hunt_tells_its_totals() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_hustings"));
+    command.args(["sim", "hunt", "--seeds", "0..1000000000"]).current_dir(directory.path());
+    let child =
+        command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("the tool runs");
+    let pid = child.id().to_string();
+    // It answers once its handler stands: until then the signal would end it without a word.
+    let listens = || {
+        let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+        let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap_or("0");
+        u64::from_str_radix(caught.trim(), 16).unwrap_or_default() & 0b10 != 0
+    };
+    while !listens() {
+        std::thread::yield_now();
+    }
+    let killed = Command::new("kill").args(["-INT", &pid]).status().expect("kill runs");
+    assert!(killed.success());
+    let (status, out, _) = told(&child.wait_with_output().expect("it ends"));
+    assert_eq!(status, 0, "{out}");
+    assert!(out.contains("interrupted: ") && out.contains("verdict: holds"), "{out}");
+}
+
+/// The disk of member `a` of `a b c`, stopped at term 41.
+fn disk(directory: &Path) -> FileStorage {
+    let node = |name: &str| NodeId::new(name).expect("a name");
+    let member = |(name, disk)| Member { node: node(name), disk: DiskId(disk), voter: true };
+    let members = [("a", 7), ("b", 8), ("c", 9)].map(member).to_vec();
+    let id = RecordId { term: Term(41), index: 17 };
+    let record = Record { id, parent: RecordId::default(), members, proclaimed: "here".into() };
+    let blank = HardState::new(DiskId(7), Duration::from_millis(150));
+    let voted_for = Some(node("b"));
+    let state = HardState {
+        term: Term(41),
+        votes_above: Some(Term(0)),
+        record: Some(record.into()),
+        voted_for,
+        ..blank
+    };
+    let cluster = ClusterId::new("planner").expect("a name");
+    let mut storage = FileStorage::open(directory, &cluster, &node("a")).expect("a sound disk");
+    storage.save(&[(GroupId::default(), state)]).expect("a sound disk");
+    storage
+}
+
+#[test]
+fn a_disk_is_shown_also_while_it_is_in_use() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let held = disk(&directory.path().join("a"));
+    let show = || told(&hustings(&["disk", "show", "a"], directory.path()));
+    let (status, out, err) = show();
+    assert_eq!((status, err.as_str()), (0, ""));
+    for words in [
+        "a: in use by a process",
+        "node a, group main of cluster planner",
+        "41, voted for b",
+        "(41,17)",
+        "c on",
+    ] {
+        assert!(out.contains(words), "{words}: {out}");
+    }
+    drop(held);
+    assert!(show().1.starts_with("a: not in use"));
+    let (status, _, err) = told(&hustings(&["disk", "show", "."], directory.path()));
+    assert!(status == 1 && err.contains(". holds no state of any member"), "{err}");
+    let (status, _, err) = told(&hustings(&["disk", "show", "b"], directory.path()));
+    assert!(status == 1 && err.contains("cannot read b"), "{err}");
+}
+
+/// It prints the change, writes it only with `--yes`, and never under a running member.
+#[test]
+fn a_member_that_is_left_is_recovered_on_demand() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let held = disk(&directory.path().join("a"));
+    let recover = |flags: &[&str]| {
+        told(&hustings(&[&["disk", "recover", "a"], flags].concat(), directory.path()))
+    };
+    let file = || std::fs::read(directory.path().join("a/group-main.state")).expect("the state");
+    let before = file();
+    let (status, out, err) = recover(&["--yes"]);
+    assert!(
+        status == 1 && out.is_empty() && err.contains("in use by another process"),
+        "{out}{err}"
+    );
+    drop(held);
+    let (status, out, _) = recover(&[]);
+    assert_eq!(status, 1);
+    for words in
+        ["a becomes the only member of group main", "41 => 1000041", "b, c", "Nothing was written"]
+    {
+        assert!(out.contains(words), "{words}: {out}");
+    }
+    assert_eq!(file(), before);
+    let (status, out, err) = recover(&["--fence-floor", "2000000", "--yes"]);
+    assert!(status == 0 && out.contains("41 => 2000000") && out.contains("Done"), "{out}{err}");
+    let (_, out, _) = told(&hustings(&["disk", "show", "a"], directory.path()));
+    assert!(
+        out.contains("term     2000000, no vote given") && out.matches("member ").count() == 1,
+        "{out}"
+    );
+}
+
+// ---- members that run
+// --------------------------------------------------------------------------------------------------
+
+/// Three members, at ports of their own.
+async fn members() -> (Vec<Elector>, Vec<String>) {
+    let addresses = [(); 3].map(|()| ports::free());
+    let peers = ["n0", "n1", "n2"].into_iter().zip(addresses.clone());
+    let mut electors = Vec::new();
+    for (node, address) in peers.clone() {
+        let builder = Elector::builder().cluster("planner").node(node).listen(address).volatile();
+        let elector = builder.peers(peers.clone()).start().await.expect("it starts");
+        electors.push(elector);
+    }
+    let began = std::time::Instant::now();
+    while !electors.iter().all(|elector| elector.readiness().is_ready()) {
+        assert!(began.elapsed() < Duration::from_secs(30), "they are not ready");
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    (electors, addresses.into())
+}
+
+/// The tool beside members of this process.
+pub(super) async fn ask(arguments: &[&str]) -> (i32, String, String) {
+    let arguments: Vec<String> = arguments.iter().map(|argument| (*argument).to_owned()).collect();
+    let asked = tokio::task::spawn_blocking(move || {
+        run(&arguments.iter().map(String::as_str).collect::<Vec<_>>())
+    });
+    asked.await.expect("no panic")
+}
+
+#[tokio::test]
+async fn status_shows_who_leads_and_who_does_not_answer() {
+    let (electors, addresses) = members().await;
+    // Nobody works: they lead idly, which is told after a while.
+    let work = electors.iter().cloned().map(|elector| {
+        tokio::spawn(async move {
+            elector
+                .while_leader(async |lead| {
+                    lead.lost().await;
+                    Ok(())
+                })
+                .await
+        })
+    });
+    let work: Vec<_> = work.collect();
+    let (status, out, err) = ask(&["transfer", &addresses[0], "--to-member", "n1"]).await;
+    if electors[1].view().leader.is_none_or(|leader| leader.as_str() != "n1") {
+        panic!("{status}: {out}{err}");
+    }
+    // The former leader may not have heard of its successor yet.
+    let began = std::time::Instant::now();
+    let out = loop {
+        let (status, out, err) = ask(&["status", &addresses[2]]).await;
+        if status == 0 {
+            assert_eq!(err, "");
+            break out;
+        }
+        assert!(began.elapsed() < Duration::from_secs(30), "{out}");
+    };
+    assert!(out.starts_with("planner/main: n1 leads term "), "{out}");
+    assert!(out.contains("\n  heartbeats every "), "{out}");
+    assert!(out.contains("won 2 of 3") || out.contains("won 3 of 3"), "{out}");
+    for (node, address) in ["n0", "n1", "n2"].iter().zip(&addresses) {
+        let row = out.lines().find(|line| line.trim_start().starts_with(node)).expect("a row");
+        assert!(row.contains(address) && row.contains("yes"), "{row}");
+    }
+    let (_, json, _) = ask(&["status", &addresses[2], "--json"]).await;
+    assert_eq!(json.lines().filter(|line| line.contains(r#""leader":"n1""#)).count(), 3, "{json}");
+
+    electors[0].shutdown().await;
+    let (status, out, _) = ask(&["status", &addresses[2]]).await;
+    assert_eq!(status, 1, "{out}");
+    let row = out.lines().find(|line| line.trim_start().starts_with("n0")).expect("a row");
+    assert!(row.ends_with("does not answer: connection refused"), "{row}");
+
+    for elector in &electors[1..] {
+        elector.shutdown().await;
+    }
+    for work in work {
+        let _ = work.await.expect("no panic");
+    }
+    let (status, out, err) = ask(&["resign", &addresses[2]]).await;
+    assert_eq!((status, out.as_str()), (1, ""));
+    assert_eq!(err, format!("error: {}: connection refused\n", addresses[2]));
+}
+
+#[test]
+fn an_address_that_is_none_is_explained() {
+    let (status, out, _) = run(&["status", "planner-0"]);
+    assert_eq!(status, 1);
+    assert!(out.contains("planner-0 is not an address: a port is missing"), "{out}");
+}
+
+/// Each change is a line, at once.
+#[tokio::test]
+async fn watch_tells_each_change() {
+    use tokio::io::{AsyncBufReadExt as _, BufReader};
+    let (electors, addresses) = members().await;
+    let mut watch = tokio::process::Command::new(env!("CARGO_BIN_EXE_hustings"))
+        .args(["watch", &addresses[0]])
+        .stdout(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .expect("the tool runs");
+    let mut lines = BufReader::new(watch.stdout.take().expect("its output")).lines();
+    let mut hear = async |words: &str| {
+        let heard = async {
+            while let Some(line) = lines.next_line().await.expect("a text") {
+                if line.contains(words) {
+                    return;
+                }
+            }
+            panic!("it ended without {words}");
+        };
+        tokio::time::timeout(Duration::from_secs(30), heard).await.expect(words);
+    };
+    hear("planner/main: n").await;
+    electors[2].shutdown().await;
+    hear("planner/main n2: does not answer: connection refused").await;
+    for elector in &electors[..2] {
+        elector.shutdown().await;
+    }
+}
+
+#[test]
+fn without_a_terminal_a_screen_says_what_to_use_instead() {
+    for (arguments, instead) in [
+        (&["sim", "watch"][..], "`cargo run --example watch`"),
+        (&["watch", "--tui", "127.0.0.1:1"][..], "`hustings watch` without --tui"),
+    ] {
+        let (status, out, err) = run(arguments);
+        assert_eq!((status, out.as_str()), (2, ""));
+        assert!(err.contains("needs a terminal") && err.contains(instead), "{err}");
+    }
+}
+
+/// Runs a simulated cluster on a terminal of its own, does that to it once it is shown, and returns
+/// whether it ended well, and all that the terminal got.
+fn on_a_terminal(end: impl FnOnce(&mut ChildStdin, &str)) -> (bool, String) {
+    const SHOWN: &str = "No link is cut";
+    crate::support::process::find("script");
+    let tool = Path::new(env!("CARGO_BIN_EXE_hustings"));
+    let line = format!("stty rows 24 cols 80; echo $$; exec '{}' sim watch", tool.display());
+    let mut script = Command::new("timeout");
+    script.args(["60", "script", "-qefc", &line, "/dev/null"]).env("TERM", "xterm");
+    let mut script =
+        script.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
+    let (mut keys, mut screen) =
+        (script.stdin.take().expect("piped"), script.stdout.take().expect("piped"));
+    let (mut seen, mut bytes) = (String::new(), [0; 4096]);
+    let mut end = Some(end);
+    while let Ok(read @ 1..) = screen.read(&mut bytes) {
+        seen += &String::from_utf8_lossy(&bytes[..read]);
+        if seen.contains(SHOWN)
+            && let Some(end) = end.take()
+        {
+            end(&mut keys, seen.lines().next().unwrap_or_default().trim());
+        }
+    }
+    let status = script.wait().expect("it ends");
+    assert!(end.is_none(), "{status}: {seen}");
+    (status.success(), seen)
+}
+
+/// A screen whose terminal is closed ends, and does not wait for keys for ever.
+#[test]
+#[ignore = "needs script (util-linux)"]
+fn a_screen_does_not_outlive_its_terminal() {
+    let parent = |process: &str| {
+        let status = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+        Some(status.split_once("PPid:")?.1.split_whitespace().next()?.to_owned())
+    };
+    let mut screen = None;
+    let closed = |_: &mut ChildStdin, process: &str| {
+        let terminal = parent(process).expect("it runs below `script`");
+        screen = Some(process.to_owned());
+        assert!(
+            Command::new("kill").args(["-9", &terminal]).status().expect("kill runs").success()
+        );
+    };
+    on_a_terminal(closed);
+    let screen = screen.expect("it was shown");
+    let start = std::time::Instant::now();
+    while parent(&screen).is_some() {
+        assert!(start.elapsed() < Duration::from_secs(60), "{screen} still runs");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+#[test]
+#[ignore = "needs script (util-linux)"]
+fn the_terminal_is_given_back_after_a_key_and_after_a_signal() {
+    let quits = |keys: &mut ChildStdin, _: &str| keys.write_all(b"q").expect("a key");
+    let interrupts = |keys: &mut ChildStdin, _: &str| keys.write_all(b"\x03").expect("a key");
+    let terminates = |_: &mut ChildStdin, process: &str| {
+        let killed = Command::new("kill").arg(process).status().expect("kill runs");
+        assert!(killed.success());
+    };
+    for (ended_well, seen) in
+        [on_a_terminal(quits), on_a_terminal(interrupts), on_a_terminal(terminates)]
+    {
+        assert!(ended_well, "{seen}");
+        let (taken, given) = (seen.find("\x1b[?1049h"), seen.rfind("\x1b[?1049l"));
+        assert!(taken.is_some() && given > taken, "{seen:?}");
+    }
+}

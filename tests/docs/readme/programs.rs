@@ -1,0 +1,218 @@
+//! The README's programs run, and print what it shows.
+
+use std::collections::BTreeSet;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use super::README;
+use crate::support::process;
+use crate::support::waiting::wait_for;
+
+// Each runs as a child of this binary, because cargo builds no examples for a filtered test run.
+#[path = "../../../examples"]
+mod examples {
+    pub(super) mod http;
+    pub(super) mod service;
+    #[cfg(target_os = "linux")]
+    pub(super) mod systemd;
+    #[path = "watch/main.rs"]
+    #[expect(dead_code, reason = "its `main` would read the arguments of the test harness")]
+    pub(super) mod watch;
+}
+
+/// The first block of the README whose fence begins so.
+fn block(fence: &str) -> &'static str {
+    let (_, rest) = README.split_once(&format!("```{fence}\n")).expect("a block");
+    rest.split_once("```").expect("its end").0
+}
+
+#[test]
+fn the_readme_shows_the_example() {
+    let example = include_str!("../../../examples/service.rs");
+    let code = example.split_once("\n\n").expect("its documentation comes first").1;
+    assert_eq!(
+        block("rust,no_run"),
+        code.replace("pub(crate) ", ""),
+        "README.md and examples/service.rs"
+    );
+}
+
+/// What a line says in every run: the event, without numbers. The details after it depend on who
+/// answered first; the tests of `event::notation` pin their wording.
+fn shape(line: &str) -> String {
+    let line = line.split([',', ':', '(']).next().unwrap_or_default();
+    let mut words: Vec<String> = Vec::new();
+    for word in line.split_whitespace() {
+        let mut shape = String::new();
+        for c in word.chars() {
+            let c = if c.is_ascii_digit() { '0' } else { c };
+            if !(shape.ends_with('0') && (c == '0' || c == '.')) {
+                shape.push(c);
+            }
+        }
+        words.push(shape);
+    }
+    words.join(" ")
+}
+
+#[test]
+fn watch_prints_what_the_readme_shows() {
+    if process::is_child() {
+        return examples::watch::main_with(std::iter::empty()).expect("the example succeeds");
+    }
+    let shown: Vec<&str> = block("text").lines().collect();
+    assert!(shown.len() > 5, "{shown:?}");
+    let run = process::child().output().expect("watch runs");
+    let printed = String::from_utf8(run.stdout).expect("text");
+    assert!(run.status.success(), "{printed}{}", String::from_utf8_lossy(&run.stderr));
+    let shapes: BTreeSet<String> = printed.lines().map(shape).collect();
+    for line in shown {
+        assert!(
+            shapes.contains(&shape(line)),
+            "nothing like `{line}` in:
+{printed}"
+        );
+    }
+}
+
+/// The three replicas of the README's service.
+struct Service {
+    replicas: Vec<Child>,
+    folder: tempfile::TempDir,
+    /// The ports are the README's: one run at a time on this machine.
+    _turn: TcpListener,
+}
+
+impl Service {
+    fn start() -> Service {
+        Service::start_with(|_| {})
+    }
+
+    fn start_with(prepare: impl Fn(&mut Command)) -> Service {
+        let turn = wait_for("another run to end", || TcpListener::bind("127.0.0.1:7309").ok());
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut service = Service { replicas: Vec::new(), folder, _turn: turn };
+        for replica in ["0", "1", "2"] {
+            let mut program = process::child_running(
+                &process::this_binary(),
+                &[replica],
+                &process::current_test(),
+            );
+            program.current_dir(service.folder.path()).stdout(Stdio::null());
+            prepare(&mut program);
+            service.replicas.push(program.spawn().expect("it starts"));
+        }
+        service
+    }
+
+    /// The number of the replica that leads, by what a replica answers.
+    fn leader(&self, asked: usize) -> Option<usize> {
+        let status = get(&format!("127.0.0.1:731{asked}"))?;
+        let (_, leader) = status.split_once("\"leader\":\"planner-")?;
+        leader.split_once('"')?.0.parse().ok()
+    }
+}
+
+impl Drop for Service {
+    fn drop(&mut self) {
+        for replica in &mut self.replicas {
+            let _ = replica.kill();
+            let _ = replica.wait();
+        }
+    }
+}
+
+fn get(address: &str) -> Option<String> {
+    ask(address, "/status").filter(|answer| answer.starts_with("HTTP/1.1 200"))
+}
+
+fn ask(address: &str, path: &str) -> Option<String> {
+    let mut stream = TcpStream::connect(address).ok()?;
+    stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
+    let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes()).ok()?;
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).ok()?;
+    Some(answer)
+}
+
+/// Every replica serves HTTP; SIGTERM ends the leader well, and another replica leads.
+#[test]
+#[cfg(unix)]
+fn the_readmes_service_serves_and_stops() {
+    if process::is_child() {
+        return examples::service::main().expect("the example succeeds");
+    }
+    let mut service = Service::start();
+    let leader = wait_for("every replica knows the leader", || {
+        let known: Option<Vec<usize>> = (0..3).map(|asked| service.leader(asked)).collect();
+        known.filter(|known| known.iter().all(|leader| *leader == known[0])).map(|known| known[0])
+    });
+    let id = service.replicas[leader].id().to_string();
+    assert!(Command::new("kill").args(["-TERM", &id]).status().expect("kill runs").success());
+    let exit =
+        wait_for("the leader ends", || service.replicas[leader].try_wait().expect("a child"));
+    assert!(exit.success(), "at SIGTERM it ends with {exit}");
+    let other = (leader + 1) % 3;
+    wait_for("another replica leads", || service.leader(other).filter(|next| *next != leader));
+}
+
+/// What the unit of systemd waits for: that it is ready, and then that it lives.
+#[test]
+#[cfg(target_os = "linux")]
+fn a_service_tells_systemd_when_it_is_ready() {
+    if process::is_child() {
+        return examples::systemd::main().expect("the example succeeds");
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let path = folder.path().join("notify");
+    let systemd = std::os::unix::net::UnixDatagram::bind(&path).expect("a socket");
+    systemd.set_read_timeout(Some(Duration::from_secs(60))).expect("a limit");
+    let hear = || {
+        let mut told = [0; 64];
+        let length = systemd.recv(&mut told).expect("the service reports");
+        String::from_utf8_lossy(&told[..length]).trim().to_owned()
+    };
+    let service = Service::start_with(|program| {
+        program.env("NOTIFY_SOCKET", &path).env("WATCHDOG_USEC", "300000");
+    });
+    // A replica may feed its watchdog many times before the slowest one is ready.
+    let mut told: Vec<String> = Vec::new();
+    let ready = |told: &[String]| told.iter().filter(|word| *word == "READY=1").count();
+    wait_for("all three to be ready", || {
+        told.push(hear());
+        ready(&told) == 3
+    });
+    told.extend((0..6).map(|_| hear()));
+    assert_eq!(ready(&told), 3, "each of the three, once: {told:?}");
+    assert!(told.iter().all(|word| word == "READY=1" || word == "WATCHDOG=1"), "{told:?}");
+    drop(service);
+}
+
+/// Whoever asks any replica gets to the leader, also after it was killed.
+#[test]
+#[cfg(unix)]
+fn each_replica_leads_clients_to_the_leader() {
+    if process::is_child() {
+        return examples::http::main().expect("the example succeeds");
+    }
+    let mut service = Service::start();
+    // The leader answers itself; the others name its address.
+    let lead_there = |asked: &[usize]| {
+        let answers: Option<Vec<String>> =
+            asked.iter().map(|asked| ask(&format!("127.0.0.1:733{asked}"), "/count")).collect();
+        let answers = answers?;
+        let leader = answers.iter().position(|answer| answer.contains(" under fence "))?;
+        let place = format!("location: http://127.0.0.1:733{}/count", asked[leader]);
+        let rest = answers.iter().enumerate().filter(|(at, _)| *at != leader);
+        rest.clone()
+            .all(|(_, answer)| answer.starts_with("HTTP/1.1 307") && answer.contains(&place))
+            .then_some(asked[leader])
+    };
+    let leader = wait_for("all lead to one", || lead_there(&[0, 1, 2]));
+    service.replicas[leader].kill().expect("it runs");
+    let others: Vec<usize> = (0..3).filter(|at| *at != leader).collect();
+    wait_for("the others lead to a new one", || lead_there(&others));
+}

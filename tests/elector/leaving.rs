@@ -1,0 +1,293 @@
+//! How work and programs end: the others lose nothing by it, and nobody waits for what nobody
+//! polls.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::Poll;
+use std::time::Duration;
+
+use hustings::elector::{
+    ConditionKind, Elector, GiveUp, Health, LeadError, Leadership, LossCause, OnStall,
+};
+use hustings::event::{Event, EventKind, Role};
+use hustings::transport::memory::MemoryNetwork;
+use tokio::sync::Notify;
+
+use crate::support::electors::{builder, members, members_with, node};
+use crate::support::waiting::{patiently, until};
+
+/// Works until it should end, whenever this member leads.
+async fn contend(elector: Elector, works: Arc<AtomicUsize>) {
+    let work = |lead: Leadership| {
+        works.fetch_add(1, Ordering::SeqCst);
+        async move {
+            lead.lost().await;
+            Ok(())
+        }
+    };
+    let _ = elector.while_leader(work).await;
+}
+
+/// E4: a `main` that returns right after `while_leader`, and takes the driver with it, has told the
+/// others that it resigned: its successor owes nobody a promise.
+#[test]
+fn a_program_that_ends_with_its_work_costs_its_successor_nothing() {
+    let network = MemoryNetwork::new(1);
+    // An order that is only given is lost with the process.
+    network.shape_all(|link| link.delay = Duration::from_millis(15)..Duration::from_millis(20));
+    let others = tokio::runtime::Runtime::new().expect("a runtime");
+    let barriers: Arc<Mutex<Vec<Duration>>> = Arc::default();
+    let electors = others.block_on(async {
+        let mut electors = Vec::new();
+        for at in 1..3 {
+            let barriers = barriers.clone();
+            let observer = move |event: &Event| {
+                if let EventKind::Elected { barrier } = event.kind {
+                    barriers.lock().expect("unpoisoned").push(barrier);
+                }
+            };
+            electors.push(
+                builder(&network, 3, at).observer(observer).start().await.expect("it starts"),
+            );
+        }
+        electors
+    });
+    let works = Arc::default();
+    let program =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    program.block_on(async {
+        let elector =
+            builder(&network, 3, 0).on_current_runtime().start().await.expect("it starts");
+        let work = async |_: Leadership| {
+            for elector in &electors {
+                others.spawn(contend(elector.clone(), Arc::clone(&works)));
+            }
+            let follow = || {
+                electors.iter().all(|elector| elector.view().leader == Some(node(0))).then_some(())
+            };
+            until("the others know who leads", follow).await;
+            barriers.lock().expect("unpoisoned").clear();
+            Ok(())
+        };
+        patiently(elector.while_leader(work)).await.expect("it finishes");
+    });
+    drop(program);
+    network.kill(&node(0));
+    others.block_on(until("another works", || works.load(Ordering::SeqCst) > 0));
+    let barriers = barriers.lock().expect("unpoisoned").clone();
+    assert_eq!(barriers.first(), Some(&Duration::ZERO), "{barriers:?}");
+}
+
+/// Work that is told to stop is polled until it has ended, and the member leaves: `Ok`, however the
+/// work ended.
+#[tokio::test]
+async fn a_signal_ends_the_work_and_then_the_member() {
+    for fails in [false, true] {
+        let network = MemoryNetwork::new(1);
+        let electors = members(&network, 3).await;
+        let (begun, cleaned) = (Notify::new(), AtomicBool::new(false));
+        let work = |lead: Leadership| {
+            let (begun, cleaned) = (&begun, &cleaned);
+            async move {
+                begun.notify_one();
+                lead.token().cancelled().await;
+                tokio::time::sleep(Duration::from_millis(20)).await;
+                cleaned.store(true, Ordering::SeqCst);
+                if fails { Err("it was disturbed".into()) } else { Ok(()) }
+            }
+        };
+        patiently(electors[0].while_leader_until(begun.notified(), work))
+            .await
+            .expect("a clean end");
+        assert!(cleaned.load(Ordering::SeqCst), "nobody polled the work");
+        assert_eq!(electors[0].health(), Health::Stopped);
+        let works = Arc::default();
+        tokio::spawn(contend(electors[1].clone(), Arc::clone(&works)));
+        until("another works", || works.load(Ordering::SeqCst) > 0).await;
+    }
+}
+
+/// One that does not lead leaves at the signal, too.
+#[tokio::test]
+async fn a_signal_ends_a_member_that_does_not_lead() {
+    let network = MemoryNetwork::new(1);
+    let alone = builder(&network, 3, 0).start().await.expect("it starts");
+    let work = |_: Leadership| async { panic!("nobody elects it") };
+    patiently(alone.while_leader_until(async {}, work)).await.expect("a clean end");
+    assert_eq!(alone.health(), Health::Stopped);
+}
+
+/// Work that fails begins again, on whichever member; what gives up does not, and what finishes is
+/// finished.
+#[tokio::test]
+async fn failed_work_begins_again_unless_it_gives_up() {
+    let network = MemoryNetwork::new(1);
+    let electors = members(&network, 3).await;
+    let runs = Arc::new(AtomicUsize::new(0));
+    let mut members = tokio::task::JoinSet::new();
+    for elector in &electors {
+        let (elector, runs) = (elector.clone(), runs.clone());
+        members.spawn(async move {
+            let work = |_: Leadership| {
+                let run = runs.fetch_add(1, Ordering::SeqCst);
+                async move {
+                    match run {
+                        0..5 => Err("the database is away for a moment".into()),
+                        5 => Ok(()),
+                        6 => Err(GiveUp::new("the schema is newer than this program").into()),
+                        _ => std::future::pending().await,
+                    }
+                }
+            };
+            elector.while_leader_until(std::future::pending::<()>(), work).await
+        });
+    }
+    patiently(members.join_next())
+        .await
+        .expect("three")
+        .expect("no panic")
+        .expect("the sixth run finishes");
+    let given_up = patiently(members.join_next())
+        .await
+        .expect("two")
+        .expect("no panic")
+        .expect_err("it gives up");
+    assert!(
+        matches!(&given_up, LeadError::Work(why) if why.to_string().contains("schema")),
+        "{given_up}"
+    );
+    until("the last one has left", || {
+        (electors.iter().filter(|elector| elector.health() == Health::Stopped).count() == 2)
+            .then_some(())
+    })
+    .await;
+    // It may have been elected with the last vote of the one that left.
+    until("one of three is no quorum", || {
+        electors.iter().all(|elector| elector.view().role != Role::Leader).then_some(())
+    })
+    .await;
+}
+
+/// A shutdown elsewhere is a clean end as well.
+#[tokio::test]
+async fn a_shutdown_elsewhere_ends_it() {
+    let network = MemoryNetwork::new(1);
+    let elector = builder(&network, 1, 0).start().await.expect("it starts");
+    let work = |lead: Leadership| {
+        let elector = elector.clone();
+        async move {
+            elector.shutdown().await;
+            lead.lost().await;
+            Ok(())
+        }
+    };
+    patiently(elector.while_leader_until(std::future::pending::<()>(), work))
+        .await
+        .expect("a clean end");
+}
+
+/// A guard on its way to a campaign that is dropped costs no leadership: nobody held it, and the
+/// next one who asks gets it.
+#[tokio::test]
+async fn a_campaign_that_is_dropped_keeps_the_leadership() {
+    let network = MemoryNetwork::new(1);
+    let elector = members(&network, 1).await.remove(0);
+    let first = patiently(elector.campaign()).await.expect("it leads").fence();
+    // Polled once, and dropped when the guard has come, which nobody took.
+    let mut dropped = Box::pin(elector.campaign());
+    std::future::poll_fn(|context| {
+        let _ = dropped.as_mut().poll(context);
+        Poll::Ready(())
+    })
+    .await;
+    let leads_again = || Some(elector.view()).filter(|view| view.works && view.term > first.term());
+    let term = until("it works for whoever waits", leads_again).await.term;
+    drop(dropped);
+    until("nobody works", || !elector.view().works).await;
+    assert_eq!((elector.view().role, elector.view().term), (Role::Leader, term));
+    let next = patiently(elector.campaign()).await.expect("it leads");
+    assert!(next.fence().term() == term && next.is_valid());
+}
+
+/// Who is dropped and begun again at once waits for itself.
+#[tokio::test]
+async fn a_member_that_was_dropped_can_be_started_again_at_once() {
+    let (network, directory) = (MemoryNetwork::new(1), tempfile::tempdir().expect("a directory"));
+    for _ in 0..3 {
+        let member = builder(&network, 1, 0).data_dir(directory.path()).start();
+        let elector = patiently(member).await.expect("its former life leaves");
+        patiently(elector.campaign()).await.expect("it leads");
+    }
+}
+
+/// A program that this process has just begun holds for a moment what it has inherited.
+#[cfg(unix)]
+#[tokio::test]
+async fn a_lock_that_somebody_else_holds_for_a_moment_is_waited_for() {
+    let (network, directory) = (MemoryNetwork::new(1), tempfile::tempdir().expect("a directory"));
+    let held = std::fs::File::create(directory.path().join("lock")).expect("a file");
+    held.lock().expect("nobody has it");
+    let mut member = Box::pin(builder(&network, 1, 0).data_dir(directory.path()).start());
+    let once = std::future::poll_fn(|context| Poll::Ready(member.as_mut().poll(context)));
+    assert!(once.await.is_pending(), "it looks again");
+    drop(held);
+    patiently(member).await.expect("nobody has it any more");
+}
+
+/// Work that says nothing is told, and is no longer once it says something; its leadership lasts.
+#[tokio::test]
+async fn silent_work_is_told_and_goes_on() {
+    let network = MemoryNetwork::new(1);
+    let limit = Duration::from_millis(200);
+    let elector =
+        members_with(&network, 1, |_, builder| builder.work_timeout(limit, OnStall::Warn))
+            .await
+            .remove(0);
+    let lead = patiently(elector.campaign()).await.expect("it leads");
+    until("it is stalled", || elector.readiness().working == "stalled").await;
+    until("the condition is told", || {
+        elector
+            .conditions()
+            .iter()
+            .any(|condition| condition.kind == ConditionKind::WorkStalled)
+            .then_some(())
+    })
+    .await;
+    let state = elector.collective_state().await.expect("it runs");
+    let age = state.member(&node(0)).and_then(|member| member.work_age).expect("it works");
+    assert!(age >= limit && elector.readiness().is_ready() && lead.is_valid());
+    until("it is well", || {
+        lead.alive();
+        (elector.readiness().working == "yes" && elector.conditions().is_empty()).then_some(())
+    })
+    .await;
+    assert!(lead.is_valid());
+}
+
+/// Where the user wants it, work that hangs costs its member the leadership, and another works.
+#[tokio::test]
+async fn work_that_hangs_gives_way() {
+    let network = MemoryNetwork::new(1);
+    let electors = members_with(&network, 3, |_, builder| {
+        builder
+            .work_timeout(Duration::from_millis(300), OnStall::HandOver)
+            .drain_limit(Duration::from_millis(100))
+    })
+    .await;
+    let leads: Arc<Mutex<Vec<Leadership>>> = Arc::default();
+    for elector in electors {
+        let leads = leads.clone();
+        tokio::spawn(async move {
+            let work = |lead: Leadership| {
+                leads.lock().expect("unpoisoned").push(lead);
+                std::future::pending()
+            };
+            elector.while_leader(work).await
+        });
+    }
+    let second =
+        until("work begins again", || leads.lock().expect("unpoisoned").get(1).cloned()).await;
+    let first = leads.lock().expect("unpoisoned")[0].clone();
+    assert_eq!(patiently(first.lost()).await, LossCause::WorkStalled);
+    assert!(second.fence() > first.fence());
+}

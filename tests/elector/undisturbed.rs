@@ -1,0 +1,540 @@
+//! Nobody costs a leader its lease: no stranger that floods, no observer, propagator or transport
+//! of a user.
+
+use std::future::Future;
+use std::io::Write;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use hustings::config::{Config, Timing};
+use hustings::elector::{Elector, ElectorBuilder, Health, Leadership, MembershipError};
+use hustings::event::{Event, EventKind};
+use hustings::message::{
+    CallError, Identity, PROTOCOL_VERSION, Reason, Reply, Request, RequestBody, RequestId, Verdict,
+};
+use hustings::observer::{DriverGauges, Gauges, Notice, Observer, Propagator};
+#[cfg(feature = "grpc")]
+use hustings::transport::contract;
+use hustings::transport::memory::{MemoryNetwork, MemoryTransport};
+use hustings::transport::{HandleError, Inbox, PendingHeartbeat, Transport, TransportError};
+use hustings::types::{
+    ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
+};
+use tokio::sync::mpsc;
+
+use crate::support::brake::{Brake, Braked};
+use crate::support::ports;
+use crate::support::process;
+use crate::support::waiting::{patiently, until};
+
+/// More requests than may wait for a driver that stands still.
+const LANE_LEN: usize = 4096;
+/// For how long a leader must bear with it.
+const HEARTBEATS: u32 = 15;
+
+fn node(at: usize) -> NodeId {
+    NodeId::new(format!("n{at}")).expect("a name")
+}
+
+/// Slow enough that a busy machine costs no leader its leadership.
+fn calm() -> Timing {
+    Timing::of(Duration::from_millis(200))
+}
+
+async fn start(change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder) -> Vec<Elector> {
+    let network = MemoryNetwork::new(1);
+    start_on(&network, change).await
+}
+
+async fn start_on(
+    network: &MemoryNetwork,
+    change: impl Fn(usize, ElectorBuilder) -> ElectorBuilder,
+) -> Vec<Elector> {
+    let mut electors = Vec::new();
+    for at in 0..3 {
+        let builder = Elector::builder()
+            .cluster("test")
+            .node(node(at).as_str())
+            .members((0..3).map(|at| node(at).to_string()))
+            .volatile()
+            .timing(calm())
+            // Whoever asks is let in here, strangers among them.
+            .insecure()
+            .transport(network.transport(&node(at)));
+        electors.push(change(at, builder).start().await.expect("an elector starts"));
+    }
+    electors
+}
+
+async fn first_to_lead(electors: &[Elector]) -> (usize, Leadership) {
+    let (sender, mut leaders) = mpsc::channel(1);
+    let mut tasks = tokio::task::JoinSet::new();
+    for (at, elector) in electors.iter().cloned().enumerate() {
+        let sender = sender.clone();
+        tasks.spawn(async move {
+            if let Ok(lead) = elector.campaign().await {
+                let _ = sender.send((at, lead)).await;
+            }
+        });
+    }
+    patiently(leaders.recv()).await.expect("one leads")
+}
+
+/// The leader keeps its leadership for that many heartbeats.
+async fn keeps(lead: &Leadership, electors: &[Elector]) {
+    let lost = tokio::time::timeout(calm().heartbeat * HEARTBEATS, lead.lost()).await;
+    let lags: Vec<_> = electors.iter().map(Elector::lag).collect();
+    assert!(lost.is_err(), "lost: {lost:?}; lags {lags:?}");
+    assert!(lead.is_valid());
+    for elector in electors {
+        assert_eq!(elector.view().term, lead.fence().term(), "nobody campaigned");
+    }
+}
+
+fn request(cluster: &str, from: &str, to: usize) -> Request {
+    let from = Identity {
+        version: PROTOCOL_VERSION,
+        cluster: ClusterId::new(cluster).expect("a name"),
+        cluster_hash: ClusterHash(1),
+        group: GroupId::default(),
+        node: NodeId::new(from).expect("a name"),
+        disk: DiskId(7),
+        incarnation: Incarnation(1),
+        start_id: StartId(1),
+        timing: 0,
+        priority: 1,
+        amnesiac: false,
+    };
+    let body = RequestBody::PreVote { last: None };
+    Request {
+        from: Arc::new(from),
+        to: node(to),
+        id: RequestId(1),
+        term: Term(1),
+        body,
+        newer_start: None,
+    }
+}
+
+/// A thread of its own that keeps many requests under way to each of some electors.
+struct Flood {
+    stop: Arc<AtomicBool>,
+    served: Arc<AtomicU64>,
+    thread: Option<std::thread::JoinHandle<()>>,
+}
+
+impl Flood {
+    fn begin(targets: Vec<(Elector, Request)>, width: usize) -> Flood {
+        let (stop, served) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let (stopped, counted) = (stop.clone(), served.clone());
+        let body = async move {
+            let mut tasks = tokio::task::JoinSet::new();
+            for (elector, request) in targets {
+                for _ in 0..width {
+                    let (elector, request) = (elector.clone(), request.clone());
+                    let (stopped, counted) = (stopped.clone(), counted.clone());
+                    tasks.spawn(async move {
+                        while !stopped.load(Ordering::Relaxed) {
+                            drop(elector.handle(request.clone(), TraceContext::NONE, None).await);
+                            counted.fetch_add(1, Ordering::Relaxed);
+                            tokio::task::yield_now().await;
+                        }
+                    });
+                }
+            }
+            while tasks.join_next().await.is_some() {}
+        };
+        let thread = std::thread::spawn(move || {
+            tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()
+                .expect("a runtime")
+                .block_on(body);
+        });
+        Flood { stop, served, thread: Some(thread) }
+    }
+}
+
+impl Drop for Flood {
+    fn drop(&mut self) {
+        self.stop.store(true, Ordering::Relaxed);
+        drop(self.thread.take().map(std::thread::JoinHandle::join));
+    }
+}
+
+/// Asks, and says what came back at once; `None` if it waits. Whoever asked has gone then.
+fn ask(elector: &Elector, request: Request) -> Option<Result<Reply, HandleError>> {
+    let asking = std::pin::pin!(elector.handle(request, TraceContext::NONE, None));
+    match asking.poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(answer) => Some(answer),
+        Poll::Pending => None,
+    }
+}
+
+/// What is asked under one name, true or not, leaves room for the others.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_name_cannot_fill_the_queue() {
+    let brake = Brake::default();
+    let network = MemoryNetwork::new(1);
+    let electors = start_on(&network, |at, builder| match at {
+        0 => builder.transport(Braked(network.transport(&node(0)), brake.clone())),
+        _ => builder,
+    })
+    .await;
+    brake.set(true);
+    until("it stands still", || brake.stands()).await;
+    let turned_away =
+        (0..2 * LANE_LEN).filter_map(|_| ask(&electors[0], request("test", "n1", 0))).count();
+    assert!(turned_away > LANE_LEN);
+    assert_eq!(ask(&electors[0], request("test", "n2", 0)), None, "it waits to be heard");
+    brake.set(false);
+}
+
+/// Requests of another cluster, or to another node, are refused before the core sees them: but for
+/// a few, which it tells of.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_is_foreign_is_refused_at_the_door() {
+    const MANY: u64 = 2000;
+    for (cluster, to) in [("other", 0), ("test", 2)] {
+        let watches: [Slow; 3] = Default::default();
+        let electors = start(|at, builder| builder.observer(watches[at].clone())).await;
+        for _ in 0..MANY {
+            let reply =
+                patiently(electors[0].handle(request(cluster, "n1", to), TraceContext::NONE, None))
+                    .await;
+            assert_eq!(reply.expect("an answer").verdict, Verdict::Refused(Reason::WrongCluster));
+        }
+        let refused = watches[0].driver_gauges(DriverGauges::turned_away);
+        assert!((MANY * 9 / 10..MANY).contains(&refused), "{refused}");
+        until("it tells of them", || {
+            watches[0].saw(|kind| matches!(kind, EventKind::Alarmed { .. })).then_some(())
+        })
+        .await;
+    }
+}
+
+/// Whoever asks, and whatever they claim: another cluster, a stranger of this one, a member of this
+/// one.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_flood_costs_no_lease() {
+    for (cluster, name, width) in
+        [("other", "x", 64), ("test", "x", 1024), ("test", "member", 1024)]
+    {
+        let electors = start(|_, builder| builder).await;
+        let (leader, lead) = first_to_lead(&electors).await;
+        let name = if name == "member" { node((leader + 1) % 3).to_string() } else { name.into() };
+        let flood =
+            Flood::begin(vec![(electors[leader].clone(), request(cluster, &name, leader))], width);
+        keeps(&lead, &electors).await;
+        assert!(flood.served.load(Ordering::Relaxed) > 1000, "that was no flood");
+    }
+}
+
+/// More than every inbox holds, at those whom the leader needs.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn flooded_followers_hear_their_leader() {
+    let electors = start(|_, builder| builder).await;
+    let (leader, lead) = first_to_lead(&electors).await;
+    let followers = (0..3).filter(|at| *at != leader);
+    let flood = followers.map(|at| (electors[at].clone(), request("other", "x", at))).collect();
+    let flood = Flood::begin(flood, 6000);
+    keeps(&lead, &electors).await;
+    assert!(flood.served.load(Ordering::Relaxed) > 12_000, "that was no flood");
+}
+
+/// Three members that talk through real ports, and their addresses.
+#[cfg(feature = "grpc")]
+async fn start_on_ports() -> (Vec<Elector>, Vec<String>) {
+    let addresses: Vec<_> = (0..3).map(|_| ports::free()).collect();
+    let mut electors = Vec::new();
+    for (at, listen) in addresses.iter().enumerate() {
+        let peers = addresses.iter().enumerate().map(|(at, to)| (node(at).to_string(), to.clone()));
+        let builder =
+            Elector::builder().cluster("test").node(node(at).as_str()).listen(listen).peers(peers);
+        electors.push(builder.volatile().timing(calm()).start().await.expect("an elector starts"));
+    }
+    (electors, addresses)
+}
+
+/// Keeps as many requests under way on each of some connections as there may be.
+#[cfg(feature = "grpc")]
+async fn flood_ports(targets: Vec<(usize, String)>, stop: Arc<AtomicBool>, served: Arc<AtomicU64>) {
+    use hustings::transport::grpc::{GrpcConfig, GrpcTransport, Security};
+    const CONNECTIONS: usize = 4;
+    const STREAMS: usize = 256;
+    let mut tasks = tokio::task::JoinSet::new();
+    for (target, address) in targets.iter().cycle().take(CONNECTIONS * targets.len()) {
+        let transport = Arc::new(GrpcTransport::new(GrpcConfig {
+            node: NodeId::new("x").expect("a name"),
+            listen: "127.0.0.1:0".into(),
+            peers: vec![(node(*target), address.clone())],
+            security: Security::Loopback,
+            backoff_max: Duration::from_secs(1),
+        }));
+        transport.start(contract::inbox().0).await.expect("it listens");
+        for _ in 0..STREAMS {
+            let (transport, stop, served) = (transport.clone(), stop.clone(), served.clone());
+            let asked = request("other", "x", *target);
+            tasks.spawn(async move {
+                while !stop.load(Ordering::Relaxed) {
+                    let asked = asked.clone();
+                    let answer =
+                        transport.call(asked, TraceContext::NONE, Duration::from_secs(1)).await;
+                    // Most hear that there are too many of them, or nothing in time.
+                    let has_asked = match &answer {
+                        Err(CallError::Unreachable(why)) => why.starts_with("the peer says"),
+                        _ => true,
+                    };
+                    served.fetch_add(u64::from(has_asked), Ordering::Relaxed);
+                    if answer.is_err() {
+                        // The tests beside this one need a processor, too.
+                        tokio::time::sleep(Duration::from_secs(1)).await;
+                    }
+                }
+            });
+        }
+    }
+    while tasks.join_next().await.is_some() {}
+}
+
+/// Through the port: at the leader, and at those whom it needs. What its messages wait for, one
+/// after the other, are the tasks of strangers on the same thread.
+#[cfg(feature = "grpc")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_flood_at_the_port_costs_no_lease() {
+    for at_the_leader in [true, false] {
+        let (electors, addresses) = start_on_ports().await;
+        let (leader, lead) = first_to_lead(&electors).await;
+        let targets = addresses.into_iter().enumerate();
+        let targets = targets.filter(|(at, _)| (*at == leader) == at_the_leader).collect();
+        let (stop, served) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let flood = flood_ports(targets, stop.clone(), served.clone());
+        let thread = std::thread::spawn(move || {
+            tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()
+                .expect("a runtime")
+                .block_on(flood);
+        });
+        let flood = Flood { stop, served, thread: Some(thread) };
+        keeps(&lead, &electors).await;
+        let served = flood.served.load(Ordering::Relaxed);
+        assert!(served > 1000, "that was no flood: {served}");
+    }
+}
+
+/// Blocks in every event while its brake is pulled, and counts what it sees.
+#[derive(Clone, Default)]
+struct Slow {
+    brake: Brake,
+    seen: Arc<Mutex<Vec<Event>>>,
+    gauges: Arc<Mutex<Option<Arc<Gauges>>>>,
+}
+
+impl Observer for Slow {
+    fn observe(&mut self, event: &Event) {
+        self.brake.pass();
+        self.seen.lock().expect("unpoisoned").push(event.clone());
+    }
+
+    fn notice(&mut self, notice: &Notice) {
+        if let Notice::Gauges(gauges) = notice {
+            *self.gauges.lock().expect("unpoisoned") = Some(gauges.clone());
+        }
+    }
+}
+
+impl Propagator for Slow {
+    fn request(&mut self, _: &GroupId, _: RequestId) -> TraceContext {
+        TraceContext { trace_id: 1, span_id: 1, flags: 1 }
+    }
+
+    fn election(&mut self, _: &GroupId) -> TraceContext {
+        TraceContext { trace_id: 2, span_id: 2, flags: 1 }
+    }
+}
+
+impl Slow {
+    fn saw(&self, what: impl Fn(&EventKind) -> bool) -> bool {
+        self.seen.lock().expect("unpoisoned").iter().any(|event| what(&event.kind))
+    }
+
+    fn driver_gauges<T>(&self, read: impl Fn(&DriverGauges) -> T) -> T {
+        let gauges = self.gauges.lock().expect("unpoisoned");
+        read(gauges.as_ref().expect("attached").driver_gauges())
+    }
+}
+
+/// Every observer stands still, for longer than any lease; what is proclaimed meanwhile is
+/// committed, and shown later.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn observers_that_stand_still_cost_no_lease_and_miss_nothing() {
+    let slow: [Slow; 3] = Default::default();
+    let electors = start(|at, builder| builder.telemetry(slow[at].clone())).await;
+    let (leader, lead) = first_to_lead(&electors).await;
+    for slow in &slow {
+        slow.brake.set(true);
+    }
+    patiently(electors[leader].proclaim("x")).await.expect("it leads");
+    until("they stand still", || slow[leader].brake.stands()).await;
+    keeps(&lead, &electors).await;
+    patiently(electors[leader].proclaim("y")).await.expect("it leads");
+    let missed =
+        slow[leader].driver_gauges(|driver_gauges| driver_gauges.observers().contexts_missed());
+    assert!(missed > 0, "requests that an event announced left without their contexts");
+    let seen = slow[leader].seen.lock().expect("unpoisoned").len();
+    for slow in &slow {
+        slow.brake.set(false);
+    }
+    // A failed election of the one that is told to, and the end: all of it is there once it has
+    // stopped.
+    drop(lead);
+    for elector in &electors {
+        patiently(elector.shutdown()).await;
+    }
+    for slow in &slow {
+        assert!(
+            slow.saw(|kind| matches!(kind, EventKind::Stopped { .. })),
+            "shutdown waits for the observers"
+        );
+        let seen = slow.seen.lock().expect("unpoisoned");
+        assert!(seen.is_sorted_by(|a, b| a.sequence < b.sequence), "in order");
+        assert!(
+            seen.windows(2).all(|pair| pair[0].sequence + 1 == pair[1].sequence),
+            "without a gap"
+        );
+    }
+    assert!(slow[leader].seen.lock().expect("unpoisoned").len() > seen);
+}
+
+/// An observer that never comes back: the shutdown gives it a moment, and goes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_observer_that_never_comes_back_holds_no_shutdown() {
+    let slow: [Slow; 3] = Default::default();
+    let electors = start(|at, builder| builder.observer(slow[at].clone())).await;
+    slow[0].brake.set(true);
+    patiently(electors[0].shutdown()).await;
+    assert_eq!(electors[0].health(), Health::Stopped);
+    slow[0].brake.set(false);
+}
+
+/// A propagator that blocks: votes leave without a context, and one is elected.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_propagator_that_stands_still_prevents_no_election() {
+    #[derive(Clone)]
+    struct Hung(Brake);
+    impl Observer for Hung {
+        fn observe(&mut self, _: &Event) {}
+    }
+    impl Propagator for Hung {
+        fn request(&mut self, _: &GroupId, _: RequestId) -> TraceContext {
+            self.0.pass();
+            TraceContext::NONE
+        }
+        fn election(&mut self, _: &GroupId) -> TraceContext {
+            self.0.pass();
+            TraceContext::NONE
+        }
+    }
+    let brake = Brake::default();
+    brake.set(true);
+    let electors = start(|_, builder| builder.telemetry(Hung(brake.clone()))).await;
+    let (_, lead) = first_to_lead(&electors).await;
+    assert!(lead.is_valid());
+    brake.set(false);
+}
+
+/// A transport of a user that panics wherever it can once the cluster stands.
+struct Fragile(MemoryTransport, Arc<AtomicUsize>);
+
+impl Transport for Fragile {
+    async fn start(&self, inbox: Inbox) -> Result<(), TransportError> {
+        self.0.start(inbox).await
+    }
+    async fn call(
+        &self,
+        request: Request,
+        context: TraceContext,
+        deadline: Duration,
+    ) -> Result<Reply, CallError> {
+        assert!(request.to != NodeId::new("d").expect("a name"), "a bug of the user's transport");
+        self.0.call(request, context, deadline).await
+    }
+    fn send_heartbeat(&self, heartbeat: PendingHeartbeat, deadline: Duration) {
+        assert!(heartbeat.request().to.as_str() != "n2", "a bug of the user's transport");
+        self.0.send_heartbeat(heartbeat, deadline);
+    }
+    async fn stop(&self) {
+        self.0.stop().await;
+        panic!("a bug of the user's transport");
+    }
+    fn reach(&self, _: &NodeId, address: &str) -> Result<(), TransportError> {
+        assert!(address.starts_with("good"), "a bug of the user's transport");
+        Ok(())
+    }
+    fn forget(&self, _: &NodeId) {
+        self.1.fetch_add(1, Ordering::SeqCst);
+        panic!("a bug of the user's transport");
+    }
+}
+
+/// Has panics of drivers say one line. The first backtrace of a process reads its symbols, and takes
+/// the thread that panics longer than a lease lasts.
+fn spare_drivers_their_backtraces() {
+    let usual = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| match std::thread::current().name() {
+        Some("hustings") => drop(writeln!(std::io::stderr(), "{panic}")),
+        _ => usual(panic),
+    }));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transport_that_panics_costs_no_lease() {
+    if process::passed_in_child() {
+        return;
+    }
+    spare_drivers_their_backtraces();
+    let network = MemoryNetwork::new(1);
+    let forgotten = Arc::new(AtomicUsize::new(0));
+    let disks = tempfile::tempdir().expect("a directory");
+    let electors = start_on(&network, |at, builder| {
+        let transport = Fragile(network.transport(&node(at)), forgotten.clone());
+        builder.data_dir(disks.path().join(node(at).as_str())).transport(transport)
+    })
+    .await;
+    let (leader, lead) = first_to_lead(&electors).await;
+    let newcomer = NodeId::new("d").expect("a name");
+    let refused = patiently(electors[leader].add_member(newcomer.clone(), "bad:1")).await;
+    assert!(
+        matches!(&refused, Err(MembershipError::Address(why)) if why.contains("panicked")),
+        "{refused:?}"
+    );
+    assert!(lead.is_valid());
+    // Its calls panic, it is given up, and then forgotten.
+    let timed_out = patiently(electors[leader].add_member(newcomer, "good:1")).await;
+    assert!(matches!(timed_out, Err(MembershipError::TimedOut(_))), "{timed_out:?}");
+    until("it is forgotten", || forgotten.load(Ordering::SeqCst) > 0).await;
+    keeps(&lead, &electors).await;
+    drop(lead);
+    for elector in &electors {
+        patiently(elector.shutdown()).await;
+        assert_eq!(elector.health(), Health::Stopped);
+    }
+}
+
+/// E10: neither leaves the guard's margins room: the work would end though nothing is wrong.
+#[test]
+fn a_lease_that_its_margins_use_up_is_refused() {
+    let tight = Timing {
+        heartbeat: Duration::from_millis(138),
+        round_trip_max: Duration::ZERO,
+        ..Timing::default()
+    };
+    for timing in [Timing::of(Duration::from_millis(1)), tight] {
+        let config = Config::new(ClusterId::new("test").expect("a name"), node(0), vec![node(0)]);
+        let refused = Config { timing, ..config }.validate().expect_err("no room");
+        assert_eq!(refused.code(), "short_lease", "{refused}");
+    }
+}

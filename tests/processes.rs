@@ -1,0 +1,15 @@
+//! Members as real processes: failover, telemetry backends and rolling upgrades.
+
+#![cfg(unix)]
+
+mod support;
+
+mod processes {
+    mod backends;
+    mod collector;
+    mod failover;
+    mod member;
+    mod node;
+    mod stalls;
+    mod upgrade;
+}

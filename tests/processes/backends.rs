@@ -1,0 +1,352 @@
+//! Elections of three real processes, read back from the real Jaeger, Tempo, collector and
+//! Prometheus, started from the files in `examples/backends`.
+//!
+//! Each test is ignored by default, and fails if its program is not on PATH.
+
+mod agents;
+mod alerts;
+mod causes;
+mod dashboard;
+mod night;
+mod queries;
+mod read;
+mod tool;
+
+use std::collections::BTreeSet;
+
+use crate::processes::member::{Cluster, wait_for};
+use crate::support::backends::program::{Program, addresses, config, escaped, get_json, port};
+use crate::support::backends::servers::{jaeger, otelcol, tempo};
+use crate::support::process::find;
+use hustings::telemetry::registry;
+use read::{Span, of_jaeger, of_otlp, of_tempo, of_zipkin};
+
+const MEMBERS: [&str; 3] = ["a", "b", "c"];
+
+/// The root of an election that was won.
+const WON: &str = "raft.election.won";
+
+/// The newest election that was won and is none of these, with all spans of its trace.
+fn won(traces: Vec<Vec<Span>>, known: &[&str]) -> Option<Vec<Span>> {
+    let is_new = |span: &Span| span.name == WON && !known.contains(&span.trace.as_str());
+    traces.into_iter().find(|trace| trace.iter().any(is_new))
+}
+
+fn root(trace: &[Span]) -> &Span {
+    trace.iter().find(|span| span.name == WON).expect("a root")
+}
+
+/// Whether a voter other than the winner said why it voted.
+fn has_verdict(trace: &[Span]) -> bool {
+    let winner = &root(trace).service;
+    trace.iter().any(|span| span.name == "raft.vote.grant" && span.service != *winner)
+}
+
+/// The tree is whole: each span has its parent, rounds are below the election, verdicts below
+/// requests.
+fn assert_tree(trace: &[Span]) {
+    let parent =
+        |span: &Span| trace.iter().find(|other| Some(&other.id) == span.parent.as_ref()).cloned();
+    for span in trace {
+        assert!(
+            span.parent.is_none() || parent(span).is_some(),
+            "{} has lost its parent",
+            span.name
+        );
+        let expected = match span.name.as_str() {
+            WON => None,
+            "raft.pre_vote" | "raft.vote" | "raft.establish" => Some(WON),
+            "raft.pre_vote.request" => Some("raft.pre_vote"),
+            "raft.vote.request" => Some("raft.vote"),
+            "raft.pre_vote.grant" | "raft.pre_vote.deny" => Some("raft.pre_vote.request"),
+            "raft.vote.grant" | "raft.vote.deny" => Some("raft.vote.request"),
+            _ => continue,
+        };
+        assert_eq!(
+            parent(span).map(|parent| parent.name).as_deref(),
+            expected,
+            "the parent of {}",
+            span.name
+        );
+        assert_eq!(
+            span.kind_of("raft.term"),
+            Some("int"),
+            "the term of {} is an integer",
+            span.name
+        );
+    }
+    let verdicts: Vec<&Span> = trace.iter().filter(|span| span.name == "raft.vote.grant").collect();
+    assert!(
+        verdicts.iter().any(|span| span.text("raft.vote.reason") == Some("ok")),
+        "{verdicts:?}"
+    );
+}
+
+/// Starts three members, kills their first leader, and gives the two elections as the backend shows
+/// them.
+fn two_elections(
+    endpoint: &str,
+    ahead: Option<&str>,
+    variables: &[(&str, &str)],
+    mut traces: impl FnMut(&str) -> Option<Vec<Vec<Span>>>,
+) -> (Vec<Span>, Vec<Span>) {
+    let mut cluster = Cluster::new(&MEMBERS, endpoint);
+    for (name, value) in variables {
+        cluster.set(name, *value);
+    }
+    for id in MEMBERS {
+        let skew: &[&str] = if ahead == Some(id) { &["--clock-ahead", "2000"] } else { &[] };
+        cluster.start_with(id, skew);
+    }
+    let first_leader = wait_for("a first leader", || cluster.leader(&[]));
+    let first = wait_for("the first election", || {
+        won(traces(&service(&first_leader))?, &[]).filter(|trace| has_verdict(trace))
+    });
+    cluster.kill(&first_leader);
+    let second_leader = wait_for("a second leader", || cluster.leader(&[&first_leader]));
+    let second = wait_for("the second election", || {
+        won(traces(&service(&second_leader))?, &[&root(&first).trace])
+            .filter(|trace| has_verdict(trace))
+    });
+    assert_eq!((&root(&first).service, &root(&second).service), (&first_leader, &second_leader));
+    assert_tree(&first);
+    assert_tree(&second);
+    (first, second)
+}
+
+/// Under which name the elections of a node are found.
+fn service(node: &str) -> String {
+    format!("demo/{node}")
+}
+
+/// The second election leads back to the first, also in a viewer that hides the attributes of
+/// links.
+fn assert_leads_back(first: &[Span], second: &[Span]) {
+    let before = root(second).text("raft.link.previous_election");
+    assert_eq!(before, Some(root(first).trace.as_str()), "{second:?}");
+}
+
+/// Whether a span may have that name, its outcome included.
+fn is_emitted(name: &str) -> bool {
+    let is_value = |attribute: &str, value: &str| {
+        let entry = registry::ATTRIBUTES.iter().find(|entry| entry.name == attribute);
+        entry.is_some_and(|entry| entry.values.contains(&value))
+    };
+    registry::SPANS.iter().any(|span| {
+        let outcome = name.strip_prefix(span.name).and_then(|rest| rest.strip_prefix('.'));
+        span.name == name || outcome.is_some_and(|outcome| is_value(span.named_by, outcome))
+    })
+}
+
+fn jaeger_traces(page: &str, service: &str) -> Option<Vec<Vec<Span>>> {
+    let found = get_json(
+        page,
+        &format!("/api/traces?service={service}&operation={WON}&limit=50&lookback=1h"),
+    )?;
+    Some(found["data"].as_array()?.iter().map(of_jaeger).collect())
+}
+
+#[test]
+#[ignore = "needs jaeger"]
+fn jaeger_shows_who_asked_whom_and_why() {
+    let (_jaeger, page, [endpoint, _]) = jaeger();
+    let (first, second) =
+        two_elections(&endpoint, None, &[], |service| jaeger_traces(&page, service));
+    assert_leads_back(&first, &second);
+    tool::assert_explains(["--jaeger", &page], &first, &second);
+    // By its id, too.
+    let by_id =
+        get_json(&page, &format!("/api/traces/{}", root(&second).trace)).expect("the trace");
+    assert!(of_jaeger(&by_id["data"][0]).len() >= second.len());
+    for (operation, tags) in queries::searches_of_jaeger() {
+        assert!(operation.as_deref().is_none_or(is_emitted), "no span is called {operation:?}");
+        if tags.is_empty() {
+            continue;
+        }
+        let operation = operation.map(|name| format!("&operation={name}")).unwrap_or_default();
+        let tags: serde_json::Map<_, _> =
+            tags.into_iter().map(|(key, value)| (key, value.into())).collect();
+        let tags = escaped(&serde_json::Value::from(tags).to_string());
+        wait_for(&format!("an answer to {operation} {tags}"), || {
+            MEMBERS.iter().find_map(|id| {
+                let service = service(id);
+                let search = format!("service={service}{operation}&tags={tags}&lookback=1h");
+                let found = get_json(&page, &format!("/api/traces?{search}"))?;
+                (!found["data"].as_array()?.is_empty()).then_some(())
+            })
+        });
+    }
+    // The dead leader was asked: the call failed, or was still open when the round was decided.
+    let dead = &root(&first).service;
+    let asked = second
+        .iter()
+        .filter(|span| span.text("raft.peer.id") == Some(dead) && span.name.ends_with(".request"));
+    let silent = |span: &Span| {
+        span.text("raft.vote.reason") == Some("unanswered") || span.text("error.type").is_some()
+    };
+    assert!(
+        asked.clone().count() > 0 && asked.clone().all(silent),
+        "{:?}",
+        asked.collect::<Vec<_>>()
+    );
+}
+
+/// A member whose wall clock is 2 s ahead: Jaeger's page draws it where it belongs all the same.
+/// By gRPC, and by HTTP with gzip.
+#[test]
+#[ignore = "needs jaeger"]
+fn in_jaeger_a_clock_that_is_ahead_still_reads_in_order() {
+    let (_jaeger, page, endpoints) = jaeger();
+    let http = [
+        ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf"),
+        ("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip"),
+    ];
+    for ((ahead, endpoint), variables) in
+        ["a", "b"].into_iter().zip(&endpoints).zip([&[][..], &http])
+    {
+        let (first, second) = two_elections(endpoint, Some(ahead), variables, |service| {
+            jaeger_traces(&page, service)
+        });
+        for trace in [&first, &second] {
+            for span in trace.iter().filter(|span| span.name == "raft.vote.grant") {
+                let asker = trace
+                    .iter()
+                    .find(|other| Some(&other.id) == span.parent.as_ref())
+                    .expect("a parent");
+                // Once the round is decided, nobody waits for the others.
+                let is_awaited = asker.text("raft.vote.reason") != Some("unanswered");
+                assert!(
+                    asker.start <= span.start && (span.end <= asker.end || !is_awaited),
+                    "{span:?} is outside {asker:?}"
+                );
+            }
+        }
+    }
+}
+
+/// The ids of the traces that a query finds.
+fn tempo_search(page: &str, query: &str) -> Option<BTreeSet<String>> {
+    let found = get_json(page, &format!("/api/search?limit=100&q={}", escaped(query)))?;
+    let ids = found["traces"].as_array()?.iter().filter_map(|trace| trace["traceID"].as_str());
+    // Tempo leaves leading zeros out.
+    Some(ids.map(|id| format!("{id:0>32}")).collect())
+}
+
+#[test]
+#[ignore = "needs tempo"]
+fn live_tempo_finds_elections_by_term_and_by_reason() {
+    let (_tempo, page, endpoint) = tempo();
+    let by_id = |id: &str| Some(of_tempo(id, &get_json(&page, &format!("/api/traces/{id}"))?));
+    let search = |query: &str| tempo_search(&page, query);
+    let (first, second) = two_elections(&endpoint, None, &[], |service| {
+        let query = format!("{{ resource.service.name = \"{service}\" && name = \"{WON}\" }}");
+        Some(search(&query)?.iter().filter_map(|id| by_id(id)).collect())
+    });
+    assert_leads_back(&first, &second);
+    tool::assert_explains(["--tempo", &page], &first, &second);
+    // Numbers are found by number, reasons by text.
+    let term = root(&second).int("raft.term").expect("a term");
+    for query in [
+        format!("{{ name =~ \"raft.election.*\" && span.raft.term = {term} }}"),
+        format!("{{ span.raft.term > {} && span.raft.vote.reason = \"ok\" }}", term - 1),
+    ] {
+        wait_for(&query, || search(&query)?.contains(&root(&second).trace).then_some(()));
+    }
+    let others =
+        search(&format!("{{ name =~ \"raft.election.*\" && span.raft.term = {} }}", term + 7))
+            .expect("an answer");
+    assert!(others.is_empty(), "{others:?}");
+}
+
+/// Has the leader hand over and leave.
+fn leave_as_leader(cluster: &mut Cluster, gone: &[&str]) -> String {
+    let leader = wait_for("a leader", || cluster.leader(gone));
+    cluster.terminate(&leader);
+    cluster.wait_for_exit(&leader);
+    leader
+}
+
+/// The collector keeps the story of two hand-overs, and here nothing else: the share of the rest is
+/// set to none. The second leader misses the first, so that its heartbeats have errors.
+#[test]
+#[ignore = "needs otelcol"]
+fn the_collector_keeps_the_story_and_no_heartbeat() {
+    let (collector, endpoint) = otelcol(&["otelcol.yaml"], "0", None);
+    let file = collector.folder().join("traces.jsonl");
+    let kept = || -> Vec<Span> {
+        let text = std::fs::read_to_string(&file).unwrap_or_default();
+        // The last line may still be under way.
+        text.lines()
+            .filter_map(|line| serde_json::from_str(line).ok())
+            .flat_map(|line| of_otlp(&line))
+            .collect()
+    };
+    let mut cluster = Cluster::new(&MEMBERS, &endpoint);
+    for id in MEMBERS {
+        cluster.start(id);
+    }
+    let first = leave_as_leader(&mut cluster, &[]);
+    let leaders = [first.clone(), leave_as_leader(&mut cluster, &[&first])];
+    // What a member exports last is judged last.
+    let spans = wait_for("the second leadership", || {
+        let spans = kept();
+        let ended = |span: &Span| span.is_a("raft.leadership") && span.service == leaders[1];
+        spans.iter().any(ended).then_some(spans)
+    });
+    let of_leader = |name: &str, leader: &String| {
+        spans.iter().find(|span| span.is_a(name) && span.service == *leader).cloned()
+    };
+    for leader in &leaders {
+        for name in ["raft.election", "raft.leaderless", "raft.transfer", "raft.leadership"] {
+            assert!(of_leader(name, leader).is_some(), "{leader} lacks its {name}: {spans:?}");
+        }
+        let election = of_leader("raft.election", leader).expect("it was found").trace;
+        let voters = spans.iter().filter(|span| span.trace == election && span.service != *leader);
+        assert!(voters.count() > 0, "each member exports by itself");
+    }
+    let noise: Vec<_> =
+        spans.iter().filter(|span| span.name.starts_with("raft.heartbeat")).collect();
+    assert!(noise.is_empty(), "{noise:?}");
+}
+
+/// The alerts say what their own test says that they say.
+#[test]
+#[ignore = "needs promtool"]
+fn the_rules_pass_their_own_test() {
+    let promtool = find("promtool");
+    for (what, file) in [("check", "rules.yaml"), ("test", "rules_test.yaml")] {
+        let mut command = std::process::Command::new(&promtool);
+        let output =
+            command.args([what, "rules"]).arg(config(file)).output().expect("promtool runs");
+        let said = String::from_utf8_lossy(&output.stdout).into_owned()
+            + &String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && said.contains("SUCCESS"), "{what}: {said}");
+    }
+}
+
+/// By the collector, as Zipkin speaks no OTLP. Its jar is not on anybody's PATH: a variable says
+/// where it is.
+#[test]
+#[ignore = "needs otelcol, java and HUSTINGS_ZIPKIN_JAR"]
+fn zipkin_shows_the_tree_by_way_of_the_collector() {
+    let jar = std::env::var_os("HUSTINGS_ZIPKIN_JAR")
+        .expect("set HUSTINGS_ZIPKIN_JAR to Zipkin's server jar");
+    let java = find("java");
+    let [page] = addresses();
+    let mut zipkin = Program::start("zipkin", &java, |command, _| {
+        command.arg("-Xmx256m").arg("-jar").arg(jar).env("QUERY_PORT", port(&page));
+    });
+    zipkin.ready(&page, "/health");
+    let (_collector, endpoint) =
+        otelcol(&["otelcol.yaml", "otelcol-zipkin.yaml"], "100", Some(&page));
+    let by_id = |id: &str| Some(of_zipkin(&get_json(&page, &format!("/api/v2/trace/{id}"))?));
+    let (first, second) = two_elections(&endpoint, None, &[], |service| {
+        let found = get_json(
+            &page,
+            &format!("/api/v2/traces?serviceName={service}&spanName={WON}&limit=50"),
+        )?;
+        let ids = found.as_array()?.iter().filter_map(|trace| trace[0]["traceId"].as_str());
+        Some(ids.filter_map(by_id).collect())
+    });
+    assert_leads_back(&first, &second);
+}

@@ -1,0 +1,99 @@
+//! Which alerts fire: members are killed and restarted under the real Prometheus, whose rules have shorter times.
+
+use std::fs;
+
+use super::MEMBERS;
+use crate::processes::member::{Cluster, wait_for};
+use crate::support::backends::program::config;
+use crate::support::backends::prometheus::Prometheus;
+
+fn start(prometheus: &Prometheus) -> Cluster {
+    let mut cluster = Cluster::untraced(&MEMBERS);
+    cluster.set("OTEL_TRACES_EXPORTER", "none");
+    cluster.report_to(&prometheus);
+    for id in MEMBERS {
+        cluster.start(id);
+    }
+    cluster
+}
+
+/// A leader is killed, and then each member is restarted in turn. Nobody has to get up for that.
+#[test]
+#[ignore = "needs prometheus"]
+fn failovers_and_a_rolling_restart_page_nobody() {
+    let prometheus = Prometheus::start(10);
+    let mut cluster = start(&prometheus);
+    let all_in_contact = |cluster: &Cluster| {
+        let leader = wait_for("a leader", || cluster.leader(&[]));
+        // A new leader takes everybody for present at first.
+        let knows_leader = |id: &str| cluster.says(id, "leader ");
+        wait_for("its followers", || MEMBERS.into_iter().all(knows_leader).then_some(()));
+        let of_leader = format!("raft_members_in_contact{{raft_node_id=\"{leader}\"}} == 3");
+        wait_for("a leader that hears everybody", || prometheus.answer(&of_leader));
+        leader
+    };
+    let killed = all_in_contact(&cluster);
+    cluster.kill(&killed);
+    wait_for("another leader", || cluster.leader(&[&killed]));
+    cluster.start(&killed);
+    for id in MEMBERS {
+        all_in_contact(&cluster);
+        cluster.terminate(id);
+        cluster.wait_for_exit(id);
+        let last = |role: &str| {
+            let of_member =
+                format!("raft_node_status{{raft_node_id=\"{id}\", raft_role=\"{role}\"}}");
+            prometheus.answer(&of_member).map(|values| values[0])
+        };
+        wait_for("its last word to be that it stopped", || {
+            (last("stopped") == Some(1.0) && last("leader") == Some(0.0)).then_some(())
+        });
+        cluster.start(id);
+    }
+    all_in_contact(&cluster);
+    wait_for("the rules to be asked", || prometheus.answer("raft:leads"));
+    let pages = "count by (alertname) (count_over_time(ALERTS{severity=\"page\", alertstate=\"firing\"}[10m]))";
+    assert_eq!(prometheus.answer(pages), None, "somebody was called for nothing");
+}
+
+/// One dies, then the quorum, then all: each is told, also when nobody is left to tell it.
+#[test]
+#[ignore = "needs prometheus"]
+fn an_outage_is_told_also_when_all_are_dead() {
+    // Not quicker: a value that a busy machine delays for as long as the rules allow would end what they wait for.
+    let prometheus = Prometheus::start(10);
+    let mut cluster = start(&prometheus);
+    let leader = wait_for("a leader", || cluster.leader(&[]));
+    wait_for("its work to run", || prometheus.answer("raft_work_running == 1"));
+    let mut followers = MEMBERS.into_iter().filter(|id| *id != leader);
+    let (first, last) = (followers.next().expect("one"), followers.next().expect("another"));
+    cluster.kill(first);
+    prometheus.wait_for_alert("RaftMemberSilent", "demo");
+    prometheus.wait_for_alert("RaftNoSpare", "demo");
+    cluster.kill(&leader);
+    prometheus.wait_for_alert("RaftNoLeader", "demo");
+    prometheus.wait_for_alert("RaftElectionsFail", "demo");
+    prometheus.wait_for_alert("RaftLeaderlessBudget", "demo");
+    cluster.kill(last);
+    wait_for("their last values to be forgotten", || {
+        prometheus.answer("up or vector(1)")?;
+        prometheus.answer("raft_node_term").is_none().then_some(())
+    });
+    let still = r#"ALERTS{alertname="RaftNoLeader", alertstate="firing"}"#;
+    assert!(prometheus.answer(still).is_some(), "nobody is left to say so");
+}
+
+/// Each alert has a part in the guide.
+#[test]
+fn every_alert_leads_to_what_to_do() {
+    let rules = fs::read_to_string(config("rules.yaml")).expect("the rules");
+    let guide = fs::read_to_string(config("../../src/guide/alerts.md")).expect("the guide");
+    let alerts: Vec<&str> =
+        rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).collect();
+    let parts: Vec<&str> = guide.lines().filter_map(|line| line.strip_prefix("# ")).collect();
+    assert_eq!(parts, alerts);
+    for alert in alerts {
+        let address = format!("runbook: src/guide/alerts.md#{}\n", alert.to_lowercase());
+        assert!(rules.contains(&address), "{alert}");
+    }
+}

@@ -1,0 +1,96 @@
+//! Every query of the dashboard, the alert rules and the guide finds data in its backend.
+
+use super::queries::{self, Query};
+use super::{MEMBERS, agents, tempo_search};
+use crate::processes::member::{Cluster, wait_for};
+use crate::support::backends::prometheus::Prometheus;
+use crate::support::backends::servers::{jaeger, tempo};
+
+#[test]
+#[ignore = "needs jaeger, prometheus"]
+fn prometheus_answers_every_query_of_dashboard_and_rules() {
+    let prometheus = Prometheus::start(1);
+    let (_jaeger, _, [traces, _]) = jaeger();
+    let _agents = agents::Office::open(&prometheus);
+    let mut cluster = Cluster::new(&MEMBERS, &traces);
+    let stopped = stage_incidents(&mut cluster, &prometheus);
+    let mut asked = 0;
+    for query in queries::all() {
+        // These members have no certificates.
+        if let Query::Metrics { of, text } = &query
+            && !of.contains("RaftCertificateExpires")
+        {
+            wait_for(&query.to_string(), || {
+                queries::is_right(of, &prometheus.answer(text)?).then_some(())
+            });
+            asked += 1;
+        }
+    }
+    assert!(asked > 25, "only {asked} queries were found");
+    // What happened once, at the very first, counts.
+    let first = format!(r#"increase(raft_leader_changes_total{{raft_node_id="{stopped}"}}[1h])"#);
+    let changes = prometheus.answer(&first).expect("a series");
+    assert!(changes[0] >= 1.5, "two leaders were known: {changes:?}");
+}
+
+#[test]
+#[ignore = "needs tempo, prometheus"]
+fn live_tempo_answers_every_query_of_dashboard_and_guide() {
+    let (_tempo, page, traces) = tempo();
+    let prometheus = Prometheus::start(1);
+    let mut cluster = Cluster::new(&MEMBERS, &traces);
+    stage_incidents(&mut cluster, &prometheus);
+    for query in queries::all() {
+        let Query::Traces { text, .. } = &query else { continue };
+        // A vote may have been split, so that nobody won the term of the example.
+        wait_for(&query.to_string(), || {
+            (2..9).find(|term| {
+                let text = text.replace("term = 2", &format!("term = {term}"));
+                tempo_search(&page, &text).is_some_and(|found| !found.is_empty())
+            })
+        });
+    }
+}
+
+/// Kills a leader, starts a member with the wrong cluster name, and suspends the second leader, whose
+/// name it returns.
+fn stage_incidents(cluster: &mut Cluster, prometheus: &Prometheus) -> String {
+    cluster.report_to(prometheus);
+    for id in MEMBERS {
+        cluster.start(id);
+    }
+    let killed = wait_for("a first leader", || cluster.leader(&[]));
+    let measures = |query: &str| prometheus.answer(query);
+    wait_for("the first election to be measured", || {
+        measures("raft_elections_total")?.first().copied()
+    });
+    // A follower is silent for a while, and heard again.
+    let silent = MEMBERS.into_iter().find(|id| *id != killed).expect("a follower");
+    cluster.suspend(silent);
+    let unheard = r#"raft_heartbeats_total{error_type!=""}"#;
+    wait_for("heartbeats that nobody answers", || {
+        measures(unheard)?.iter().any(|v| *v >= 3.0).then_some(())
+    });
+    cluster.resume(silent);
+    wait_for("the silence to have ended", || measures("raft_heartbeat_gaps_total"));
+    let killed = cluster.leader(&[]).unwrap_or(killed);
+    cluster.kill(&killed);
+    let stopped = wait_for("a second leader", || cluster.leader(&[&killed]));
+    let elsewhere = tempfile::tempdir().expect("a temporary folder");
+    let directory = elsewhere.path().to_str().expect("UTF-8");
+    cluster.start_with(&killed, &["--cluster", "other", "--data", directory]);
+    wait_for("an alarm", || measures("raft_alarms_total"));
+    cluster.kill(&killed);
+    // It hears no leader where nobody looks for it, and is refused.
+    cluster.start_with(&killed, &["--listen", "127.0.0.1:0"]);
+    wait_for("elections that nobody wins", || {
+        let lost = r#"raft_elections_total{raft_election_outcome!="won"}"#;
+        measures(lost)?.iter().any(|value| *value >= 2.0).then_some(())
+    });
+    cluster.kill(&killed);
+    cluster.start(&killed);
+    cluster.suspend(&stopped);
+    wait_for("a third leader", || cluster.leader(&[&stopped]));
+    cluster.resume(&stopped);
+    stopped
+}

@@ -1,0 +1,37 @@
+//! The tool `hustings` asks the backends by itself.
+
+use std::process::{Command, Output};
+
+use super::{Span, root};
+use crate::processes::member::wait_for;
+
+fn run(arguments: &[&str]) -> Output {
+    Command::new(env!("CARGO_BIN_EXE_hustings")).args(arguments).output().expect("the tool runs")
+}
+
+/// From the backend alone, the death of the first leader is explained: as the newest incident, and by
+/// the id of a trace. No rule was violated.
+pub(crate) fn assert_explains(backend: [&str; 2], first: &[Span], second: &[Span]) {
+    let (dead, successor) = (&root(first).service, &root(second));
+    let told = format!("CRASH of {dead}");
+    let explains = |arguments: &[&str]| {
+        let output = run(&[arguments, &backend, &["--cluster", "demo"]].concat());
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        // Members export by themselves, one after another.
+        (output.status.success() && text.contains(&told)).then_some(text)
+    };
+    let why = wait_for("the cause of the incident", || explains(&["why"]));
+    assert!(why.contains(&format!("{} leads T", successor.service)), "{why}");
+    // And where to look.
+    let page = if backend[0] == "--jaeger" { "/trace/" } else { "" };
+    assert!(why.contains(&format!("{page}{}\n", successor.trace)), "{why}");
+    explains(&["explain", &successor.trace]).expect("the same, by its trace");
+
+    let judged = run(&[&["check"][..], &backend].concat());
+    let text = String::from_utf8_lossy(&judged.stdout);
+    assert!(text.contains("  holds       S1") && !text.contains("violated"), "{text}");
+
+    let nowhere = run(&[&["why"][..], &backend, &["--cluster", "nowhere"]].concat());
+    let text = String::from_utf8_lossy(&nowhere.stderr);
+    assert!(nowhere.status.code() == Some(2) && text.contains("no election"), "{text}");
+}

@@ -1,0 +1,184 @@
+//! Members as processes: the example `node`, with what it prints.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use super::node;
+use crate::support::backends::prometheus::Prometheus;
+use crate::support::ports;
+pub(crate) use crate::support::waiting::poll as wait_for;
+
+type Lines = Arc<Mutex<Vec<String>>>;
+
+struct Member {
+    child: Child,
+    lines: Lines,
+}
+
+pub(crate) struct Cluster {
+    addresses: BTreeMap<String, String>,
+    data: tempfile::TempDir,
+    collector: Option<String>,
+    variables: Vec<(String, String)>,
+    members: BTreeMap<String, Member>,
+}
+
+impl Cluster {
+    pub(crate) fn new(ids: &[&str], collector: &str) -> Cluster {
+        let mut cluster = Cluster::untraced(ids);
+        cluster.collector = Some(collector.to_owned());
+        cluster
+    }
+
+    /// Without telemetry.
+    pub(crate) fn untraced(ids: &[&str]) -> Cluster {
+        let addresses = ids.iter().map(|id| ((*id).to_owned(), ports::free())).collect();
+        let data = tempfile::tempdir().expect("a temporary folder");
+        Cluster {
+            addresses,
+            data,
+            collector: None,
+            variables: Vec::new(),
+            members: BTreeMap::new(),
+        }
+    }
+
+    /// Sets a variable for every member that starts from now on.
+    pub(crate) fn set(&mut self, name: &str, value: impl Into<String>) {
+        self.variables.push((name.to_owned(), value.into()));
+    }
+
+    /// Members that start from now on send their metrics there.
+    pub(crate) fn report_to(&mut self, prometheus: &Prometheus) {
+        prometheus.variables().into_iter().for_each(|(name, value)| self.set(name, value));
+    }
+
+    pub(crate) fn address(&self, id: &str) -> &str {
+        &self.addresses[id]
+    }
+
+    /// Starts a member. Its timeouts are long enough that a busy machine costs no leader its
+    /// leadership.
+    pub(crate) fn start(&mut self, id: &str) {
+        self.start_with(id, &[]);
+    }
+
+    /// The last value of an option counts.
+    pub(crate) fn start_with(&mut self, id: &str, options: &[&str]) {
+        self.spawn(id, &mut node::command(&self.arguments(id, options)));
+    }
+
+    /// Starts a member from another build of the example.
+    pub(crate) fn start_program(&mut self, program: &Path, id: &str, options: &[&str]) {
+        self.spawn(id, Command::new(program).args(self.arguments(id, options)));
+    }
+
+    fn arguments(&self, id: &str, options: &[&str]) -> Vec<String> {
+        let data = self.data.path().join(id).display().to_string();
+        let own = ["--id", id, "--listen", self.address(id), "--data", &data, "--heartbeat", "150"];
+        let peers = self.addresses.iter().filter(|(peer, _)| *peer != id);
+        let peers =
+            peers.flat_map(|(peer, address)| ["--peer".to_owned(), format!("{peer}={address}")]);
+        peers.chain(own.iter().chain(options).map(|word| (*word).to_owned())).collect()
+    }
+
+    fn spawn(&mut self, id: &str, command: &mut Command) {
+        command.stdin(Stdio::null()).stdout(Stdio::piped());
+        if let Some(collector) = &self.collector {
+            command
+                .env("OTEL_EXPORTER_OTLP_ENDPOINT", collector)
+                .env("OTEL_BSP_SCHEDULE_DELAY", "50");
+        }
+        command.envs(self.variables.iter().map(|(name, value)| (name, value)));
+        let mut child = command.spawn().expect("the example `node` starts");
+        let lines = Lines::default();
+        let (sink, output) = (lines.clone(), child.stdout.take().expect("piped"));
+        std::thread::spawn(move || {
+            for line in BufReader::new(output).lines().map_while(Result::ok) {
+                sink.lock().unwrap_or_else(PoisonError::into_inner).push(line);
+            }
+        });
+        self.members.insert(id.to_owned(), Member { child, lines });
+    }
+
+    /// Who says that it leads alone and has not said since that it no longer does, `but` for these.
+    pub(crate) fn leader(&self, but: &[&str]) -> Option<String> {
+        let leads = |lines: &[String]| {
+            let newest = lines
+                .iter()
+                .rev()
+                .find(|line| line.contains("leading alone") || line.contains("no longer leading"));
+            newest.is_some_and(|line| line.contains("leading alone"))
+        };
+        let mut candidates = self.members.iter().filter(|(id, _)| !but.contains(&id.as_str()));
+        candidates.find(|(_, member)| leads(&member.lines())).map(|(id, _)| id.clone())
+    }
+
+    /// Whether that member's present process printed a line with the text.
+    pub(crate) fn says(&self, id: &str, text: &str) -> bool {
+        self.members[id].lines().iter().any(|line| line.contains(text))
+    }
+
+    /// SIGKILL.
+    pub(crate) fn kill(&mut self, id: &str) {
+        let member = self.members.get_mut(id).expect("a member");
+        member.child.kill().expect("it runs");
+        member.child.wait().expect("it was killed");
+    }
+
+    /// SIGTERM.
+    pub(crate) fn terminate(&self, id: &str) {
+        self.signal(id, "TERM");
+    }
+
+    /// SIGSTOP: the process stands still, and its sockets stay open. Returns how many lines it had
+    /// printed.
+    pub(crate) fn suspend(&self, id: &str) -> usize {
+        self.signal(id, "STOP");
+        self.members[id].lines().len()
+    }
+
+    /// SIGCONT.
+    pub(crate) fn resume(&self, id: &str) {
+        self.signal(id, "CONT");
+    }
+
+    /// What it printed after so many lines.
+    pub(crate) fn told(&self, id: &str, after: usize) -> Vec<String> {
+        self.members[id].lines().split_off(after)
+    }
+
+    fn signal(&self, id: &str, name: &str) {
+        let pid = self.members[id].child.id().to_string();
+        let sent = Command::new("kill").args([format!("-{name}"), pid]).status().expect("kill(1)");
+        assert!(sent.success());
+    }
+
+    pub(crate) fn wait_for_exit(&mut self, id: &str) -> ExitStatus {
+        let child = &mut self.members.get_mut(id).expect("a member").child;
+        wait_for("a member to leave", || child.try_wait().expect("it was started here"))
+    }
+}
+
+impl Member {
+    fn lines(&self) -> Vec<String> {
+        self.lines.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        for (id, member) in &mut self.members {
+            let _ = member.child.kill();
+            let _ = member.child.wait();
+            if std::thread::panicking() {
+                let told: String =
+                    member.lines().iter().map(|line| format!("{id} | {line}\n")).collect();
+                let _ = std::io::stderr().write_all(told.as_bytes());
+            }
+        }
+    }
+}

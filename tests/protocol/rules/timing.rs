@@ -1,0 +1,215 @@
+//! E10: a term has the timing of its leader, so that a rolling restart may change it.
+
+use crate::support::bench::*;
+use hustings::config::Timing;
+use hustings::event::EventKind;
+use hustings::message::{Reason, ReplyBody, Request, RequestBody, RequestKind, Verdict};
+use hustings::node::{Input, Output};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Four times the default times.
+fn slow() -> Timing {
+    Timing::of(200 * MS)
+}
+
+/// A heartbeat of `b`, which is configured for that timing. As any leader it says so until the
+/// receiver has answered.
+fn heartbeat(a: &mut Bench, timing: &Timing, told: bool) -> Output {
+    let b = a.peer("b").with(|b| b.timing = timing.fingerprint());
+    let mut body = append_entries(None, None);
+    if let RequestBody::AppendEntries { promise, timing: tells, .. } = &mut body {
+        *promise = timing.promise;
+        *tells = told.then(|| Arc::new(timing.clone()));
+    }
+    a.ask(&b, 1, body)
+}
+
+/// The answer of a follower whose disk remembers no longer promise than that.
+fn ack_promising(a: &mut Bench, request: &Request, promised: Duration) {
+    let mut reply = a.ack_reply(request);
+    if let ReplyBody::Append { promised: given, .. } = &mut reply.body {
+        *given = promised;
+    }
+    a.step(Input::Reply(reply));
+}
+
+#[test]
+fn a_follower_waits_as_long_as_its_leader_asks() {
+    let mut a = abc().start();
+    assert!(verdict(&heartbeat(&mut a, &slow(), true)).is_granted());
+    assert!(a.node.deadline().since(a.now) >= slow().election_timeout_min);
+    assert_eq!(
+        acked(&heartbeat(&mut a, &slow(), false)).0,
+        slow().promise,
+        "the disk remembers it"
+    );
+    // Then its own timing returns with a leader that has the same.
+    a.pass(slow().promise);
+    a.heartbeat("c", 2);
+    assert!(a.node.deadline().since(a.now) <= ET_MAX);
+}
+
+#[test]
+fn a_leader_tells_its_timing_until_the_follower_is_known_to_have_the_same() {
+    let mut a = abc().start();
+    let tells = |requests: &[Request]| -> Vec<bool> {
+        let told = |request: &Request| {
+            matches!(&request.body, RequestBody::AppendEntries { timing: Some(_), .. })
+        };
+        requests.iter().map(told).collect()
+    };
+    let first = a.become_leader();
+    assert_eq!(tells(&first), [true, true]);
+    a.ack(&first[0]);
+    let mut other = a.ack_reply(&first[1]);
+    std::sync::Arc::make_mut(&mut other.from).timing ^= 1;
+    a.step(Input::Reply(other));
+    assert_eq!(tells(&a.round()), [false, true]);
+}
+
+/// E3: after a restart a node owes what its disk names. A shorter promise is written only once
+/// nothing lasts longer.
+#[test]
+fn the_disk_forgets_a_long_promise_when_that_is_over() {
+    let mut a = abc().with(|setup| setup.state.promise_max = slow().promise).start();
+    heartbeat(&mut a, &slow(), true);
+    let held = |a: &Bench| a.node.hard_state().promise_max;
+    a.pass(slow().promise - PROMISE - MS);
+    a.heartbeat("c", 2);
+    assert_eq!(held(&a), slow().promise, "b's promise outlasts any of c's");
+    a.pass(MS);
+    a.heartbeat("c", 2);
+    assert_eq!(held(&a), PROMISE);
+}
+
+/// While that write is under way the disk may hold either.
+#[test]
+fn no_long_promise_is_given_while_the_disk_forgets_one() {
+    let mut a = abc().slow_disk().with(|setup| setup.state.promise_max = slow().promise).start();
+    a.heartbeat("b", 1);
+    assert_eq!(a.writing.as_ref().map(|write| write.state.promise_max), Some(PROMISE));
+    assert_eq!(acked(&heartbeat(&mut a, &slow(), true)).0, PROMISE);
+}
+
+#[test]
+fn a_promise_that_is_shorter_than_asked_is_renewed_before_it_ends() {
+    let mut a = abc().with(|setup| setup.config.timing = slow()).start();
+    for request in a.become_leader() {
+        ack_promising(&mut a, &request, PROMISE);
+    }
+    assert!(a.is_exclusive());
+    a.wait(HEARTBEAT);
+    let lasts = a.node.lease().expect("it leads").end.since(a.now);
+    assert!(!requests(&a.tick(), RequestKind::AppendEntries).is_empty() || lasts > 2 * HEARTBEAT);
+    assert!(a.node.heartbeats_sent_at().is_some_and(|sent| a.now.since(sent) <= HEARTBEAT));
+}
+
+/// D2: a lost disk has forgotten its promise, however long that was. The leader that admits the new
+/// one does without it.
+#[test]
+fn the_promise_of_a_lost_disk_makes_no_lease() {
+    let mut a = abc().start();
+    a.lead();
+    let sent = a.now;
+    a.pass(PROMISE / 2);
+    let [to_b, to_c] = a.round().try_into().expect("two followers");
+    a.ack(&to_b);
+    let before = a.node.lease().expect("it leads").end;
+    let mut from_new_disk = a.ack_reply(&to_c);
+    let c = std::sync::Arc::make_mut(&mut from_new_disk.from);
+    (c.disk, c.amnesiac) = (hustings::types::DiskId(99), true);
+    let out = a.step(Input::Reply(from_new_disk));
+    assert!(happened(&out, |kind| matches!(kind, EventKind::RecordAppended { .. })));
+    assert_eq!(a.node.lease().expect("it leads").end, before, "b's promise alone makes it");
+    // Had only c answered since, the lease would rest on what it has forgotten.
+    let mut a = abc().start();
+    a.lead();
+    assert_eq!(a.now, sent);
+    a.pass(PROMISE / 2);
+    let [_, to_c] = a.round().try_into().expect("two followers");
+    a.ack(&to_c);
+    a.pass(PROMISE / 2 - HEARTBEAT);
+    let [_, to_c] = a.round().try_into().expect("two followers");
+    let mut from_new_disk = a.ack_reply(&to_c);
+    let c = std::sync::Arc::make_mut(&mut from_new_disk.from);
+    (c.disk, c.amnesiac) = (hustings::types::DiskId(99), true);
+    let out = a.step(Input::Reply(from_new_disk));
+    assert!(!happened(&out, |kind| matches!(kind, EventKind::RecordAppended { .. })));
+}
+
+/// Without a disk nobody knows after a restart how long its promises were.
+#[test]
+fn members_without_disks_refuse_another_timing() {
+    let mut a = abc().with(|setup| setup.config.volatile = true).start();
+    let out = heartbeat(&mut a, &slow(), true);
+    assert_eq!(verdict(&out), refused(Reason::Unsupported));
+}
+
+/// Times that contradict each other come from no leader.
+#[test]
+fn nobody_follows_a_timing_that_cannot_work() {
+    let mut a = abc().start();
+    let out = heartbeat(&mut a, &Timing { promise: 10 * MS, ..slow() }, true);
+    assert_eq!(verdict(&out), Verdict::Refused(Reason::Unsupported));
+    assert_eq!(a.leader(), None);
+}
+
+/// The other times follow the heartbeats, and everybody hears of it at once.
+#[test]
+fn a_leader_changes_its_pace_for_all() {
+    let mut a = abc().start();
+    a.lead();
+    let quick = a.step(Input::Pace(HEARTBEAT / 2));
+    let told = |out: &Output| {
+        let timing = |request: &Request| match &request.body {
+            RequestBody::AppendEntries { timing: Some(timing), promise, .. } => {
+                (timing.heartbeat, *promise)
+            }
+            other => panic!("{other:?}"),
+        };
+        out.requests.iter().map(timing).collect::<Vec<_>>()
+    };
+    assert_eq!(told(&quick), [(HEARTBEAT / 2, PROMISE / 2); 2]);
+    assert!(happened(&quick, |kind| matches!(kind, EventKind::PaceChanged { .. })));
+    assert!(a.node.deadline().since(a.now) <= HEARTBEAT / 2);
+    assert!(a.step(Input::Pace(MS)).requests.is_empty(), "no lease would last");
+    // Never slower than configured.
+    a.step(Input::Pace(HEARTBEAT * 2));
+    assert_eq!(a.node.timing().heartbeat, HEARTBEAT);
+}
+
+/// Who hears of quick heartbeats notices sooner that they are missing, and campaigns with the time
+/// that is configured: votes wait for disks.
+#[test]
+fn who_followed_a_quick_leader_campaigns_without_hurry() {
+    let mut a = abc().start();
+    let quick =
+        Timing { succession_slot: Timing::default().succession_slot, ..Timing::of(20 * MS) };
+    let b = a.peer("b");
+    let mut body = append_entries(None, None);
+    if let RequestBody::AppendEntries { timing, .. } = &mut body {
+        *timing = Some(Arc::new(quick.clone()));
+    }
+    a.ask(&b, 1, body);
+    assert_eq!(a.node.timing(), &quick);
+    assert!(a.node.deadline().since(a.now) <= quick.election_timeout_max);
+    a.pass(quick.election_timeout_max);
+    a.tick();
+    assert_ne!(a.node.role(), hustings::event::Role::Follower);
+    assert_eq!(a.node.timing(), &Timing::default());
+}
+
+/// Clocks run as they do, whatever a member is configured for: the largest bound that it was told of
+/// makes its leases shorter, too.
+#[test]
+fn a_leader_allows_for_the_largest_drift_that_it_has_heard_of() {
+    let mut a = abc().start();
+    let careful = Timing { drift_ppm: 50_000, ..Timing::default() };
+    assert!(verdict(&heartbeat(&mut a, &careful, true)).is_granted());
+    a.pass(ET_MAX + PROMISE);
+    a.lead();
+    let lease = a.node.lease().expect("it leads").end;
+    assert_eq!(a.node.timing(), &careful);
+    assert!(lease.since(a.now) <= careful.lease_of(PROMISE));
+}

@@ -1,0 +1,159 @@
+//! What an hour without a quorum weighs, in the log and in the journal, and that both still say what
+//! matters of it. Ten minutes are played: the hours after are like them.
+
+use std::io::{self, Write};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use hustings::config::Timing;
+use hustings::event::{Event, EventKind, Outcome};
+use hustings::observer::Observer;
+use hustings::observer::journal::{Journal, Line, Repeated, read_from};
+use hustings::observer::log::Log;
+use hustings::sim::{Cluster, Death, Detail};
+use tracing_subscriber::fmt::MakeWriter;
+
+use crate::support::process;
+
+const MINUTES: usize = 10;
+/// Bytes in an hour.
+const JOURNAL_MAX: usize = 5_000_000;
+/// Bytes in an hour. As many again are left to the conditions, which a driver adds every ten
+/// seconds.
+const LOG_MAX: usize = 500_000;
+
+#[derive(Clone, Default)]
+struct Memory(Arc<Mutex<Vec<u8>>>);
+
+impl Memory {
+    fn bytes(&self) -> Vec<u8> {
+        self.0.lock().expect("the bytes").clone()
+    }
+}
+
+impl Write for Memory {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.lock().expect("the bytes").extend_from_slice(bytes);
+        Ok(bytes.len())
+    }
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl MakeWriter<'_> for Memory {
+    type Writer = Memory;
+    fn make_writer(&self) -> Memory {
+        self.clone()
+    }
+}
+
+/// One member, with what it writes.
+struct Witness {
+    at: usize,
+    journal: Journal,
+    log: Log,
+    seen: u64,
+    elections: u64,
+}
+
+impl Witness {
+    fn look(&mut self, cluster: &mut Cluster) {
+        let name = cluster.name(self.at).clone();
+        for event in cluster.take_events().iter().filter(|event| event.who.node == name) {
+            self.seen += 1;
+            self.elections += u64::from(matches!(event.kind, EventKind::ElectionEnded { .. }));
+            self.journal.observe(event);
+            self.log.observe(event);
+        }
+    }
+}
+
+/// All but `left` members are away for ten minutes. Then one of them returns.
+fn without_a_quorum(names: &[&str], left: usize, journal: Journal) -> Witness {
+    let mut cluster =
+        Cluster::new(1, names, &Timing::default(), Detail::Events).expect("good names");
+    (0..names.len()).for_each(|at| cluster.start(at));
+    let leads = |cluster: &Cluster| (0..names.len()).any(|at| cluster.is_exclusive(at));
+    assert!(cluster.run_until(Duration::from_secs(10), leads), "one leads");
+    let mut witness = Witness { at: 0, journal, log: Log::default(), seen: 0, elections: 0 };
+    witness.look(&mut cluster);
+    (left..names.len()).for_each(|at| cluster.crash(at, Death::Killed));
+    for _ in 0..MINUTES * 60 {
+        cluster.run_for(Duration::from_secs(1));
+        witness.look(&mut cluster);
+    }
+    cluster.start(left);
+    assert!(cluster.run_until(Duration::from_secs(10), leads), "one leads again");
+    witness.look(&mut cluster);
+    witness
+}
+
+#[test]
+fn a_member_left_alone_says_it_in_few_words_and_its_end_in_full() {
+    if process::passed_in_child() {
+        return;
+    }
+    assert_brief(&["a", "b", "c"], 1);
+}
+
+#[test]
+fn two_of_five_that_answer_each_other_say_it_in_few_words() {
+    if process::passed_in_child() {
+        return;
+    }
+    assert_brief(&["a", "b", "c", "d", "e"], 2);
+}
+
+fn assert_brief(names: &[&str], left: usize) {
+    let (file, lines) = (Memory::default(), Memory::default());
+    let subscriber = tracing_subscriber::fmt()
+        .with_max_level(tracing::Level::INFO)
+        .with_ansi(false)
+        .with_writer(lines.clone())
+        .finish();
+    let journal = Journal::to_writer(file.clone(), usize::MAX).expect("a journal");
+    let Witness { journal, seen, elections, .. } =
+        tracing::subscriber::with_default(subscriber, || without_a_quorum(names, left, journal));
+    journal.flush().expect("memory");
+    let (journal, log) = (file.bytes(), lines.bytes());
+    let log = String::from_utf8(log).expect("text");
+    assert!(elections > 1_000, "{elections} elections: it would show nothing");
+    let an_hour = |bytes: usize| bytes * 60 / MINUTES;
+    let (of_journal, of_log) = (an_hour(journal.len()), an_hour(log.len()));
+    assert!(of_journal < JOURNAL_MAX, "the journal: {of_journal} bytes an hour");
+    assert!(of_log < LOG_MAX, "the log: {of_log} bytes an hour");
+
+    let (events, repeats) = read_back(&journal);
+    let repeated: u64 = repeats.iter().map(|repeated| repeated.events).sum();
+    assert_eq!(events.len() as u64 + repeated, seen, "each is written or counted");
+    assert!(repeats.len() >= MINUTES - 2, "once a minute: {}", repeats.len());
+    assert!(log.contains("times in 60s: "), "{log}");
+    assert_whole(&events);
+}
+
+fn read_back(journal: &[u8]) -> (Vec<Event>, Vec<Repeated>) {
+    let (mut events, mut repeats) = (Vec::new(), Vec::new());
+    for line in read_from("memory", journal) {
+        match line.expect("a good line") {
+            Line::Event(event) => events.push(*event),
+            Line::Repeated(repeated) => repeats.push(repeated),
+            Line::Run(_) => {}
+            Line::Dropped(count) => panic!("{count} are missing"),
+        }
+    }
+    (events, repeats)
+}
+
+/// What ended the hour is there from its first event on: nothing of it was taken for a repetition.
+fn assert_whole(events: &[Event]) {
+    let failed = |event: &Event| {
+        let EventKind::ElectionEnded { outcome, .. } = event.kind else { return false };
+        outcome == Outcome::QuorumUnreachable
+    };
+    let last = &events[events.iter().rposition(failed).expect("some elections failed") + 1..];
+    assert!(last.iter().any(|event| matches!(event.kind, EventKind::ElectionStarted { .. })));
+    assert!(last.iter().any(|event| event.leader.is_some()));
+    let numbers: Vec<u64> = last.iter().map(|event| event.sequence).collect();
+    assert!(numbers.windows(2).all(|two| two[1] == two[0] + 1), "gaps: {numbers:?}");
+}

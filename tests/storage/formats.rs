@@ -1,0 +1,127 @@
+//! Files of every released format open, whole. `formats/README.md` says how each was written.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use hustings::observer::journal::{self, Line};
+use hustings::record::{HardState, Member, Record, RecordId};
+use hustings::storage::Storage;
+use hustings::storage::file::FileStorage;
+use hustings::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, Term};
+use serde_json::Value;
+
+const JOURNALS: [(&str, u64); 2] = [("journal-v1", 1), ("journal-v2", 2)];
+
+#[test]
+fn a_state_file_of_version_1_opens() {
+    assert_opens("state-v1", "group-g0.state", 1);
+}
+
+#[test]
+fn a_shared_state_file_opens() {
+    assert_opens("shared-v1", "groups.state", 12);
+}
+
+#[test]
+fn every_line_of_each_journal_version_is_read() {
+    for (format, version) in JOURNALS {
+        for file in journals(format) {
+            let text = std::fs::read_to_string(&file).expect("a fixture");
+            let lines: Vec<Line> = journal::read(&file)
+                .expect("it opens")
+                .map(|line| line.expect("it is read"))
+                .collect();
+            assert!(lines.len() > 20 && lines.len() == text.lines().count(), "{file:?}");
+            for (line, raw) in lines.iter().zip(text.lines()) {
+                let raw: Value = serde_json::from_str(raw).expect("JSON");
+                assert_eq!(raw["v"], version);
+                assert_eq!(matches!(line, Line::Event(_)), raw["event"].is_object(), "{raw}");
+                let Line::Event(event) = line else { continue };
+                let read = serde_json::to_value(event).expect("JSON");
+                // Version 1 has other names for the rest, which `journal.rs` compares kind by kind.
+                let same: &[&str] =
+                    if version == 1 { &["/at", "/sequence", "/term", "/who/node"] } else { &[""] };
+                for field in same {
+                    assert_eq!(
+                        read.pointer(field).expect(field),
+                        raw["event"].pointer(field).expect(field)
+                    );
+                }
+            }
+        }
+    }
+}
+
+/// The CLI has a reader of its own.
+#[cfg(feature = "cli")]
+#[test]
+fn the_cli_explains_each_journal_version() {
+    for (format, _) in JOURNALS {
+        for (command, expected) in
+            [(&["why", "--term", "2"][..], "CRASH of "), (&["check"], "  holds       S1")]
+        {
+            let mut cli = std::process::Command::new(env!("CARGO_BIN_EXE_hustings"));
+            let output = cli.args(command).args(journals(format)).output().expect("it starts");
+            assert!(output.status.success() && output.stderr.is_empty(), "{format}: {output:?}");
+            assert!(
+                String::from_utf8_lossy(&output.stdout).contains(expected),
+                "{format}: {output:?}"
+            );
+        }
+    }
+}
+
+/// Every field is read from a copy of the fixture, and a save to it survives a restart.
+fn assert_opens(format: &str, file: &str, groups: u64) {
+    let directory = tempfile::tempdir().expect("a directory");
+    std::fs::copy(fixture(format).join(file), directory.path().join(file)).expect("a fixture");
+    for term in [41, 42] {
+        let mut storage = open(directory.path());
+        for number in 0..groups {
+            assert_eq!(storage.load(&group(number)).expect("it loads"), Some(state(number, term)));
+        }
+        let next: Vec<_> =
+            (0..groups).map(|number| (group(number), state(number, term + 1))).collect();
+        storage.save(&next).expect("it saves");
+    }
+}
+
+fn fixture(format: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/storage/formats").join(format)
+}
+
+fn journals(format: &str) -> [PathBuf; 3] {
+    ["a", "b", "c"].map(|node| fixture(format).join(format!("{node}.journal")))
+}
+
+fn group(number: u64) -> GroupId {
+    GroupId::new(format!("g{number}")).expect("a name")
+}
+
+fn node(name: &str) -> NodeId {
+    NodeId::new(name).expect("a name")
+}
+
+/// The state of a fixture's group in a term. No two fields have the same value.
+fn state(group: u64, term: u64) -> HardState {
+    let member = |(name, disk, voter)| Member { node: node(name), disk: DiskId(disk), voter };
+    let mut state = HardState::new(DiskId(7 << 100), Duration::from_millis(450));
+    state.incarnation = Incarnation(3);
+    state.votes_above = Some(Term(5));
+    state.cluster_hash = ClusterHash(u64::MAX - group);
+    state.term = Term(term);
+    state.voted_for = Some(node("b"));
+    state.record = Some(Arc::new(Record {
+        id: RecordId { term: Term(39), index: 17 },
+        parent: RecordId { term: Term(38), index: 16 },
+        members: [("a", 7 << 100, true), ("b", 8, true), ("c", 9, false)].map(member).to_vec(),
+        proclaimed: format!("value of g{group}").into(),
+    }));
+    state
+}
+
+fn open(directory: &Path) -> FileStorage {
+    FileStorage::open(directory, &ClusterId::new("demo").expect("a name"), &node("a"))
+        .expect("it opens")
+}

@@ -1,0 +1,142 @@
+//! Backends as processes: the real programs, started from the very files in `examples/backends`.
+
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::support::ports;
+use crate::support::waiting::poll;
+
+/// A program that runs until this is dropped.
+pub(crate) struct Program {
+    name: &'static str,
+    child: Child,
+    folder: tempfile::TempDir,
+}
+
+/// The top of the repository, also from the package `examples/agents`.
+fn root() -> &'static Path {
+    let mut above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+    above.find(|dir| dir.join("examples/backends").is_dir()).expect("examples/backends")
+}
+
+/// A file of `examples/backends`.
+pub(crate) fn config(name: &str) -> PathBuf {
+    root().join("examples/backends").join(name)
+}
+
+/// As many free addresses on loopback.
+pub(crate) fn addresses<const N: usize>() -> [String; N] {
+    std::array::from_fn(|_| ports::free())
+}
+
+/// The port of an address.
+pub(crate) fn port(address: &str) -> &str {
+    address.rsplit_once(':').expect("an address").1
+}
+
+impl Program {
+    /// Starts it. `arrange` gets its folder, which is removed in the end.
+    pub(crate) fn start(
+        name: &'static str,
+        program: &Path,
+        arrange: impl FnOnce(&mut Command, &Path),
+    ) -> Program {
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        let log = File::create(folder.path().join("log")).expect("a log file");
+        let mut command = Command::new(program);
+        command.current_dir(root()).stdin(Stdio::null());
+        command.stdout(log.try_clone().expect("a second handle")).stderr(log);
+        arrange(&mut command, folder.path());
+        let child =
+            command.spawn().unwrap_or_else(|error| panic!("{name} does not start: {error}"));
+        Program { name, child, folder }
+    }
+
+    pub(crate) fn folder(&self) -> &Path {
+        self.folder.path()
+    }
+
+    /// Waits until it answers.
+    pub(crate) fn ready(&mut self, address: &str, path: &str) {
+        let name = self.name;
+        poll(&format!("{name} to be ready"), || {
+            if let Some(status) = self.child.try_wait().expect("it was started here") {
+                panic!("{name} has ended ({status}): {}", self.log());
+            }
+            get(address, path).map(|_| ())
+        });
+    }
+
+    fn log(&self) -> String {
+        std::fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
+    }
+}
+
+impl Drop for Program {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        if std::thread::panicking() {
+            let log = self.log();
+            let tail: Vec<&str> = log.lines().rev().take(20).collect();
+            for line in tail.iter().rev() {
+                let _ = writeln!(std::io::stderr(), "{} | {line}", self.name);
+            }
+        }
+    }
+}
+
+/// What `GET` brings, if it is a success.
+pub(crate) fn get(address: &str, path: &str) -> Option<Vec<u8>> {
+    ask(address, &format!("GET {path}"), "Accept: application/json", &[])
+}
+
+/// What `POST` of protobuf brings, if it is a success.
+pub(crate) fn post(address: &str, path: &str, body: &[u8]) -> Option<Vec<u8>> {
+    let headers = format!("Content-Type: application/x-protobuf\r\nContent-Length: {}", body.len());
+    ask(address, &format!("POST {path}"), &headers, body)
+}
+
+/// HTTP/1.0, so that the answer ends with the connection.
+fn ask(address: &str, what: &str, headers: &str, body: &[u8]) -> Option<Vec<u8>> {
+    let mut stream = TcpStream::connect(address).ok()?;
+    stream.set_read_timeout(Some(Duration::from_secs(20))).ok()?;
+    write!(stream, "{what} HTTP/1.0\r\nHost: {address}\r\n{headers}\r\n\r\n").ok()?;
+    stream.write_all(body).ok()?;
+    let mut answer = Vec::new();
+    stream.read_to_end(&mut answer).ok()?;
+    let end = answer.windows(4).position(|four| four == b"\r\n\r\n")?;
+    let head = String::from_utf8_lossy(&answer[..end]).into_owned();
+    let status = head.split_whitespace().nth(1)?;
+    (status == "200").then(|| answer.split_off(end + 4))
+}
+
+/// The same, as JSON.
+pub(crate) fn get_json(address: &str, path: &str) -> Option<Value> {
+    serde_json::from_slice(&get(address, path)?).ok()
+}
+
+/// A text for use in a query.
+pub(crate) fn escaped(text: &str) -> String {
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte);
+    text.bytes()
+        .map(|byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") })
+        .collect()
+}
+
+/// Several variables at once.
+pub(crate) fn variables<V: AsRef<OsStr>>(
+    command: &mut Command,
+    variables: impl IntoIterator<Item = (&'static str, V)>,
+) {
+    for (name, value) in variables {
+        command.env(name, value.as_ref());
+    }
+}

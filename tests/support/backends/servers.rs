@@ -1,0 +1,63 @@
+//! Jaeger, Tempo and the collector, each started from its file in `examples/backends`.
+
+use super::program::{Program, addresses, config, port, variables};
+use crate::support::process::find;
+use crate::support::waiting::poll;
+
+/// Jaeger, its page, and where it takes traces by gRPC and by HTTP.
+pub(crate) fn jaeger() -> (Program, String, [String; 2]) {
+    let program = find("jaeger");
+    let [page, query, grpc, http] = addresses();
+    let mut jaeger = Program::start("jaeger", &program, |command, _| {
+        command.arg("--config").arg(config("jaeger.yaml"));
+        let all = [
+            ("JAEGER_PAGE", &page),
+            ("JAEGER_QUERY_GRPC", &query),
+            ("JAEGER_OTLP_GRPC", &grpc),
+            ("JAEGER_OTLP_HTTP", &http),
+        ];
+        variables(command, all);
+    });
+    jaeger.ready(&page, "/api/services");
+    (jaeger, page, [grpc, http].map(|address| format!("http://{address}")))
+}
+
+/// Tempo, its page, and where it takes traces by gRPC.
+pub(crate) fn tempo() -> (Program, String, String) {
+    let program = find("tempo");
+    let [page, inner, gossip, grpc, http] = addresses();
+    let mut tempo = Program::start("tempo", &program, |command, folder| {
+        command
+            .args(["-target=all", "-config.expand-env=true"])
+            .arg(format!("-config.file={}", config("tempo.yaml").display()));
+        let ports = [
+            ("TEMPO_HTTP_PORT", port(&page)),
+            ("TEMPO_GRPC_PORT", port(&inner)),
+            ("TEMPO_GOSSIP_PORT", port(&gossip)),
+        ];
+        variables(command, ports);
+        variables(command, [("TEMPO_OTLP_GRPC", &grpc), ("TEMPO_OTLP_HTTP", &http)]);
+        command.env("TEMPO_DATA", folder);
+    });
+    tempo.ready(&page, "/ready");
+    (tempo, page, format!("http://{grpc}"))
+}
+
+/// A collector that keeps that share of what went well, and where it takes traces by gRPC.
+pub(crate) fn otelcol(files: &[&str], share: &str, zipkin: Option<&str>) -> (Program, String) {
+    let [grpc, http] = addresses();
+    let collector = Program::start("otelcol", &find("otelcol"), |command, folder| {
+        for file in files {
+            command.arg("--config").arg(config(file));
+        }
+        variables(command, [("OTELCOL_OTLP_GRPC", &grpc), ("OTELCOL_OTLP_HTTP", &http)]);
+        command.env("OTELCOL_FILE", folder.join("traces.jsonl"));
+        variables(command, [("OTELCOL_DECISION_WAIT", "2s"), ("OTELCOL_SHARE", share)]);
+        variables(
+            command,
+            zipkin.map(|address| ("ZIPKIN_SPANS", format!("http://{address}/api/v2/spans"))),
+        );
+    });
+    poll("the collector to listen", || std::net::TcpStream::connect(&grpc).ok());
+    (collector, format!("http://{grpc}"))
+}

@@ -1,0 +1,20 @@
+//! Helpers shared by all test binaries.
+
+#![allow(dead_code, unreachable_pub, reason = "each test binary uses only some of them")]
+
+#[cfg(feature = "_test-deps")]
+pub(crate) mod authority;
+#[cfg(feature = "_test-deps")]
+pub(crate) mod backends;
+pub(crate) mod bench;
+pub(crate) mod brake;
+pub(crate) mod browser;
+pub(crate) mod electors;
+pub(crate) mod log;
+pub(crate) mod ports;
+#[cfg(feature = "grpc")]
+pub(crate) mod probe;
+pub(crate) mod process;
+#[cfg(feature = "trace")]
+pub(crate) mod samples;
+pub(crate) mod waiting;

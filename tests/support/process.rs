@@ -1,0 +1,64 @@
+//! Child processes: outside programs, and this test binary started again.
+
+use std::env;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// Set in a child, to the name of the test that it runs.
+const CHILD: &str = "HUSTINGS_TEST_CHILD";
+
+/// The path of an outside program. Fails the test if it is missing.
+pub(crate) fn find(name: &str) -> PathBuf {
+    find_any(&[name])
+}
+
+/// The same for a program that has several names.
+pub(crate) fn find_any(names: &[&str]) -> PathBuf {
+    let path = env::var_os("PATH").unwrap_or_default();
+    let find = |name| env::split_paths(&path).map(|dir| dir.join(name)).find(|file| file.is_file());
+    names.iter().find_map(find).unwrap_or_else(|| {
+        panic!("{} is not on PATH: install it (see tests/README.md)", names.join(" or "))
+    })
+}
+
+/// Whether this process was started by [`child`] to run the current test.
+pub(crate) fn is_child() -> bool {
+    env::var(CHILD).is_ok_and(|test| test == current_test())
+}
+
+/// A command that runs the current test again, with [`is_child`] true.
+pub(crate) fn child() -> Command {
+    child_running(&this_binary(), &[], &current_test())
+}
+
+/// A command that runs one test of `binary` as a child. `arguments` come first on its command line,
+/// where the harness takes them for names of further tests.
+pub(crate) fn child_running(binary: &Path, arguments: &[&str], test: &str) -> Command {
+    let mut command = Command::new(binary);
+    command.args(arguments).args([test, "--exact", "--include-ignored", "--nocapture", "--quiet"]);
+    command.env(CHILD, test);
+    command
+}
+
+/// Isolates a test that needs global state, such as a subscriber or a provider, to itself.
+///
+/// Runs the current test in a child, fails if that fails, and returns true. Returns false in the child.
+#[must_use]
+pub(crate) fn passed_in_child() -> bool {
+    if is_child() {
+        return false;
+    }
+    let output = child().output().expect("the test binary starts");
+    let [out, err] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    assert!(output.status.success() && out.contains("ok. 1 passed"), "{out}{err}");
+    true
+}
+
+pub(crate) fn this_binary() -> PathBuf {
+    env::current_exe().expect("the path of this test binary")
+}
+
+/// The harness names each test's thread after the test.
+pub(crate) fn current_test() -> String {
+    std::thread::current().name().expect("called on the test's thread").to_owned()
+}

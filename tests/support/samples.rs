@@ -1,0 +1,41 @@
+//! The samples, which are compressed.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use flate2::read::GzDecoder;
+use hustings::trace::{Flaw, Reader, Record};
+
+pub(crate) const JOURNALS: &[&str] = &["a.journal.gz", "b.journal.gz", "c.journal.gz"];
+/// Each holds all spans of the run.
+pub(crate) const SPANS: &[&str] =
+    &["otlp.jsonl.gz", "jaeger.json.gz", "tempo-v1.jsonl.gz", "tempo-v2.jsonl.gz"];
+
+pub(crate) fn path(file: &str) -> PathBuf {
+    // The benchmarks read them too, from a package further down.
+    let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
+    let samples = above.map(|dir| dir.join("tests/trace/samples")).find(|dir| dir.is_dir());
+    samples.expect("tests/trace/samples").join(file)
+}
+
+/// Reads samples as they are.
+pub(crate) fn read(files: &[&str]) -> (Vec<Record>, Vec<Flaw>) {
+    let (mut records, mut flaws) = (Vec::new(), Vec::new());
+    let mut reader = Reader::new();
+    for file in files {
+        reader.read_file(path(file), &mut |read| match read {
+            Ok(record) => records.push(record),
+            Err(flaw) => flaws.push(flaw),
+        });
+    }
+    (records, flaws)
+}
+
+/// The text of a sample.
+pub(crate) fn plain(file: &str) -> String {
+    let mut text = String::new();
+    let file = File::open(path(file)).expect("a sample");
+    GzDecoder::new(file).read_to_string(&mut text).expect("text");
+    text
+}

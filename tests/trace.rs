@@ -1,0 +1,15 @@
+//! Recorded traces: reading, checking, explaining and rendering.
+
+mod support;
+
+mod trace {
+    mod agents;
+    #[cfg(feature = "sim")]
+    mod causes;
+    mod check;
+    mod clocks;
+    mod explain;
+    mod impasse;
+    mod readers;
+    mod render;
+}

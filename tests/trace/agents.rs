@@ -1,0 +1,165 @@
+//! A request's way through a group of agents, by what `examples/agents` has exported to Jaeger: one
+//! task whose leader was killed, and one without trouble.
+
+use std::time::Duration;
+
+use hustings::trace::Reader;
+use hustings::trace::agents::{Act, Costs, Graph, Kind, requests};
+
+use crate::support::samples;
+
+fn acts(times: usize) -> Vec<Act> {
+    let mut reader = Reader::new().with_acts();
+    for _ in 0..times {
+        let mut none = |read: Result<_, _>| drop(read.expect("it can be read"));
+        reader.read_file(samples::path("delegation.json.gz"), &mut none);
+    }
+    reader.take_acts()
+}
+
+#[test]
+fn a_request_is_told_from_its_beginning_to_its_end() {
+    let found = requests(&acts(1));
+    assert_eq!(found.iter().map(|request| request.resumed).collect::<Vec<_>>(), [1, 0]);
+    let told = found[0].to_string();
+    let steps: Vec<&str> =
+        told.lines().filter_map(|line| line.split_once(" ms  ")).map(|(_, step)| step).collect();
+    let expected = [
+        "the request is taken down",
+        "gives research to researcher (elected in T",
+        "nobody goes on for ",
+        "researcher works for ",
+        "researcher asks the model small: ",
+        "goes on for orchestrator-",
+        "gives research to researcher (elected in T",
+        "researcher works for ",
+        "gives write to writer (elected in T",
+        "writer works for ",
+        "writer asks the model small: ",
+        "reports: done (elected in T",
+    ];
+    assert_eq!(steps.len(), expected.len(), "{told}");
+    for part in expected {
+        assert!(steps.iter().any(|step| step.contains(part)), "{part}: {told}");
+    }
+    assert!(
+        told.contains("another leader went on with it")
+            && told.contains("1910 tokens, 0.000880 EUR"),
+        "{told}"
+    );
+    assert!(found[0].waited > Duration::from_millis(100) && found[0].worked < found[0].waited);
+    assert_eq!(found[1].waited, Duration::ZERO);
+}
+
+/// Jaeger leaves out what a link says, and the span repeats it.
+#[test]
+fn what_led_to_an_act_is_known_from_every_format() {
+    let mut otlp = Reader::new().with_acts();
+    let mut none = |read: Result<_, _>| drop(read.expect("it can be read"));
+    otlp.read_file(samples::path("agents.jsonl.gz"), &mut none);
+    for acts in [acts(1), otlp.take_acts()] {
+        let awards = acts.iter().filter(|act| act.kind == Kind::Awarded);
+        assert!(awards.clone().count() > 1);
+        for act in awards {
+            let relations: Vec<&str> = act.links.iter().map(|link| &*link.relation).collect();
+            assert_eq!(relations, ["authorized_by"], "{act:?}");
+            assert!(act.links[0].trace != act.trace && act.links[0].id != 0);
+        }
+    }
+}
+
+/// A backend gives a trace once for each of its services.
+#[test]
+fn what_is_told_twice_is_counted_once() {
+    assert_eq!(acts(2), acts(1));
+    let costs = Costs::of(&acts(2));
+    assert_eq!(costs.tokens(), [2 * 1680, 2 * 230]);
+    assert_eq!(costs.rows.iter().map(|row| row.cost.calls).sum::<u64>(), 4);
+    assert!(costs.rows.iter().all(|row| row.agent.is_some() && row.election.is_some()));
+}
+
+#[test]
+fn the_graph_shows_who_led_and_what_all_depend_on() {
+    let graph = Graph::of(&acts(1));
+    let leaders = graph.nodes.iter().filter(|(_, node)| node.led > 0);
+    assert!(
+        leaders.clone().count() >= 2
+            && leaders.clone().all(|(name, _)| name.starts_with("orchestrator-"))
+    );
+    assert!(
+        graph
+            .edges
+            .keys()
+            .any(|(from, to)| from.starts_with("orchestrator-") && *to == "researcher")
+    );
+    assert!(graph.single_points().any(|name| *name == "small"));
+    let (mermaid, dot) = (graph.mermaid(), graph.dot());
+    assert!(
+        mermaid.contains("([\"small\"])")
+            && dot.contains("\"small\" [label=\"small\" shape=ellipse]")
+    );
+}
+
+/// Boxes that do not meet, each arrow to its end, and the findings with their evidence.
+#[test]
+fn the_graph_is_drawn_as_a_picture() {
+    let graph = Graph::of(&acts(1));
+    let leader = graph.leader.as_ref().expect("a leader");
+    assert!(graph.nodes[leader].led > 0);
+    let svg = graph.svg();
+    let boxes: Vec<[f64; 4]> =
+        svg.lines().filter(|line| line.contains("class=\"box")).map(place).collect();
+    assert_eq!(boxes.len(), graph.nodes.len());
+    for (at, [x, y, width, height]) in boxes.iter().enumerate() {
+        for [left, top, wide, high] in &boxes[at + 1..] {
+            let apart =
+                x + width < *left || left + wide < *x || y + height < *top || top + high < *y;
+            assert!(apart, "two boxes meet: {svg}");
+        }
+    }
+    assert_eq!(svg.matches("class=\"way").count(), 2 * graph.edges.len(), "a line and its tip");
+    assert!(svg.contains("class=\"box leads\"") && svg.contains("99 % within"));
+    let findings = graph.findings();
+    assert!(
+        findings.len() == 2 && findings.iter().all(|finding| svg.contains(finding)),
+        "{findings:?}"
+    );
+}
+
+/// x, y, width and height.
+fn place(line: &str) -> [f64; 4] {
+    ["x", "y", "width", "height"].map(|key| {
+        let (_, value) = line.split_once(&format!(" {key}=\"")).expect(key);
+        value.split('"').next().and_then(|value| value.parse().ok()).expect(key)
+    })
+}
+
+/// Whatever a trace says: a name that would break a diagram, spans in a circle, numbers without bounds.
+#[test]
+fn a_hostile_trace_is_only_a_strange_one() {
+    let span = |id: u64, parent: u64, name: &str, tags: &str| {
+        format!(
+            r#"{{"operationName":"{name}","traceID":"ab","spanID":"{id:x}","startTime":{id},"duration":18446744073709,
+                "references":[{{"refType":"CHILD_OF","spanID":"{parent:x}"}}],"tags":[{tags}]}}"#
+        )
+    };
+    let tag = |key: &str, value: &str| format!(r#"{{"key":"{key}","value":{value}}}"#);
+    let model = [
+        tag("gen_ai.request.model", r#""a\"]; <script>""#),
+        tag("gen_ai.usage.input_tokens", "18446744073709551615"),
+        tag("gen_ai.usage.output_tokens", "18446744073709551615"),
+        tag("agent.cost.amount", "-1e308"),
+        tag("agent.cost.currency", r#""""#),
+    ];
+    let spans = [span(1, 2, "chat x", &model.join(",")), span(2, 1, "chat x", &model.join(","))];
+    let text = format!(r#"{{"data":[{{"spans":[{}]}}]}}"#, spans.join(",")).replace('\n', "");
+    let mut reader = Reader::new().with_acts();
+    reader.read("hostile", text.as_bytes(), &mut |read| drop(read.expect("it can be read")));
+    let acts = reader.take_acts();
+    assert_eq!(acts.iter().map(|act| act.kind).collect::<Vec<_>>(), [Kind::Model, Kind::Model]);
+    assert!(requests(&acts)[0].to_string().contains("tokens"));
+    let graph = Graph::of(&acts);
+    assert!(!graph.svg().contains("<script"));
+    assert!(!graph.mermaid().contains("a\"]") && graph.dot().contains("a\\\"]"));
+    assert!(graph.bottleneck().is_none() && Costs::of(&acts).total().len() == 1);
+}

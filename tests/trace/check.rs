@@ -1,0 +1,311 @@
+//! The checker against the run that the samples are of, and against what was made of it on purpose.
+
+use hustings::trace::{Checker, Format, Judgement, Outcome, Overall, Reader, Report, Verdict};
+use serde_json::{Value, json};
+
+use crate::support::samples::{JOURNALS, SPANS, path, plain};
+
+/// The lines of the three journals.
+type Journals = Vec<Vec<Value>>;
+
+fn journals() -> Journals {
+    let lines = |file: &&str| {
+        plain(file).lines().map(|line| serde_json::from_str(line).expect("JSON")).collect()
+    };
+    JOURNALS.iter().map(lines).collect()
+}
+
+fn judge(journals: &Journals) -> Report {
+    let (mut reader, mut checker) = (Reader::new(), Checker::new());
+    for (name, lines) in ["a", "b", "c"].iter().zip(journals) {
+        let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
+        reader.read(name, text.as_bytes(), &mut |read| checker.add(&read.expect("a record")));
+    }
+    checker.finish().remove(0)
+}
+
+fn judgement<'r>(report: &'r Report, rule: &str) -> &'r Judgement {
+    report.judgements.iter().find(|judgement| judgement.rule == rule).expect("a rule")
+}
+
+fn violated(report: &Report) -> Vec<&'static str> {
+    let violated = |judgement: &&Judgement| matches!(judgement.verdict, Verdict::Violated { .. });
+    report.judgements.iter().filter(violated).map(|judgement| judgement.rule).collect()
+}
+
+/// The events of that kind and term, in a journal.
+fn events<'j>(
+    journal: &'j mut [Value],
+    kind: &'static str,
+    term: u64,
+) -> impl Iterator<Item = &'j mut Value> {
+    journal
+        .iter_mut()
+        .filter_map(|line| line.get_mut("event"))
+        .filter(move |event| event["kind"]["event"] == kind && event["term"] == term)
+}
+
+#[test]
+fn a_real_run_holds_in_every_format() {
+    let journals = Outcome::of_files(JOURNALS.iter().map(|file| path(file)));
+    assert_eq!(journals.overall(true), Overall::Holds, "{journals}");
+    for format in SPANS {
+        let outcome = Outcome::of_files([path(format)]);
+        assert_eq!(outcome.overall(false), Overall::Holds, "{format}\n{outcome}");
+        // Spans do not tell everything.
+        assert_eq!(outcome.overall(true), Overall::Unprovable, "{format}\n{outcome}");
+    }
+    let mixed = Outcome::of_files(JOURNALS.iter().chain(SPANS).map(|file| path(file)));
+    assert_eq!(mixed.overall(true), Overall::Holds, "{mixed}");
+    hustings::assert_trace_holds!(path("otlp.jsonl.gz"));
+}
+
+/// Moves the wall clock of a node.
+fn shift(value: &mut Value, seconds: i64) {
+    match value {
+        Value::Array(items) => items.iter_mut().for_each(|item| shift(item, seconds)),
+        Value::Object(fields) => {
+            for (name, value) in fields.iter_mut() {
+                let time = value.as_str().and_then(|text| text.parse::<i64>().ok());
+                match time.filter(|_| name.ends_with("UnixNano")) {
+                    Some(time) => *value = json!((time + seconds * 1_000_000_000).to_string()),
+                    None => shift(value, seconds),
+                }
+            }
+        }
+        _ => {}
+    }
+}
+
+#[test]
+fn clocks_apart_change_no_verdict() {
+    for seconds in [-7, 7, 3600] {
+        let mut text = String::new();
+        for line in plain("otlp.jsonl.gz").lines() {
+            let mut line: Value = serde_json::from_str(line).expect("JSON");
+            for resource in line["resourceSpans"].as_array_mut().expect("spans") {
+                let of = resource["resource"]["attributes"].to_string();
+                if of.contains("\"demo/c\"") {
+                    shift(resource, seconds);
+                }
+            }
+            text += &format!("{line}\n");
+        }
+        let (mut reader, mut checker) = (Reader::new(), Checker::new());
+        reader.read("spans", text.as_bytes(), &mut |read| checker.add(&read.expect("a record")));
+        let report = checker.finish().remove(0);
+        let all_hold = report
+            .judgements
+            .iter()
+            .all(|judgement| matches!(judgement.verdict, Verdict::Holds | Verdict::Untold));
+        assert!(all_hold, "{seconds} s\n{report}");
+    }
+}
+
+#[test]
+fn a_second_vote_is_found_and_both_are_shown() {
+    let mut journals = journals();
+    let last = journals[2].last().expect("a line")["event"]["sequence"].as_u64().expect("a number");
+    let vote = events(&mut journals[2], "request_answered", 3)
+        .find(|event| event["kind"]["kind"] == "request_vote");
+    let mut vote = vote.expect("c voted in T3").clone();
+    vote["sequence"] = json!(last + 1);
+    vote["kind"]["to"] = json!("a");
+    journals[2].push(json!({ "v": 2, "event": vote }));
+    let report = judge(&journals);
+    assert_eq!(violated(&report), ["S2"], "{report}");
+    let told = report.to_string();
+    assert!(told.contains("c voted for") && told.contains("equivocation"), "{told}");
+    assert!(told.contains(&format!("c:{}", journals[2].len())), "{told}");
+}
+
+#[test]
+fn a_second_leader_is_found() {
+    let mut journals = journals();
+    let elected = events(&mut journals[1], "elected", 3).next().expect("b led T3").clone();
+    let newest = journals[0].last().expect("a line")["event"].clone();
+    let event = json!({
+        "at": newest["at"], "sequence": newest["sequence"].as_u64().expect("a number") + 1,
+        "who": newest["who"], "term": 3, "role": "leader", "leader": "a", "voted_for": newest["voted_for"],
+        "kind": elected["kind"],
+    });
+    journals[0].push(json!({ "v": 2, "event": event }));
+    let report = judge(&journals);
+    assert!(violated(&report).contains(&"S1"), "{report}");
+    assert!(violated(&report).contains(&"S2"), "who leads has voted for itself: {report}");
+}
+
+#[test]
+fn a_leader_without_a_quorum_is_found() {
+    let mut journals = journals();
+    for event in events(&mut journals[1], "reply_received", 3) {
+        event["kind"]["verdict"] = json!({ "Refused": "already_voted" });
+    }
+    let report = judge(&journals);
+    assert_eq!(violated(&report), ["S7"], "{report}");
+    assert!(report.to_string().contains("led T3 with 1 of 2 votes"), "{report}");
+}
+
+#[test]
+fn a_vote_that_left_before_its_write_ended_is_found() {
+    let mut journals = journals();
+    let write = events(&mut journals[2], "persist_started", 3)
+        .find(|event| event["kind"]["causes"].to_string().contains("\"vote\""))
+        .expect("c wrote its vote")["kind"]["write"]
+        .clone();
+    let vote = events(&mut journals[2], "request_answered", 3)
+        .find(|event| event["kind"]["kind"] == "request_vote");
+    let answered = vote.expect("c voted")["sequence"].clone();
+    let ended =
+        events(&mut journals[2], "persist_ended", 3).find(|event| event["kind"]["write"] == write);
+    let ended = ended.expect("it ended")["sequence"].clone();
+    for event in journals[2].iter_mut().filter_map(|line| line.get_mut("event")) {
+        let sequence = &mut event["sequence"];
+        if *sequence == answered {
+            *sequence = ended.clone();
+        } else if *sequence == ended {
+            *sequence = answered.clone();
+        }
+    }
+    let report = judge(&journals);
+    assert_eq!(violated(&report), ["S3"], "{report}");
+}
+
+#[test]
+fn a_lease_that_begins_too_early_is_found() {
+    let mut journals = journals();
+    for event in events(&mut journals[1], "reply_received", 3) {
+        event["kind"]["remainder"] = json!({ "secs": 9, "nanos": 0 });
+    }
+    let report = judge(&journals);
+    assert_eq!(violated(&report), ["E1"], "{report}");
+}
+
+/// Whatever single line is lost: an honest run is never accused, and a violation never acquitted.
+#[test]
+fn missing_lines_make_no_false_verdict() {
+    let honest = journals();
+    let mut guilty = honest.clone();
+    for event in events(&mut guilty[1], "reply_received", 3) {
+        event["kind"]["remainder"] = json!({ "secs": 9, "nanos": 0 });
+    }
+    let (mut lost, mut missed) = (0, 0);
+    for node in 0..3 {
+        // All that b told of its election, and a sample of the rest.
+        let matters =
+            |line: &usize| line % 9 == 1 || honest[node][*line]["event"]["term"] == 3 && node == 1;
+        for line in (0..honest[node].len() - 1).filter(matters) {
+            let without = |journals: &Journals| {
+                let mut journals = journals.clone();
+                journals[node].remove(line);
+                judge(&journals)
+            };
+            let report = without(&honest);
+            assert!(violated(&report).is_empty(), "without {node}:{line}\n{report}");
+            let lacks =
+                |judgement: &Judgement| matches!(judgement.verdict, Verdict::Unprovable { .. });
+            lost += 1;
+            missed += u64::from(report.judgements.iter().any(lacks));
+            let report = without(&guilty);
+            let verdict = &judgement(&report, "E1").verdict;
+            assert!(!matches!(verdict, Verdict::Holds), "without {node}:{line}\n{report}");
+        }
+    }
+    // The last event before a crash may be missing from any journal, and nobody knows.
+    assert!(lost > 60 && missed + 3 >= lost, "{missed} of {lost} lines were missed");
+}
+
+#[test]
+fn who_is_missing_cannot_testify() {
+    let outcome = Outcome::of_files([path("b.journal.gz")]);
+    assert_eq!(outcome.overall(false), Overall::Unprovable, "{outcome}");
+    assert!(outcome.to_string().contains("missing: events of"), "{outcome}");
+    let nothing = Outcome::of_files([path("nowhere.journal")]);
+    assert_eq!(nothing.overall(false), Overall::Unprovable, "{nothing}");
+}
+
+#[test]
+fn the_votes_name_the_leader_of_a_term() {
+    let (mut reader, mut checker) = (Reader::new(), Checker::new());
+    for file in JOURNALS {
+        reader.read_file(path(file), &mut |read| checker.add(&read.expect("a record")));
+    }
+    let ballots = checker.ballots(3).remove(0);
+    assert_eq!((ballots.elected.len(), ballots.voters), (1, Some(3)));
+    let told = ballots.to_string();
+    assert!(told.starts_with("demo/main T3: b leads by 3 of 3 votes\n  a voted for b"), "{told}");
+    assert!(checker.ballots(9).is_empty());
+}
+
+#[test]
+fn programs_are_told_the_same() {
+    let mut journals = journals();
+    for event in events(&mut journals[1], "reply_received", 3) {
+        event["kind"]["verdict"] = json!({ "Refused": "already_voted" });
+    }
+    journals[2].clear();
+    let outcome = Outcome { reports: vec![judge(&journals)], ..Outcome::default() };
+    let written = |format, strict| {
+        let mut out = Vec::new();
+        outcome.write(format, strict, &mut out).expect("memory");
+        String::from_utf8(out).expect("text")
+    };
+    let json: Value = serde_json::from_str(&written(Format::Json, false)).expect("JSON");
+    assert_eq!(json["verdict"], "violated");
+    let rules = json["groups"][0]["rules"].as_array().expect("rules");
+    let s7 = rules.iter().find(|rule| rule["rule"] == "S7").expect("S7");
+    assert_eq!(s7["verdict"], "violated");
+    assert!(s7["proofs"][0]["sources"][0].as_str().is_some_and(|source| source.starts_with("b:")));
+    let junit = written(Format::Junit, false);
+    assert_eq!(junit.matches("<failure").count(), 1, "{junit}");
+    assert!(junit.contains("<skipped message=\"unprovable\">"), "{junit}");
+    assert_eq!(junit.matches("<testcase").count(), rules.len());
+    assert!(written(Format::Junit, true).matches("<failure").count() > 1);
+    let github = written(Format::Github, false);
+    assert!(github.contains("::error file=b,line="), "{github}");
+    assert!(github.contains("led T3 with 1 of 2 votes%2C its own included"), "{github}");
+    assert!(written(Format::Text, false).ends_with("\nViolated.\n"));
+}
+
+/// Whoever deletes all data and starts again has another cluster of the same name: its first terms have
+/// other leaders.
+#[test]
+fn a_cluster_that_was_founded_anew_is_another_one() {
+    let swapped = |text: &str| {
+        text.replace("\"a\"", "\"\0\"").replace("\"b\"", "\"a\"").replace("\"\0\"", "\"b\"")
+    };
+    let founded = |text: &str, hash: &str| {
+        let (group, hash) = ("{\"key\":\"raft.group.id\"", hash.to_owned());
+        text.replace(
+            group,
+            &format!(
+                "{{\"key\":\"raft.cluster.hash\",\"value\":{{\"stringValue\":\"{hash}\"}}}},{group}"
+            ),
+        )
+    };
+    let judge = |files: &[(String, String)]| {
+        let mut reader = Reader::new();
+        Outcome::of(|each| {
+            files.iter().for_each(|(name, text)| reader.read(name, text.as_bytes(), each));
+        })
+    };
+    let spans = plain("otlp.jsonl.gz");
+    let same = judge(&[("one".into(), spans.clone()), ("other".into(), swapped(&spans))]);
+    assert_eq!(same.overall(false), Overall::Violated, "nothing tells them apart");
+    let apart = judge(&[
+        ("one".into(), founded(&spans, "1f")),
+        ("other".into(), founded(&swapped(&spans), "2e")),
+    ]);
+    assert_eq!((apart.overall(false), apart.reports.len()), (Overall::Holds, 2), "{apart}");
+
+    let hash = "13634160262433650889";
+    let journals = JOURNALS.iter().flat_map(|file| {
+        let first = plain(file);
+        assert!(first.contains(hash), "the founding of the samples");
+        let other = swapped(&first).replace(hash, "7");
+        [((*file).to_owned(), first), (format!("other {file}"), other)]
+    });
+    let apart = judge(&journals.collect::<Vec<_>>());
+    assert_eq!((apart.overall(true), apart.reports.len()), (Overall::Holds, 2), "{apart}");
+    assert_eq!(&*apart.reports[1].group, "main (founding 0000000000000007)");
+}

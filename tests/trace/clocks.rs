@@ -1,0 +1,72 @@
+//! How far apart clocks are follows from what nodes say to each other.
+
+use hustings::trace::{Clocks, Record};
+
+use crate::support::samples::{JOURNALS, SPANS, read};
+
+fn clocks(records: &[Record]) -> Clocks {
+    let mut clocks = Clocks::new();
+    records.iter().for_each(|record| clocks.add(record));
+    clocks
+}
+
+fn middle(records: &[Record]) -> u64 {
+    let mut walls: Vec<u64> = records.iter().filter_map(|record| record.wall).collect();
+    walls.sort_unstable();
+    walls[walls.len() / 2]
+}
+
+/// In the spans of the samples the clock of b was 2 s ahead.
+#[test]
+fn a_clock_that_is_ahead_is_found_in_every_format() {
+    for format in SPANS {
+        let (records, _) = read(&[format]);
+        let offsets = clocks(&records).at(middle(&records));
+        let (node, offset) = offsets.largest().expect("one is off");
+        assert_eq!(*node, "b", "{format}");
+        let off = offset.ahead - 2_000_000_000;
+        assert!(u128::from(off.unsigned_abs()) <= offset.error.as_nanos(), "{format}: {offset:?}");
+        assert!(offset.error.as_millis() < 50, "{format}: {offset:?}");
+        let corrected = offsets.correct("b", 5_000_000_000).abs_diff(3_000_000_000);
+        assert!(u128::from(corrected) <= offset.error.as_nanos(), "{format}: {corrected}");
+        assert_eq!(offsets.correct("nobody", 7), 7);
+    }
+}
+
+#[test]
+fn clocks_that_agree_are_not_accused() {
+    let (records, _) = read(JOURNALS);
+    let offsets = clocks(&records).at(middle(&records));
+    assert_eq!(offsets.largest(), None);
+    for node in ["a", "b", "c"] {
+        assert!(offsets.of(node).is_some_and(|offset| offset.error.as_millis() < 50), "{node}");
+    }
+}
+
+/// Whoever is asked about a time after the clock was set is told of the clock as it is then.
+#[test]
+fn a_clock_that_was_set_is_off_from_then_on() {
+    let (records, _) = read(JOURNALS);
+    let late: Vec<Record> = records
+        .iter()
+        .map(|record| {
+            let hours = 3_600_000_000_000 * 100;
+            let set = if record.who.node == "c" { 5_000_000_000 } else { 0 };
+            let wall = record.wall.map(|wall| wall + hours + set);
+            let mut record = record.clone();
+            // Another term is another question.
+            if let hustings::trace::Fact::VoteRequested { term, .. }
+            | hustings::trace::Fact::VoteCast { term, .. }
+            | hustings::trace::Fact::VoteCounted { term: Some(term), .. } = &mut record.fact
+            {
+                *term += 100;
+            }
+            Record { wall, term: record.term.map(|term| term + 100), ..record }
+        })
+        .collect();
+    let mut clocks = clocks(&records);
+    late.iter().for_each(|record| clocks.add(record));
+    let at = |wall| clocks.at(wall).of("c").expect("known").ahead / 100_000_000;
+    let (before, after) = (at(middle(&records)), at(middle(&late)));
+    assert_eq!((before, after), (0, 50));
+}

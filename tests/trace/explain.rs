@@ -1,0 +1,249 @@
+//! A run of which everything is known is explained as it was, from every format.
+//!
+//! c was elected and killed, a followed, c came back, and a handed over to b.
+
+use std::path::Path;
+use std::time::Duration;
+
+use hustings::trace::agents::{Act, Kind, TaskStats, requests};
+use hustings::trace::explain::{
+    Cause, Histories, History, Moment, Objective, Stats, Wanted, eras, explain, spoken, states,
+    stats,
+};
+use hustings::trace::{Reader, Role};
+
+use crate::support::samples;
+use crate::support::samples::{JOURNALS, SPANS, read};
+
+fn history(files: &[&str]) -> History {
+    let mut histories = Histories::default();
+    read(files).0.into_iter().for_each(|record| histories.add(record));
+    let mut histories = histories.finish();
+    assert_eq!(histories.len(), 1);
+    histories.remove(0)
+}
+
+fn formats() -> impl Iterator<Item = &'static [&'static str]> {
+    std::iter::once(JOURNALS).chain(SPANS.iter().map(std::slice::from_ref))
+}
+
+#[test]
+fn every_format_tells_the_same_causes() {
+    for files in formats() {
+        let history = history(files);
+        let explained = |wanted| explain(&history, wanted).expect("an incident");
+        let crash = explained(Wanted::Newest);
+        assert_eq!(crash.cause.cause, Cause::Crash, "{files:?}\n{crash}");
+        assert_eq!(crash.cause.about[0], "c", "{files:?}\n{crash}");
+        let by_term = explained(Wanted::Term(2));
+        assert_eq!(by_term.from, crash.from, "{files:?}");
+        let lasted = crash.lasted().expect("a new leader");
+        assert!(lasted < Duration::from_secs(1), "{files:?}: {lasted:?}");
+        let planned = explained(Wanted::Term(3));
+        assert_eq!(planned.cause.cause, Cause::Planned, "{files:?}\n{planned}");
+        if files == JOURNALS {
+            let guide = include_str!("../../src/guide/forensics.md");
+            assert!(guide.contains(&crash.brief()), "the guide says otherwise:\n{}", crash.brief());
+        }
+        assert_eq!(explained(Wanted::Term(1)).cause.cause, Cause::ColdStart, "{files:?}");
+        assert!(explain(&history, Wanted::Term(99)).is_err());
+    }
+}
+
+/// A trace that is in the files leads to its incident, another one nowhere.
+#[test]
+fn a_trace_leads_to_its_incident() {
+    let (records, _) = read(&["otlp.jsonl.gz"]);
+    let elected = records.iter().find(|record| {
+        record.term == Some(2) && matches!(record.fact, hustings::trace::Fact::Elected { .. })
+    });
+    let (trace, _) = elected.expect("an election").source.span.expect("a span");
+    let history = history(&["otlp.jsonl.gz"]);
+    let explained = explain(&history, Wanted::Trace(trace)).expect("an incident");
+    assert_eq!(explained.cause.cause, Cause::Crash);
+    assert!(explain(&history, Wanted::Trace(7)).expect_err("no such trace").contains("no trace"));
+}
+
+/// Who reads both a journal and its spans counts nothing twice.
+#[test]
+fn what_is_told_twice_counts_once() {
+    let once = stats(&history(JOURNALS));
+    let mixed: Vec<&str> = JOURNALS.iter().chain(SPANS).chain(JOURNALS).copied().collect();
+    let twice = stats(&history(&mixed));
+    assert_eq!((once.changes, &once.outcomes), (twice.changes, &twice.outcomes));
+    assert_eq!(once.votes, twice.votes);
+    assert_eq!(once.time_to_election.len(), twice.time_to_election.len());
+}
+
+#[test]
+fn each_term_has_its_leader_and_its_end() {
+    for files in formats() {
+        let eras = eras(&history(files));
+        let told: Vec<String> = eras
+            .iter()
+            .map(|era| format!("T{} {}: {}", era.term, era.leader, era.ending()))
+            .collect();
+        assert_eq!(told[..2], ["T1 c: its process was gone", "T2 a: transferred"], "{files:?}");
+        assert!(told[2].starts_with("T3 b: "), "{files:?}: {told:?}");
+        let in_order =
+            eras.windows(2).all(|pair| pair[0].until.is_some_and(|end| end <= pair[1].since));
+        assert!(in_order, "{files:?}: {eras:#?}");
+    }
+}
+
+#[test]
+fn the_state_at_a_moment_is_that_of_each_member() {
+    let history = history(JOURNALS);
+    let second = eras(&history).swap_remove(1);
+    let at = second.established.expect("established").after(Duration::from_millis(100));
+    let roles = |at| -> Vec<String> {
+        let states = states(&history, at);
+        states
+            .iter()
+            .map(|state| format!("{} {:?} {}", state.node, state.role, state.is_gone))
+            .collect()
+    };
+    let (leads, follows) = (Some(Role::Leader), Some(Role::Follower));
+    let expected =
+        [format!("a {leads:?} false"), format!("b {follows:?} false"), format!("c {leads:?} true")];
+    assert_eq!(roles(at), expected, "c is gone, and leads no more");
+    assert_eq!(states(&history, Moment(1)), []);
+}
+
+#[test]
+fn objectives_are_judged() {
+    let text = "# ours\n[failover]\nleaderless = \"2.5s\" # each\nshare = 0.99\n\n[fast]\nleaderless = \"1ms\"\n\n\
+                [up]\navailability = \"leader\"\nshare = 0.5\n";
+    let stats = stats(&history(JOURNALS));
+    let judged = Objective::parse(text).expect("objectives");
+    let judged: Vec<_> = judged.iter().map(|objective| objective.judge(&stats)).collect();
+    let met: Vec<bool> = judged.iter().map(|judged| judged.is_met).collect();
+    assert_eq!(met, [true, false, true], "{judged:#?}");
+    assert!(judged[1].budget_used > 1.0 && judged[2].budget_used < 1.0, "{judged:#?}");
+}
+
+/// Of the tasks in `agents.jsonl.gz`: four done, one without an end; two met a change of leader.
+fn stats_of_tasks(change: impl FnOnce(&mut Vec<Act>)) -> Stats {
+    let mut reader = Reader::new().with_acts();
+    reader.read_file(samples::path("agents.jsonl.gz"), &mut |read| drop(read.expect("a record")));
+    let mut acts = reader.take_acts();
+    change(&mut acts);
+    let (mut stats, requests) = (stats(&history(&["agents.jsonl.gz"])), requests(&acts));
+    stats.tasks = TaskStats::of(&requests.iter().collect::<Vec<_>>());
+    stats
+}
+
+fn judged(objective: &str, stats: &Stats) -> (bool, String) {
+    let objectives = Objective::parse(&format!("[tasks]\n{objective}")).expect("an objective");
+    let judged = objectives[0].judge(stats);
+    (judged.is_met, judged.told)
+}
+
+#[test]
+fn objectives_of_tasks_are_judged() {
+    let stats = stats_of_tasks(|_| {});
+    assert_eq!((stats.tasks.count(), stats.tasks.time_to_resume.len()), (5, 2));
+    for (objective, is_met, told) in [
+        ("outcome = \"done\"", true, "4 of 4 tasks done; of 1 more no end is told, 100 %"),
+        ("outcome = \"booked\"\nshare = 0.5", false, "0 of 4 tasks booked, 4 done;"),
+        ("task_duration = \"1s\"", true, "4 of 4 within 1.00 s"),
+        ("task_duration = \"500ms\"\nshare = 0.9", false, "2 of 4 within 500 ms"),
+        ("time_to_resume = \"1s\"", true, "2 of 2 within 1.00 s"),
+        ("time_to_resume = \"1ms\"", false, "0 of 2 within 1.0 ms"),
+        ("overhead = \"10%\"", false, "0 of 4 within 10 % overhead"),
+        ("tokens = \"1909\"", false, "0 of 4 within 1909 tokens"),
+        ("tokens = \"1910\"", true, "4 of 4 within 1910 tokens"),
+        ("cost = \"0.001 EUR\"", true, "4 of 4 within 0.001 EUR"),
+        ("cost = \"0.0008 EUR\"", false, "0 of 4 within 0.0008 EUR"),
+        ("cost = \"0.001 USD\"", true, "nothing was measured in USD"),
+    ] {
+        let (met, said) = judged(objective, &stats);
+        assert!(met == is_met && said.starts_with(told), "{objective}: {said}");
+    }
+}
+
+/// A task that its leader has forgotten is no task whose leader died before it could report.
+#[test]
+fn a_task_is_stuck_only_if_its_leader_lived_on() {
+    let all = stats_of_tasks(|_| {});
+    assert_eq!((all.tasks.stuck, all.tasks.untold), (0, 1));
+    // The last report is missing, and the same leader reports another task a minute later.
+    let without_report = |another_took: u64| {
+        stats_of_tasks(|acts| {
+            let last =
+                acts.iter().filter(|act| act.kind == Kind::Reported).max_by_key(|act| act.end);
+            let last = last.cloned().expect("a report");
+            acts.retain(|act| act.id != last.id);
+            let end = last.end + 60_000_000_000;
+            acts.push(Act { trace: 1, start: end - another_took, end, ..last });
+        })
+    };
+    let slow = without_report(70_000_000_000);
+    assert_eq!(slow.tasks.stuck, 0, "another one took longer, and so may this one");
+    let stuck = without_report(1_000_000);
+    assert_eq!(stuck.tasks.stuck, 1);
+    assert!(!judged("outcome = \"done\"", &stuck).0);
+}
+
+#[test]
+fn a_wrong_objective_is_named_with_its_line() {
+    let error = |text: &str| Objective::parse(text).expect_err("wrong");
+    assert!(error("[a]\nleaderless = 3").starts_with("line 2: expected a text in quotes"));
+    assert!(error("[a]\nlatency = \"3s\"").starts_with("line 2: expected leaderless"));
+    assert!(error("[a]\nleaderless = \"3 parsecs\"").starts_with("line 2: expected a duration"));
+    assert!(error("[a]\navailability = \"all\"").starts_with("line 2: expected \"leader\""));
+    assert!(error("[a]\nshare = 99").starts_with("line 2: expected a share"));
+    assert!(error("leaderless = \"1s\"").starts_with("line 1: expected [name]"));
+    for (wrong, right) in [
+        ("cost = \"0.01\"", "a price such as \"0.01 EUR\""),
+        ("cost = \"-1 EUR\"", "a price"),
+        ("overhead = \"0.3\"", "a part such as \"80%\""),
+        ("tokens = \"many\"", "a number such as \"2000\""),
+        ("task_duration = \"2\"", "a duration such as"),
+        ("outcome = \"\"", "how tasks end"),
+    ] {
+        let told = error(&format!("[a]\n{wrong}"));
+        assert!(told.starts_with(&format!("line 2: expected {right}")), "{told}");
+    }
+    assert!(error("[a]").contains("[a] says nothing") && error("").contains("no objective"));
+}
+
+#[test]
+fn times_are_read_as_they_are_written() {
+    let newest = Moment::parse("2026-12-20T11:13:58.853Z", Moment(0)).expect("a time");
+    assert_eq!(newest.to_string(), "2026-12-20 11:13:58.853");
+    let read = |text| Moment::parse(text, newest).map(|moment| moment.to_string());
+    assert_eq!(read("11:13").as_deref(), Ok("2026-12-20 11:13:00.000"));
+    assert_eq!(read("23:59:59").as_deref(), Ok("2026-12-19 23:59:59.000"), "the nearest");
+    assert_eq!(read("2024-02-29 00:00").as_deref(), Ok("2024-02-29 00:00:00.000"));
+    for wrong in ["", "25:00", "2025-13-01 00:00", "11:60", "11:13:-1", "11:13:1e1", "yesterday"] {
+        assert!(read(wrong).is_err_and(|error| error.contains("is no time")), "{wrong}");
+    }
+    let spoken = [2.44, 27.0, 6100.0, 223_000.0, 7_380_000.0]
+        .map(|millis| spoken(Duration::from_secs_f64(millis / 1000.0)));
+    assert_eq!(spoken, ["2.4 ms", "27 ms", "6.10 s", "3 min 43 s", "2 h 3 min"]);
+}
+
+/// Whoever is woken by an alert finds its causes in the guide, and each alert is one of the rules.
+#[test]
+fn the_causes_of_the_guide_lead_to_alerts_that_exist() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let text = |file: &str| std::fs::read_to_string(root.join(file)).expect("a page");
+    let (guide, rules) = (text("src/guide/forensics.md"), text("examples/backends/rules.yaml"));
+    let (_, table) = guide.split_once("# Causes").expect("its causes");
+    let (table, _) = table.split_once("\n# ").expect("another part");
+    let quoted = |text: &str| -> Vec<String> {
+        text.split('`').skip(1).step_by(2).map(str::to_owned).collect()
+    };
+    let mut alerts = 0;
+    for row in table.lines().filter(|line| line.starts_with("| `")) {
+        let cells: Vec<&str> = row.split('|').collect();
+        let [_, causes, _, said, _] = cells[..] else { panic!("three cells: {row}") };
+        assert!(!quoted(causes).is_empty());
+        for alert in quoted(said) {
+            assert!(rules.contains(&format!("- alert: {alert}\n")), "{alert} is no rule");
+            alerts += 1;
+        }
+    }
+    assert!(alerts > 8, "the table is read");
+}

@@ -1,0 +1,265 @@
+//! What was exported is read back, whatever it went through.
+//!
+//! The samples are one run of three members, of which b's wall clock was 2 s ahead: c was elected
+//! and killed, a followed, c came back, and a handed over to b. Their journals, and their spans as
+//! the collector's file has them, and as the APIs of Jaeger and Tempo answered.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use hustings::trace::{Ballot, Checker, Fact, Flaw, LogId, Reader, Record};
+
+use crate::support::samples::{JOURNALS, SPANS, plain, read};
+
+/// Reads a text.
+fn read_text(text: &[u8]) -> (Vec<Record>, Vec<Flaw>) {
+    let (mut records, mut flaws) = (Vec::new(), Vec::new());
+    Reader::new().read("text", text, &mut |read| match read {
+        Ok(record) => records.push(record),
+        Err(flaw) => flaws.push(flaw),
+    });
+    (records, flaws)
+}
+
+/// Who was elected in each term.
+fn leaders(records: &[Record]) -> BTreeMap<u64, String> {
+    let elected = records.iter().filter(|record| matches!(record.fact, Fact::Elected { .. }));
+    elected.map(|record| (record.term.expect("a term"), record.who.to_string())).collect()
+}
+
+/// Who granted whom a vote, in which term, on which log entry.
+fn votes(records: &[Record]) -> Vec<(u64, String, String, Option<LogId>)> {
+    let vote = |record: &Record| match &record.fact {
+        Fact::VoteCast { ballot: Ballot::Vote, candidate, term, granted: true, last, .. } => {
+            Some((*term, record.who.to_string(), candidate.to_string(), *last))
+        }
+        _ => None,
+    };
+    let mut votes: Vec<_> = records.iter().filter_map(vote).collect();
+    votes.sort();
+    votes
+}
+
+#[test]
+fn each_format_tells_the_same_elections() {
+    let (journals, flaws) = read(JOURNALS);
+    assert_eq!(flaws, []);
+    let expected = [(1, "c#1"), (2, "a#1"), (3, "b#1")].map(|(term, who)| (term, who.to_owned()));
+    assert_eq!(leaders(&journals), BTreeMap::from(expected));
+    assert_eq!(votes(&journals).len(), 4);
+    for format in SPANS {
+        let (spans, flaws) = read(&[format]);
+        assert_eq!(flaws, [], "{format}");
+        assert_eq!(leaders(&spans), leaders(&journals), "{format}");
+        assert_eq!(votes(&spans), votes(&journals), "{format}");
+    }
+}
+
+/// Everything but the place, the order and parts of a microsecond.
+fn essence(records: &[Record]) -> Vec<String> {
+    let text = |record: &Record| {
+        let wall = record.wall.expect("a time") / 1_000_000;
+        let Record { who, sequence, term, fact, .. } = record;
+        let fact = match fact {
+            // Durations are taken from times, which have no more than microseconds in Jaeger.
+            Fact::VoteCast { candidate, granted, .. } => format!("{candidate} {granted}"),
+            Fact::PersistEnded { write, .. } => format!("write {write}"),
+            other => format!("{other:?}"),
+        };
+        format!("{wall} {who} {sequence:?} {term:?} {fact}")
+    };
+    let mut all: Vec<String> = records.iter().map(text).collect();
+    all.sort();
+    all
+}
+
+#[test]
+fn backends_lose_nothing_that_is_read() {
+    let (expected, _) = read(&["otlp.jsonl.gz"]);
+    assert!(expected.len() > 200);
+    for format in SPANS {
+        let (records, _) = read(&[format]);
+        assert_eq!(records.len(), expected.len(), "{format}");
+        let differ =
+            essence(&records).iter().zip(&essence(&expected)).filter(|(a, b)| a != b).count();
+        // A time near the edge of a millisecond may be rounded to the other side.
+        assert!(differ <= 4, "{format}: {differ} records differ");
+    }
+}
+
+#[test]
+fn the_wall_clock_of_a_journal_is_that_of_its_run() {
+    let (records, _) = read(JOURNALS);
+    let untimed = records.iter().filter(|record| record.wall.is_none()).count();
+    assert_eq!(untimed, 0);
+    // A line that lacks its run has the node's own clock all the same.
+    let text = plain("a.journal.gz");
+    let rest = text.split_once('\n').expect("more lines").1;
+    let (records, flaws) = read_text(rest.lines().next().expect("a line").as_bytes());
+    assert_eq!((records.len(), flaws.len()), (1, 0));
+    assert!(records[0].wall.is_none() && records[0].local.is_some());
+}
+
+/// Lines as a journal writes them are read without serde; a space more, and serde reads them.
+#[test]
+fn the_short_way_through_a_journal_reads_the_same() {
+    for file in JOURNALS {
+        let text = plain(file);
+        let spaced = text.replace("\"event\":{\"at\":", "\"event\": {\"at\":");
+        assert_ne!(text, spaced);
+        let (short, long) = (read_text(text.as_bytes()), read_text(spaced.as_bytes()));
+        assert!(short.0.len() > 50 && short.1.is_empty());
+        assert_eq!(short, long, "{file}");
+    }
+    let line = plain("a.journal.gz").lines().nth(1).expect("a line").to_owned();
+    let odd = [
+        line.replace("\"a\"", "\"\\u0061\""),
+        line.replace("\"sequence\":1,", "\"sequence\":01,"),
+        line.replace("\"sequence\":1,", "\"sequence\":1.5,"),
+        line.replace("}}}", "}}}}"),
+        line.replace("}}}", "}}"),
+    ];
+    let (records, flaws) = read_text(odd.join("\n").as_bytes());
+    assert_eq!((records.len(), flaws.len()), (1, 4), "{flaws:?}");
+    assert_eq!(records[0].who.node, "a");
+}
+
+#[test]
+fn a_document_for_people_is_read_as_one_for_programs() {
+    for format in ["jaeger.json.gz", "jaeger-v3.json.gz"] {
+        let value: serde_json::Value = serde_json::from_str(&plain(format)).expect("JSON");
+        let pretty = serde_json::to_string_pretty(&value).expect("JSON");
+        let (records, flaws) = read_text(pretty.as_bytes());
+        assert_eq!(flaws, []);
+        assert_eq!(records.len(), read(&[format]).0.len());
+        // One after another, as `jq . *.json` writes them.
+        let (twice, flaws) = read_text(format!("{pretty}\n{pretty}\n").as_bytes());
+        assert_eq!((twice.len(), flaws.len()), (2 * records.len(), 0));
+    }
+}
+
+#[test]
+fn formats_and_compressions_mix() {
+    let mut zipped = GzEncoder::new(Vec::new(), Compression::fast());
+    for file in ["b.journal.gz", "otlp.jsonl.gz", "tempo-v1.jsonl.gz"] {
+        zipped.write_all(plain(file).as_bytes()).expect("memory");
+    }
+    let (records, flaws) = read_text(&zipped.finish().expect("memory"));
+    assert_eq!(flaws, []);
+    let apart =
+        ["b.journal.gz", "otlp.jsonl.gz", "tempo-v1.jsonl.gz"].map(|file| read(&[file]).0.len());
+    assert_eq!(records.len(), apart.iter().sum::<usize>());
+}
+
+#[test]
+fn a_broken_line_is_named_and_costs_no_other() {
+    let journal = plain("a.journal.gz");
+    let lines: Vec<&str> = journal.lines().collect();
+    let broken = [
+        lines[0],
+        &lines[1][..lines[1].len() / 2],
+        lines[2],
+        "{\"v\":9,\"event\":{}}",
+        "not JSON",
+        "{\"level\":\"info\"}",
+        "",
+        lines[3],
+    ];
+    let (records, flaws) = read_text(broken.join("\n").as_bytes());
+    assert_eq!(records.len(), 2);
+    let told: Vec<String> = flaws.iter().map(ToString::to_string).collect();
+    assert_eq!(flaws.iter().map(|flaw| flaw.line).collect::<Vec<_>>(), [2, 4, 5, 6], "{told:?}");
+    assert!(flaws[0].torn && told[0].starts_with("text:2: breaks off"), "{told:?}");
+    assert!(told[1].contains("version 9") && told[3].contains("neither"), "{told:?}");
+}
+
+#[test]
+fn a_file_that_is_missing_is_named() {
+    let mut told = Vec::new();
+    Reader::new()
+        .read_file("nowhere.journal", &mut |read| told.push(read.expect_err("nothing there")));
+    assert!(told[0].to_string().starts_with("nowhere.journal: cannot be opened"), "{told:?}");
+}
+
+/// Hostile input: nothing of it is kept, and nothing of it ends the reading.
+#[test]
+fn depth_and_length_are_bounded() {
+    let deep = "[".repeat(100_000);
+    let good = plain("a.journal.gz");
+    let good = good.lines().nth(1).expect("a line");
+    // Longer than what is kept of a line, and without a single span.
+    let long = format!("{{\"data\":[\"{}\"]}}", "x".repeat(40 << 20));
+    let (records, flaws) = read_text(format!("{{\"data\":{deep}\n{long}\n{good}\n").as_bytes());
+    assert_eq!(records.len(), 1, "the last line is read");
+    let told: Vec<String> = flaws.iter().map(ToString::to_string).collect();
+    assert!(
+        told[0].contains("recursion limit") && told[1].contains("without a whole span"),
+        "{told:?}"
+    );
+}
+
+/// A line of the collector with thousands of spans is read span by span.
+#[test]
+fn a_line_beyond_what_is_kept_is_read_all_the_same() {
+    let line = plain("jaeger.json.gz");
+    let traces = line
+        .trim()
+        .strip_prefix("{\"data\":[")
+        .and_then(|rest| rest.split_once("],\"total\""))
+        .expect("traces")
+        .0;
+    let copies = 9 * 1024 * 1024 / traces.len() + 1;
+    let long = format!("{{\"data\":[{}]}}\n", vec![traces; copies].join(","));
+    let (records, flaws) = read_text(format!("{long}{line}").as_bytes());
+    assert_eq!(flaws, []);
+    assert_eq!(records.len(), read(&["jaeger.json.gz"]).0.len() * (copies + 1));
+}
+
+/// Every kind of event in the words of version 1, and the largest numbers.
+#[test]
+fn a_journal_of_the_first_version_is_read() {
+    let text = include_str!("../storage/journal/version_1.jsonl");
+    let mut checker = Checker::new();
+    let (records, flaws) = read_text(text.as_bytes());
+    assert_eq!(flaws, []);
+    assert!(records.len() > 50, "{}", records.len());
+    records.iter().for_each(|record| checker.add(record));
+    assert_eq!(checker.finish().len(), 1);
+    let has = |wanted: fn(&Fact) -> bool| records.iter().any(|record| wanted(&record.fact));
+    assert!(has(
+        |fact| matches!(fact, Fact::WillingnessChanged { willingness, .. } if *willingness == "unfit")
+    ));
+    assert!(has(|fact| matches!(fact, Fact::RoundStarted { ballot: Ballot::PreVote, .. })));
+    assert!(has(|fact| matches!(
+        fact,
+        Fact::VoteCast { .. } | Fact::Acknowledged { accepted: false, .. }
+    )));
+}
+
+/// Whatever bytes are damaged, the rest is read and judged.
+#[test]
+fn damaged_input_panics_nobody() {
+    for file in ["b.journal.gz", "jaeger-v3.json.gz"] {
+        let text = plain(file).into_bytes();
+        let mut state = 1_u64;
+        let mut draw = |below: usize| {
+            state = state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1_442_695_040_888_963_407);
+            (state >> 33) as usize % below
+        };
+        for _ in 0..60 {
+            let mut damaged = text.clone();
+            for _ in 0..20 {
+                let at = draw(damaged.len());
+                damaged[at] = b"0123456789\"{}[],:-e\n"[draw(20)];
+            }
+            let (records, _) = read_text(&damaged);
+            let mut checker = Checker::new();
+            records.iter().for_each(|record| checker.add(record));
+            assert!(checker.finish().len() < 20);
+        }
+    }
+}

@@ -1,0 +1,296 @@
+//! Elections drawn. The samples are three elections: c is elected, killed, a follows, and hands over
+//! to b.
+
+use hustings::trace::Reader;
+use hustings::trace::agents::Act;
+use hustings::trace::render::{Chart, Nothing, Part, Timeline, When};
+
+use crate::support::browser;
+use crate::support::samples;
+use crate::support::samples::{JOURNALS, SPANS};
+
+fn chart_of(files: &[&str], part: Part) -> Result<Chart, Nothing> {
+    let mut timeline = Timeline::new(part);
+    let (records, _) = samples::read(files);
+    records.into_iter().for_each(|record| timeline.add(record));
+    timeline.finish()
+}
+
+fn chart(files: &[&str]) -> Chart {
+    chart_of(files, Part::All).expect("elections")
+}
+
+/// The lines of a diagram that say what came of an election.
+fn headlines(chart: &Chart) -> Vec<String> {
+    let of = |line: &str| Some(line.split_once("#58; ")?.1.split(',').next()?.to_owned());
+    let diagram = chart.mermaid();
+    diagram.lines().filter(|line| line.contains(": Term ")).filter_map(of).collect()
+}
+
+#[test]
+fn each_format_draws_the_same_elections() {
+    let expected = ["c is elected", "a takes over from c", "a hands over to b"];
+    assert_eq!(headlines(&chart(JOURNALS)), expected);
+    for format in SPANS {
+        assert_eq!(headlines(&chart(&[format])), expected, "{format}");
+    }
+    // Both at once, and one of them twice, add nothing.
+    let all = [JOURNALS, SPANS, JOURNALS].concat();
+    assert_eq!(headlines(&chart(&all)), expected);
+}
+
+#[test]
+fn one_member_s_journal_is_enough() {
+    assert_eq!(headlines(&chart(&["b.journal.gz"])).len(), 3);
+}
+
+#[test]
+fn a_part_is_drawn_by_its_term_or_its_time() {
+    let one = chart_of(JOURNALS, Part::Term(2)).expect("an election");
+    assert_eq!(headlines(&one), ["a takes over from c"]);
+    let none = chart_of(JOURNALS, Part::Term(9)).expect_err("no such term");
+    assert_eq!(none.to_string(), "there is no election of term 9: there are terms 1 to 3");
+    let at = |text: &str| Part::At(text.parse::<When>().expect("a time"));
+    for text in ["11:13:59", "2026-12-20T11:13:59Z", "2026-12-20 11:13"] {
+        let drawn = chart_of(JOURNALS, at(text)).unwrap_or_else(|error| panic!("{text}: {error}"));
+        assert!(drawn.elections() > 0, "{text}");
+    }
+    let none = chart_of(JOURNALS, at("2026-12-21T11:13")).expect_err("another day");
+    assert_eq!(none, Nothing::Empty);
+    for text in ["", "11", "25:00", "11:13:60", "2026-13-01T11:13", "11:13:59.", "11:13.5", "later"]
+    {
+        assert!(text.parse::<When>().is_err(), "{text:?} is no time");
+    }
+}
+
+const COUNT: &str = "const press = key => document.dispatchEvent(new KeyboardEvent('keydown', {key, bubbles: true}));
+    const now = () => document.getElementById('now').textContent;
+    const headline = () => document.getElementById('headline').textContent;
+    const first = headline(), before = now();
+    press('ArrowRight'); const after = now(); press('ArrowLeft'); const again = now();
+    press('ArrowDown'); const next = headline(); press('ArrowUp'); press('+'); press('-');
+    return [document.querySelectorAll('#elections li').length, before !== after, before === again, first, next,
+      document.documentElement.scrollWidth <= innerWidth].join('; ');";
+
+#[test]
+#[ignore = "needs Chromium"]
+fn the_page_opens_and_steps_by_keyboard() {
+    let told = browser::ask("page", &chart(JOURNALS).html(), COUNT);
+    assert_eq!(told, "3; true; true; Term 2: a takes over from c; Term 3: a hands over to b; true",);
+}
+
+/// Five tasks of `examples/agents` under three leaders; two of them met a change, and of one no end is
+/// told. `change` may make others of them.
+fn chart_of_tasks(change: impl FnOnce(&mut Vec<Act>)) -> Chart {
+    let (mut timeline, mut reader) = (Timeline::new(Part::All), Reader::new().with_acts());
+    reader.read_file(samples::path("agents.jsonl.gz"), &mut |read| {
+        timeline.add(read.expect("a record"));
+    });
+    let mut acts = reader.take_acts();
+    change(&mut acts);
+    timeline.add_acts(acts);
+    timeline.finish().expect("elections")
+}
+
+/// What a page knows of its first group.
+fn data_of(chart: &Chart) -> serde_json::Value {
+    let page = chart.html();
+    let (_, data) = page.split_once("id=\"data\">").expect("data");
+    let (data, _) = data.split_once("</script>").expect("its end");
+    let data: serde_json::Value = serde_json::from_str(data).expect("JSON");
+    data["groups"][0].clone()
+}
+
+fn tasks_of(chart: &Chart) -> serde_json::Value {
+    data_of(chart)["tasks"].clone()
+}
+
+#[test]
+fn tasks_stand_beside_the_leaders_that_had_them_done() {
+    let chart = chart_of_tasks(|_| {});
+    assert_eq!((chart.tasks(), chart.remarks()), (5, &[][..]));
+    let tasks = tasks_of(&chart);
+    assert_eq!(tasks["agents"], serde_json::json!(["researcher", "writer"]));
+    let list = tasks["list"].as_array().expect("a list");
+    let resumed: Vec<_> = list.iter().map(|task| task["resumed"].as_u64()).collect();
+    assert_eq!(resumed, [1, 1, 0, 0, 0].map(Some), "those that met trouble come first");
+    assert_eq!(list.iter().filter(|task| task["outcome"].is_null()).count(), 1);
+    // The leaders are the lanes 0 to 2, and the workers 4 and 5.
+    let links = list[0]["links"].as_array().expect("links");
+    let link = |relation: &str| {
+        let found = links.iter().find(|link| link[4] == relation);
+        found.and_then(|link| Some((link[0].as_u64()?, link[2].as_u64()?))).expect(relation)
+    };
+    assert_eq!(link("resumed from"), (0, 1));
+    assert_eq!(link("authorized by"), (1, 1));
+    assert!(link("delegated by").0 < 3 && link("delegated by").1 > 3);
+}
+
+/// How long nobody led is a question to the members alone.
+#[test]
+fn tasks_from_before_the_first_event_and_after_the_last_one_change_no_leadership() {
+    const HOUR: u64 = 3_600_000_000_000;
+    let leaderless = |chart: &Chart| {
+        let page = data_of(chart);
+        let gaps = page["leaderless"].as_array().expect("gaps").clone();
+        gaps.iter().filter_map(|gap| Some(gap[1].as_u64()? - gap[0].as_u64()?)).sum::<u64>()
+    };
+    let known = leaderless(&chart_of_tasks(|_| {}));
+    let wider = chart_of_tasks(|acts| {
+        let one = acts.clone();
+        let moved = |by: i64| {
+            let mark = u128::from(by.unsigned_abs()) + u128::from(by < 0);
+            one.iter().cloned().map(move |act| Act {
+                trace: act.trace ^ mark,
+                start: act.start.saturating_add_signed(by),
+                end: act.end.saturating_add_signed(by),
+                ..act
+            })
+        };
+        acts.extend(moved(-(HOUR as i64)).chain(moved(HOUR as i64)));
+    });
+    assert_eq!(wider.tasks(), 15);
+    assert!(data_of(&wider)["length"].as_u64() > Some(2 * HOUR / 1000), "all of them are drawn");
+    assert_eq!(leaderless(&wider), known);
+}
+
+const TASKS: &str = "const press = key => document.dispatchEvent(new KeyboardEvent('keydown', {key, bubbles: true}));
+    const text = id => document.getElementById(id).textContent, tabs = document.querySelectorAll('#lists button');
+    tabs[1].click(); const first = text('headline'), drawn = document.querySelectorAll('#chart .resumed-from').length;
+    press('ArrowDown'); const next = text('headline'); press('ArrowUp'); const again = text('headline');
+    document.querySelectorAll('#lists button')[0].click();
+    return [tabs.length, drawn, first !== next && first === again, /after .* and another leader went on with it/.test(first),
+      text('headline').startsWith('Term ')].join();";
+
+#[test]
+#[ignore = "needs Chromium"]
+fn the_page_leads_from_task_to_task() {
+    assert_eq!(browser::ask("tasks", &chart_of_tasks(|_| {}).html(), TASKS), "2,1,true,true,true");
+}
+
+#[test]
+fn of_thousands_of_tasks_those_that_met_trouble_are_listed() {
+    const TIMES: u128 = 5000;
+    let chart = chart_of_tasks(|acts| {
+        let one = acts.clone();
+        for at in 1..TIMES {
+            acts.extend(
+                one.iter().cloned().map(|act| Act { trace: act.trace ^ (at << 64), ..act }),
+            );
+        }
+    });
+    let tasks = tasks_of(&chart);
+    let list = tasks["list"].as_array().expect("a list");
+    assert_eq!((chart.tasks(), tasks["all"].as_u64()), (25_000, Some(25_000)));
+    assert!(list.len() == 300 && list.iter().all(|task| task["resumed"] == 1));
+    // All of them count in the lane, though not one by one.
+    let open = tasks["open"].as_array().expect("tasks in hand");
+    let most = open.iter().filter_map(|place| place[2].as_f64()).fold(0.0, f64::max);
+    assert!(open.len() <= 4001 && (10_000.0..=25_000.0).contains(&most), "{} {most}", open.len());
+    assert!(chart.html().len() < 2_000_000);
+}
+
+/// Names and texts that try to be markup.
+const HOSTILE: [&str; 4] = [
+    "</script><script>document.title = 'taken'</script>",
+    "\"><img src=x onerror=\"document.title = 'taken'\">",
+    "a;b\nend\n    participant x",
+    "{{data}}&lt;<!--",
+];
+
+fn hostile() -> Chart {
+    let journal = samples::plain("a.journal.gz");
+    let mut timeline = Timeline::new(Part::All);
+    let mut reader = Reader::new();
+    for name in HOSTILE {
+        let name = serde_json::to_string(name).expect("JSON");
+        let own = journal.replace("\"node\":\"a\"", &format!("\"node\":{name}"));
+        let own = own.replace("\"startup\"", &name).replace("\"already_voted\"", &name);
+        let own = own.replace("\"cluster\":\"demo\"", &format!("\"cluster\":{name}"));
+        reader.read(&name, own.as_bytes(), &mut |read| timeline.add(read.expect("a record")));
+    }
+    timeline.add_acts(hostile_acts());
+    timeline.finish().expect("elections")
+}
+
+/// Tasks of the same names, of no leader: they are left out where there are several groups.
+fn hostile_acts() -> Vec<Act> {
+    let mut reader = Reader::new().with_acts();
+    reader.read_file(samples::path("agents.jsonl.gz"), &mut |read| drop(read.expect("a record")));
+    let mut acts = reader.take_acts();
+    for (act, name) in acts.iter_mut().zip(HOSTILE.iter().cycle()) {
+        let group = format!("{}/main/1", HOSTILE[0]);
+        (act.task, act.about) = (Some((*name).into()), Some((*name).into()));
+        (act.by, act.election) = (Some((*name).into()), Some((*group).into()));
+    }
+    acts
+}
+
+#[test]
+fn names_and_texts_never_become_markup() {
+    let (html, svg, diagram) = (hostile().html(), hostile().svg(), hostile().mermaid());
+    for (drawn, scripts) in [(&html, 2), (&svg, 0)] {
+        assert_eq!(drawn.matches("<script").count(), scripts);
+        assert!(!drawn.contains("<img") && !drawn.contains("<!--"));
+    }
+    let known = ["sequenceDiagram", "participant g", "Note over g", "loop ", "end", "g"];
+    for line in diagram.lines().map(str::trim_start) {
+        assert!(known.iter().any(|known| line.starts_with(known)), "{line}");
+        assert!(!line.contains(['<', '"']), "{line}");
+    }
+    assert!(hostile().tasks() > 0);
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn names_and_texts_never_run_in_a_browser() {
+    let script = "document.querySelectorAll('#elections a').forEach(each => each.click());
+        document.querySelectorAll('#lists button')[1]?.click();
+        document.querySelectorAll('#tasks a').forEach(each => each.click());
+        return [document.title === 'taken', document.querySelectorAll('img').length].join();";
+    assert_eq!(browser::ask("hostile", &hostile().html(), script), "false,0");
+}
+
+#[test]
+fn absurd_numbers_are_drawn_too() {
+    for name in ["at", "wall_unix_ns", "attempt", "term", "asked_term", "secs", "quorum", "write"] {
+        let mut timeline = Timeline::new(Part::All);
+        let mut reader = Reader::new();
+        for file in JOURNALS {
+            let key = format!("\"{name}\":");
+            let plain = samples::plain(file);
+            let mut parts = plain.split(&key);
+            let mut journal = parts.next().expect("a beginning").to_owned();
+            for part in parts {
+                let rest = part.trim_start_matches(|c: char| c.is_ascii_digit());
+                journal += &format!("{key}{}{rest}", u64::MAX);
+            }
+            reader.read(file, journal.as_bytes(), &mut |read| {
+                read.into_iter().for_each(|record| timeline.add(record));
+            });
+        }
+        let chart = timeline.finish().unwrap_or_else(|error| panic!("{name}: {error}"));
+        assert!(!chart.html().is_empty() && !chart.mermaid().is_empty(), "{name}");
+    }
+}
+
+/// `HUSTINGS_REWRITE=1` draws it anew.
+#[test]
+fn the_picture_of_the_guide_is_what_is_drawn() {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/src/guide/election.svg");
+    let drawn = chart_of(JOURNALS, Part::Term(2)).expect("an election").svg();
+    if std::env::var_os("HUSTINGS_REWRITE").is_some() {
+        std::fs::write(file, &drawn).expect("the picture can be written");
+    }
+    let kept = std::fs::read_to_string(file).expect("the picture");
+    assert!(kept == drawn, "{file} differs: HUSTINGS_REWRITE=1 draws it anew");
+}
+
+#[test]
+fn nothing_is_said_to_be_nothing() {
+    assert_eq!(Timeline::new(Part::All).finish().expect_err("nothing"), Nothing::Empty);
+    let rest = samples::plain("a.journal.gz").lines().nth(1).expect("a line").to_owned();
+    let mut timeline = Timeline::new(Part::All);
+    Reader::new().read("a", rest.as_bytes(), &mut |read| timeline.add(read.expect("a record")));
+    assert_eq!(timeline.finish().expect_err("no time"), Nothing::Untimed);
+}

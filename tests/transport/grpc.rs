@@ -1,0 +1,768 @@
+//! The gRPC transport on real sockets: the contract of every transport, and what only sockets can
+//! do.
+#![cfg(feature = "grpc")]
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::io::Write as _;
+use std::net::{SocketAddr, TcpListener as StdListener};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use hustings::message::{
+    CallError, Identity, Instance, Reply, ReplyBody, Request, RequestBody, RequestId, Verdict,
+};
+use hustings::node::Input;
+use hustings::record::{Member, PROCLAIMED_LEN_MAX, Record, RecordId};
+use hustings::transport::contract::{self, Arrival, Cluster, NODES};
+use hustings::transport::grpc::{GrpcConfig, GrpcTransport, Security};
+use hustings::transport::{Transport, TransportError};
+use hustings::types::{
+    ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
+};
+use hustings::wire::{FRAME_LEN_MAX, encode_request};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc;
+
+use crate::support::ports;
+use crate::support::process;
+use crate::support::waiting::{PATIENCE, patiently, until_told};
+
+const BACKOFF_MAX: Duration = Duration::from_millis(50);
+
+fn name(name: &str) -> NodeId {
+    NodeId::new(name).expect("a name")
+}
+
+// ---- the contract
+// -------------------------------------------------------------------------------------------------
+
+/// Three nodes, each with a port of its own that it keeps when it returns.
+struct Loopback(BTreeMap<NodeId, SocketAddr>);
+
+impl Loopback {
+    fn new() -> Loopback {
+        let address = || ports::free().parse().expect("an address");
+        Loopback(NODES.iter().map(|node| (name(node), address())).collect())
+    }
+}
+
+impl Cluster for Loopback {
+    type Transport = GrpcTransport;
+
+    async fn transport(&mut self, node: &NodeId) -> GrpcTransport {
+        let peers =
+            self.0.iter().map(|(node, address)| (node.clone(), address.to_string())).collect();
+        GrpcTransport::new(GrpcConfig {
+            node: node.clone(),
+            listen: self.0[node].to_string(),
+            peers,
+            security: Security::Loopback,
+            backoff_max: BACKOFF_MAX,
+        })
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn it_keeps_the_contract_of_transports() {
+    contract::check_all(&mut Loopback::new()).await;
+}
+
+/// The driver's runtime has one thread.
+#[tokio::test]
+async fn it_keeps_the_contract_in_one_thread() {
+    contract::check_all(&mut Loopback::new()).await;
+}
+
+// ---- nodes for the tests below
+// ------------------------------------------------------------------------------------
+
+/// Requests of this term get no answer.
+const UNANSWERED: Term = Term(13);
+
+/// A started transport that answers every request.
+struct Node {
+    node: NodeId,
+    transport: GrpcTransport,
+    news: mpsc::UnboundedReceiver<News>,
+}
+
+#[derive(Debug, PartialEq)]
+enum News {
+    Request(Box<Request>, TraceContext),
+    Connected(NodeId),
+    Closed(NodeId),
+    Lost(NodeId, bool),
+}
+
+impl Node {
+    async fn start(node: &str, peers: &[(&str, SocketAddr)]) -> Node {
+        let config = config(
+            node,
+            "127.0.0.1:0",
+            peers.iter().map(|(peer, address)| (*peer, address.to_string())),
+        );
+        let transport = GrpcTransport::new(config);
+        let (inbox, mut receiver) = contract::inbox();
+        transport.start(inbox).await.expect("it starts");
+        let (sender, news) = mpsc::unbounded_channel();
+        let me = name(node);
+        tokio::spawn(async move {
+            while let Some(arrival) = receiver.next().await {
+                let news = match arrival {
+                    Arrival::Request(arrived) => {
+                        let (request, context) = (arrived.request.clone(), arrived.context);
+                        if request.term != UNANSWERED {
+                            arrived.answer(answer(&me, &request));
+                        }
+                        News::Request(Box::new(request), context)
+                    }
+                    Arrival::Connection(Input::PeerConnected(peer)) => News::Connected(peer),
+                    Arrival::Connection(Input::PeerClosed(peer)) => News::Closed(peer),
+                    Arrival::Connection(Input::PeerLost { peer, refused }) => {
+                        News::Lost(peer, refused)
+                    }
+                    Arrival::Connection(other) => panic!("no change of a connection: {other:?}"),
+                };
+                let _ = sender.send(news);
+            }
+        });
+        Node { node: name(node), transport, news }
+    }
+
+    fn address(&self) -> SocketAddr {
+        self.transport.local_addr().expect("it listens")
+    }
+
+    async fn call(&self, to: &str, body: RequestBody) -> Result<Reply, CallError> {
+        let request = request(&self.node, to, body);
+        self.transport.call(request, TraceContext::NONE, PATIENCE).await
+    }
+
+    /// Sends a heartbeat as a driver does, and as a call where it has to be sent again.
+    async fn beat(&self, request: Request) -> Result<Reply, CallError> {
+        let (heartbeat, outcome) = contract::heartbeat(request.clone());
+        self.transport.send_heartbeat(heartbeat, PATIENCE);
+        match outcome.await {
+            Some(outcome) => outcome,
+            None => self.transport.call(request, TraceContext::NONE, PATIENCE).await,
+        }
+    }
+
+    async fn hear(&mut self, wanted: News) {
+        let mut heard = Vec::new();
+        let search = async {
+            loop {
+                let news = self.news.recv().await.expect("the responder runs");
+                if news == wanted {
+                    return;
+                }
+                heard.push(news);
+            }
+        };
+        let found = tokio::time::timeout(PATIENCE, search).await;
+        assert!(found.is_ok(), "not {wanted:?}, but {heard:?}");
+    }
+
+    async fn reach(&self, peer: &str) {
+        until_told("the peer is reached", async || {
+            self.call(peer, RequestBody::Resign).await.is_ok()
+        })
+        .await;
+    }
+}
+
+fn config<'a>(
+    node: &str,
+    listen: &str,
+    peers: impl Iterator<Item = (&'a str, String)>,
+) -> GrpcConfig {
+    GrpcConfig {
+        node: name(node),
+        listen: listen.to_owned(),
+        peers: peers.map(|(peer, address)| (name(peer), address)).collect(),
+        security: Security::Loopback,
+        backoff_max: BACKOFF_MAX,
+    }
+}
+
+fn identity(node: &NodeId) -> Arc<Identity> {
+    Arc::new(Identity {
+        version: 1,
+        cluster: ClusterId::new("c").expect("a name"),
+        cluster_hash: ClusterHash(1),
+        group: GroupId::default(),
+        node: node.clone(),
+        disk: DiskId(1),
+        incarnation: Incarnation(1),
+        start_id: StartId(0),
+        timing: 1,
+        priority: 1,
+        amnesiac: false,
+    })
+}
+
+fn request(from: &NodeId, to: &str, body: RequestBody) -> Request {
+    Request {
+        from: identity(from),
+        to: name(to),
+        id: RequestId(1),
+        term: Term(1),
+        body,
+        newer_start: None,
+    }
+}
+
+fn answer(me: &NodeId, request: &Request) -> Reply {
+    let from = Identity { group: request.from.group.clone(), ..Identity::clone(&identity(me)) };
+    Reply {
+        from: Arc::new(from),
+        to: Instance {
+            node: request.from.node.clone(),
+            disk: DiskId(1),
+            incarnation: Incarnation(1),
+            start_id: StartId(0),
+        },
+        id: request.id,
+        kind: request.body.kind(),
+        term: request.term,
+        verdict: Verdict::Granted,
+        processing_time: Duration::ZERO,
+        body: ReplyBody::None,
+        newer_start: None,
+    }
+}
+
+fn heartbeat() -> RequestBody {
+    match append(0) {
+        RequestBody::AppendEntries {
+            promise,
+            committed,
+            rank,
+            election,
+            advertised,
+            timing,
+            ..
+        } => {
+            let record = None;
+            RequestBody::AppendEntries {
+                promise,
+                record,
+                committed,
+                rank,
+                election,
+                advertised,
+                timing,
+            }
+        }
+        other => other,
+    }
+}
+
+fn append(proclaimed: usize) -> RequestBody {
+    let member = Member { node: name("a"), disk: DiskId(1), voter: true };
+    let id = RecordId { term: Term(1), index: 1 };
+    let proclaimed = Bytes::from(vec![7; proclaimed]);
+    RequestBody::AppendEntries {
+        promise: Duration::from_secs(1),
+        record: Some(Arc::new(Record {
+            id,
+            parent: RecordId::default(),
+            members: vec![member],
+            proclaimed,
+        })),
+        committed: None,
+        rank: Some(0),
+        election: TraceContext::NONE,
+        advertised: None,
+        timing: None,
+    }
+}
+
+// ---- calls
+// --------------------------------------------------------------------------------------------------------
+
+#[tokio::test]
+async fn every_kind_of_request_arrives_whole() {
+    every_kind_arrives(Speaks::Frames).await;
+}
+
+/// As an earlier release does, or a proxy that speaks HTTP/2.
+#[tokio::test]
+async fn who_knows_no_frames_is_asked_by_grpc() {
+    every_kind_arrives(Speaks::Grpc).await;
+}
+
+async fn every_kind_arrives(speaks: Speaks) {
+    let mut b = Node::start("b", &[]).await;
+    let a = Node::start("a", &[("b", relay(b.address(), speaks).await.0)]).await;
+    a.reach("b").await;
+    let bodies = [
+        RequestBody::PreVote { last: None },
+        RequestBody::RequestVote { last: Some(RecordId::default()), transfer: None },
+        append(PROCLAIMED_LEN_MAX),
+        RequestBody::TimeoutNow,
+        RequestBody::Resign,
+    ];
+    let traced = TraceContext { trace_id: 7, span_id: 8, flags: 1 };
+    for (body, context) in bodies.into_iter().zip([traced, TraceContext::NONE].into_iter().cycle())
+    {
+        let request = request(&a.node, "b", body);
+        let reply = a.transport.call(request.clone(), context, PATIENCE).await;
+        assert_eq!(reply, Ok(answer(&b.node, &request)));
+        b.hear(News::Request(Box::new(request), context)).await;
+    }
+    let (pending, outcome) = contract::heartbeat(request(&a.node, "b", heartbeat()));
+    a.transport.send_heartbeat(pending, PATIENCE);
+    assert_eq!(outcome.await.is_none(), speaks == Speaks::Grpc, "by gRPC a heartbeat is a call");
+}
+
+/// Heartbeats that leave together share a write; each group gets its own answer, or none.
+#[tokio::test]
+async fn heartbeats_of_several_groups_are_answered_one_by_one() {
+    let b = Node::start("b", &[]).await;
+    let a = Arc::new(Node::start("a", &[("b", b.address())]).await);
+    a.reach("b").await;
+    // More than a stranger has slots for, and room.
+    for _ in 0..2 {
+        let mut calls = tokio::task::JoinSet::new();
+        for at in 0..600_u64 {
+            let a = a.clone();
+            calls.spawn(async move {
+                let mut request = request(&a.node, "b", heartbeat());
+                let group = GroupId::new(format!("g{at}")).expect("a name");
+                request.from = Arc::new(Identity { group, ..Identity::clone(&request.from) });
+                request.id = RequestId(at);
+                let unanswered = at % 7 == 3;
+                if unanswered {
+                    request.term = UNANSWERED;
+                }
+                let group = request.from.group.clone();
+                match a.beat(request).await {
+                    Ok(reply) => assert!(!unanswered && reply.from.group == group, "{reply:?}"),
+                    Err(error) => assert!(unanswered, "{group}: {error:?}"),
+                }
+            });
+        }
+        while let Some(call) = calls.join_next().await {
+            call.expect("each is answered, or ends");
+        }
+    }
+}
+
+/// What a member begins a connection with, and what another one answers.
+const OFFER: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\x06\x04\0\0\0\0\0\xf8\x57\0\0\0\x01";
+const ACCEPT: &[u8] = b"hustings/1\n";
+
+#[derive(Clone, Copy, PartialEq)]
+enum Speaks {
+    Frames,
+    /// The offer of frames arrives as that of a version which nobody knows.
+    Grpc,
+}
+
+/// Passes on what comes to its address, and counts the bytes on their way to `to`.
+async fn relay(to: SocketAddr, speaks: Speaks) -> (SocketAddr, Arc<AtomicUsize>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let (address, count) = (listener.local_addr().expect("an address"), Arc::default());
+    let pass = move |near: TcpStream, count: Arc<AtomicUsize>| async move {
+        let (mut near, mut back) = near.into_split();
+        let (mut far, mut onward) = TcpStream::connect(to).await?.into_split();
+        tokio::spawn(async move { tokio::io::copy(&mut far, &mut back).await });
+        let mut bytes = [0; 4096];
+        while let len @ 1.. = near.read(&mut bytes).await? {
+            bytes[len - 1] += u8::from(speaks == Speaks::Grpc && bytes[..len] == *OFFER);
+            count.fetch_add(len, Ordering::Relaxed);
+            onward.write_all(&bytes[..len]).await?;
+        }
+        std::io::Result::Ok(())
+    };
+    let counted = Arc::clone(&count);
+    tokio::spawn(async move {
+        while let Ok((near, _)) = listener.accept().await {
+            tokio::spawn(pass(near, Arc::clone(&counted)));
+        }
+    });
+    (address, count)
+}
+
+/// Of more groups than a stranger has slots for.
+#[tokio::test]
+async fn the_heartbeats_of_a_member_are_23_bytes_each() {
+    let b = Node::start("b", &[]).await;
+    let (address, bytes) = relay(b.address(), Speaks::Frames).await;
+    let a = Node::start("a", &[("b", address)]).await;
+    b.transport.reach(&a.node, &a.address().to_string()).expect("an address");
+    a.reach("b").await;
+    until_told("all are short", async || {
+        let before = bytes.load(Ordering::Relaxed);
+        for group in 0..10 {
+            let mut request = request(&a.node, "b", heartbeat());
+            Arc::make_mut(&mut request.from).group =
+                GroupId::new(group.to_string()).expect("a name");
+            request.id = RequestId(before as u64);
+            assert_eq!(a.beat(request.clone()).await, Ok(answer(&b.node, &request)));
+        }
+        bytes.load(Ordering::Relaxed) - before == 10 * 23
+    })
+    .await;
+}
+
+/// A node never waits for a connection: what cannot be sent fails at once, whatever the deadline.
+#[tokio::test]
+async fn a_call_without_a_connection_fails_at_once() {
+    let nobody = Loopback::new().0[&name("a")];
+    let mut a = Node::start("a", &[("b", nobody)]).await;
+    assert!(matches!(
+        a.call("b", RequestBody::Resign).await,
+        Err(CallError::Unreachable(_) | CallError::Refused)
+    ));
+    until_told("the refusal is known", async || {
+        a.call("b", RequestBody::Resign).await == Err(CallError::Refused)
+    })
+    .await;
+    assert!(matches!(
+        a.call("stranger", RequestBody::Resign).await,
+        Err(CallError::Unreachable(_))
+    ));
+    // There was no connection that could end.
+    assert!(a.news.try_recv().is_err());
+}
+
+/// A request that is too long for the peer's codec is refused with the field's name, and the
+/// connection stands.
+#[tokio::test]
+async fn what_the_peer_cannot_read_is_malformed_and_harms_nothing() {
+    let b = Node::start("b", &[]).await;
+    let mut a = Node::start("a", &[("b", b.address())]).await;
+    a.hear(News::Connected(name("b"))).await;
+    let field = a.call("b", append(PROCLAIMED_LEN_MAX + 1)).await;
+    let Err(CallError::Malformed(said)) = &field else { panic!("{field:?}") };
+    assert!(said.contains("record.proclaimed"), "{said}");
+    let frame = a.call("b", append(FRAME_LEN_MAX)).await;
+    assert!(matches!(frame, Err(CallError::Malformed(_))), "{frame:?}");
+    a.call("b", RequestBody::Resign).await.expect("the connection stands");
+    assert!(a.news.try_recv().is_err(), "and was never replaced");
+}
+
+// ---- deaths
+// -------------------------------------------------------------------------------------------------------
+
+/// A listener that accepts and says nothing, like a process that was stopped, or closes, like a
+/// proxy without its target: no connection, and its end no evidence.
+#[tokio::test]
+async fn who_accepts_and_never_speaks_is_not_connected() {
+    for keeps in [true, false] {
+        let silent = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let mut a = Node::start("a", &[("b", silent.local_addr().expect("its address"))]).await;
+        let mut kept = Vec::new();
+        for _ in 0..6 {
+            let accepted = tokio::time::timeout(PATIENCE, silent.accept())
+                .await
+                .expect("a tries again and again");
+            let (stream, _) = accepted.expect("a connects");
+            if keeps {
+                kept.push(stream);
+            }
+        }
+        assert!(matches!(a.call("b", RequestBody::Resign).await, Err(CallError::Unreachable(_))));
+        assert!(a.news.try_recv().is_err(), "it never stood");
+    }
+}
+
+/// The child of the test below.
+async fn serve_until_killed() {
+    let b = Node::start("b", &[]).await;
+    let mut out = std::io::stdout().lock();
+    writeln!(out, "\n{LISTENING}{}", b.address()).expect("the parent reads");
+    drop(out);
+    std::future::pending::<()>().await;
+}
+
+const LISTENING: &str = "listening on ";
+
+/// kill -9 of an idle peer: the end of the connection and the refused reconnect are reported
+/// without any call.
+#[tokio::test]
+async fn the_death_of_an_idle_process_is_reported_and_its_reconnect_refused() {
+    if process::is_child() {
+        return serve_until_killed().await;
+    }
+    for _ in 0..5 {
+        let mut child = tokio::process::Command::from(process::child())
+            .stdout(std::process::Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()
+            .expect("the child starts");
+        let mut lines = tokio::io::BufReader::new(child.stdout.take().expect("its output")).lines();
+        let address = loop {
+            let line = lines.next_line().await.expect("its output").expect("its address");
+            if let Some((_, address)) = line.split_once(LISTENING) {
+                break address.parse().expect("an address");
+            }
+        };
+        let mut a = Node::start("a", &[("b", address)]).await;
+        a.hear(News::Connected(name("b"))).await;
+        child.start_kill().expect("it can be killed");
+        let next = tokio::time::timeout(PATIENCE, a.news.recv()).await.expect("the end is noticed");
+        assert_eq!(next, Some(News::Closed(name("b"))));
+        let next =
+            tokio::time::timeout(PATIENCE, a.news.recv()).await.expect("the reconnect is reported");
+        assert_eq!(next, Some(News::Lost(name("b"), true)));
+        assert_eq!(a.call("b", RequestBody::Resign).await, Err(CallError::Refused));
+    }
+}
+
+/// A proxy reaps an idle connection to a healthy peer: the reconnect works, and nothing is lost.
+#[tokio::test]
+async fn a_reaped_connection_is_replaced_at_once() {
+    let b = Node::start("b", &[]).await;
+    let proxy = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let (address, target) = (proxy.local_addr().expect("its address"), b.address());
+    let (reap, mut reaped) = mpsc::unbounded_channel::<()>();
+    tokio::spawn(async move {
+        loop {
+            let (mut near, _) = proxy.accept().await.expect("a connects");
+            let mut far = TcpStream::connect(target).await.expect("b listens");
+            tokio::select! {
+                _ = tokio::io::copy_bidirectional(&mut near, &mut far) => {}
+                _ = reaped.recv() => {}
+            }
+        }
+    });
+    let mut a = Node::start("a", &[("b", address)]).await;
+    a.hear(News::Connected(name("b"))).await;
+    for _ in 0..5 {
+        reap.send(()).expect("the proxy runs");
+        assert_eq!(a.news.recv().await, Some(News::Closed(name("b"))));
+        let next = tokio::time::timeout(PATIENCE, a.news.recv()).await.expect("an answer");
+        assert_eq!(next, Some(News::Connected(name("b"))));
+        a.call("b", RequestBody::Resign).await.expect("it is reached through the new connection");
+    }
+}
+
+/// A machine that vanished sends no end of file: its connection is replaced once calls time out in
+/// silence.
+#[tokio::test]
+async fn a_black_hole_is_left_for_another_address() {
+    let b = Node::start("b", &[]).await;
+    let proxy = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let (address, target) = (proxy.local_addr().expect("its address"), b.address());
+    let (swallow, mut swallowed) = mpsc::unbounded_channel::<()>();
+    tokio::spawn(async move {
+        let mut swallowing = Vec::new();
+        loop {
+            let (mut near, _) = proxy.accept().await.expect("a connects");
+            let mut far = TcpStream::connect(target).await.expect("b listens");
+            tokio::select! {
+                _ = tokio::io::copy_bidirectional(&mut near, &mut far) => {}
+                _ = swallowed.recv() => swallowing.push((near, far)),
+            }
+        }
+    });
+    let mut a = Node::start("a", &[("b", address)]).await;
+    a.hear(News::Connected(name("b"))).await;
+    a.call("b", RequestBody::Resign).await.expect("it is reached");
+    swallow.send(()).expect("the proxy runs");
+    until_told("calls get through again", async || {
+        let request = request(&a.node, "b", RequestBody::Resign);
+        a.transport.call(request, TraceContext::NONE, Duration::from_millis(20)).await.is_ok()
+    })
+    .await;
+    a.hear(News::Closed(name("b"))).await;
+    a.hear(News::Connected(name("b"))).await;
+}
+
+// ---- strangers
+// ----------------------------------------------------------------------------------------------------
+
+#[tokio::test]
+async fn plaintext_beyond_loopback_is_refused_unless_it_is_spelled_out() {
+    let far = [
+        ("127.0.0.1:0", "10.1.2.3:7300"),
+        ("127.0.0.1:0", "planner-0:7300"),
+        ("0.0.0.0:0", "localhost:1"),
+    ];
+    for (listen, peer) in far {
+        let mut config = config("a", listen, [("b", peer.to_owned())].into_iter());
+        let transport = GrpcTransport::new(config.clone());
+        let refused = transport.start(contract::inbox().0).await;
+        assert!(
+            matches!(refused, Err(TransportError::Insecure { .. })),
+            "{listen} {peer}: {refused:?}"
+        );
+        assert_eq!(transport.local_addr(), None);
+        config.security = Security::Insecure;
+        GrpcTransport::new(config).start(contract::inbox().0).await.expect("it was spelled out");
+    }
+    let wrong =
+        GrpcTransport::new(config("a", "127.0.0.1:0", [("b", "nonsense".to_owned())].into_iter()));
+    assert!(matches!(wrong.start(contract::inbox().0).await, Err(TransportError::Address { .. })));
+    let taken = StdListener::bind("127.0.0.1:0").expect("a free port");
+    let address = taken.local_addr().expect("its address").to_string();
+    let second = GrpcTransport::new(config("a", &address, std::iter::empty()));
+    let refused = second.start(contract::inbox().0).await.expect_err("the port is taken");
+    assert!(refused.to_string().contains("another process, or another elector"), "{refused}");
+}
+
+/// Sockets that say nothing, garbage, HTTP/1, half a preface: the members talk on.
+#[tokio::test]
+async fn strangers_at_the_port_harm_nobody() {
+    let b = Node::start("b", &[]).await;
+    let mut a = Node::start("a", &[("b", b.address())]).await;
+    a.hear(News::Connected(name("b"))).await;
+    let mut strangers = Vec::new();
+    let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+    let garbage = [0xff; 4096];
+    for said in [&b"GET / HTTP/1.1\r\n\r\n"[..], &preface[..10], &preface[..], &garbage[..], b"\0"]
+    {
+        let mut stranger = TcpStream::connect(b.address()).await.expect("b listens");
+        let _ = stranger.write_all(said).await;
+        strangers.push(stranger);
+    }
+    for _ in 0..450 {
+        strangers.push(TcpStream::connect(b.address()).await.expect("b listens"));
+        if strangers.len() % 50 == 0 {
+            a.call("b", RequestBody::Resign).await.expect("the members talk on");
+        }
+    }
+    // A member that comes now is let in, because the oldest strangers have made room.
+    let c = Node::start("c", &[("b", b.address())]).await;
+    c.reach("b").await;
+    let mut oldest = strangers.swap_remove(5);
+    let closed = tokio::time::timeout(PATIENCE, oldest.read_to_end(&mut Vec::new())).await;
+    assert!(closed.is_ok(), "who says nothing is shown the door");
+    assert!(a.news.try_recv().is_err(), "the member's connection was never touched");
+}
+
+/// A stranger that has agreed on frames.
+async fn framed(address: SocketAddr) -> TcpStream {
+    let (mut stream, mut said) = (TcpStream::connect(address).await.expect("it listens"), [0; 11]);
+    stream.write_all(OFFER).await.expect("it reads");
+    stream.read_exact(&mut said).await.expect("it answers");
+    assert_eq!(said, ACCEPT);
+    stream
+}
+
+/// A frame of the call 7, with `len` as its claimed length.
+fn frame(kind: u8, slot: u16, len: usize, content: &[u8]) -> Vec<u8> {
+    let len = u32::try_from(len).expect("32 bits").to_be_bytes();
+    [&[kind][..], &slot.to_be_bytes(), &7_u64.to_be_bytes(), &len, content].concat()
+}
+
+#[tokio::test]
+async fn a_frame_that_is_no_request_gets_a_failure() {
+    const FAILURE: u8 = 3;
+    let mut b = Node::start("b", &[]).await;
+    let (mut stranger, mut good) = (framed(b.address()).await, Vec::new());
+    encode_request(&request(&name("a"), "b", heartbeat()), &mut good);
+    let cases = [
+        (frame(1, 0, 2, b"\xff\xff"), "malformed"),
+        (frame(1, 5, good.len(), &good), "slot cannot be 5"),
+        (frame(2, 1, 8, &[0; 8]), "slot cannot be 1"),
+    ];
+    for (bad, expected) in cases {
+        let of_tomorrow = frame(99, 0, 3, b"new");
+        stranger.write_all(&[of_tomorrow, bad].concat()).await.expect("it reads");
+        let mut head = [0; 15];
+        patiently(stranger.read_exact(&mut head)).await.expect("it answers");
+        let mut said = vec![0; head[14].into()];
+        assert_eq!(head[..], frame(FAILURE, 0, said.len(), b""));
+        stranger.read_exact(&mut said).await.expect("it says why");
+        assert!(said[1..].starts_with(expected.as_bytes()), "{}", said.escape_ascii());
+    }
+    assert!(b.news.try_recv().is_err(), "none of them reached the node");
+    stranger.write_all(&frame(1, 0, FRAME_LEN_MAX + 1, b"")).await.expect("it reads");
+    patiently(stranger.read_u8()).await.expect_err("a frame that is too long ends it");
+}
+
+/// Together they have more than strangers may.
+#[tokio::test]
+async fn frames_that_never_end_cost_strangers_their_connections() {
+    let b = Node::start("b", &[]).await;
+    let mut strangers = tokio::task::JoinSet::new();
+    for _ in 0..40 {
+        let mut stranger = framed(b.address()).await;
+        strangers.spawn(async move {
+            stranger.write_all(&frame(1, 0, FRAME_LEN_MAX, &vec![0; FRAME_LEN_MAX - 1])).await?;
+            stranger.read_u8().await
+        });
+    }
+    let first = patiently(strangers.join_next()).await.expect("one").expect("no panic");
+    first.expect_err("it is closed before any ping");
+}
+
+/// A request body of one piece.
+struct Piece(Option<Bytes>);
+
+impl hyper::body::Body for Piece {
+    type Data = Bytes;
+    type Error = Infallible;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+    ) -> Poll<Option<Result<hyper::body::Frame<Bytes>, Infallible>>> {
+        Poll::Ready(self.0.take().map(|bytes| Ok(hyper::body::Frame::data(bytes))))
+    }
+}
+
+/// Says `message`, with `len` as its claimed length, to a method; returns the number of the status.
+async fn grpc_status(
+    address: SocketAddr,
+    method: &str,
+    len: usize,
+    message: &[u8],
+) -> Option<String> {
+    let stream = TokioIo::new(TcpStream::connect(address).await.expect("it listens"));
+    let (mut sender, connection) =
+        hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await.expect("HTTP/2");
+    tokio::spawn(connection);
+    let len = u32::try_from(len).expect("32 bits").to_be_bytes();
+    let request = hyper::Request::post(format!("http://{address}/hustings.v1.Election/{method}"))
+        .header("content-type", "application/grpc")
+        .body(Piece(Some([&[0], &len[..], message].concat().into())))
+        .expect("a request");
+    let response = tokio::time::timeout(PATIENCE, sender.send_request(request))
+        .await
+        .expect("in time")
+        .expect("a response");
+    response.headers().get("grpc-status").and_then(|status| status.to_str().ok()).map(str::to_owned)
+}
+
+/// What a client of another make, or of another version, may say: each gets its status, and none
+/// reaches the node.
+#[tokio::test]
+async fn what_is_no_request_gets_a_status() {
+    let mut b = Node::start("b", &[]).await;
+    let mut good = Vec::new();
+    encode_request(&request(&name("a"), "b", RequestBody::Resign), &mut good);
+    let unknown = [&good[..good.len() - 2], &[0x82, 0x01, 0]].concat(); // a body of tomorrow
+    let huge = usize::try_from(u32::MAX).expect("64 bits");
+    let cases: [(&str, &str, usize, &[u8]); 6] = [
+        ("3", "Resign", 5, b"\xff\xff\xff\xff\xff"),
+        ("3", "Resign", 0, b""),
+        ("3", "PreVote", good.len(), &good),
+        ("11", "Resign", huge, &good),
+        ("12", "Resign", unknown.len(), &unknown),
+        ("12", "Depose", good.len(), &good),
+    ];
+    for (status, method, len, message) in cases {
+        let found = grpc_status(b.address(), method, len, message).await;
+        assert_eq!(found.as_deref(), Some(status), "{method} {len} {message:?}");
+    }
+    assert!(b.news.try_recv().is_err(), "none of them reached the node");
+    // And what is right passes: a status in the trailers, not in the headers.
+    assert_eq!(grpc_status(b.address(), "Resign", good.len(), &good).await, None);
+    b.hear(News::Request(
+        Box::new(request(&name("a"), "b", RequestBody::Resign)),
+        TraceContext::NONE,
+    ))
+    .await;
+}

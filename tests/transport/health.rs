@@ -1,0 +1,372 @@
+//! What outsiders see of a member: health, as probes ask for it with a gRPC client of their own, and
+//! its status; over real sockets.
+#![cfg(feature = "grpc")]
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use hustings::config::Timing;
+use hustings::elector::{Elector, ElectorBuilder, Health};
+use hustings::event::Role;
+use hustings::record::HardState;
+use hustings::status::{Order, Status as MemberStatus};
+use hustings::storage::{Storage, StorageError};
+use hustings::transport::grpc::{Security, status};
+use hustings::transport::memory::MemoryNetwork;
+use hustings::types::{GroupId, NodeId};
+use tonic::codec::Streaming;
+use tonic::{Code, Status};
+
+use crate::support::brake::{Brake, Braked};
+use crate::support::ports;
+use crate::support::probe::{CheckResponse, ListResponse, Probe};
+use crate::support::waiting::{PATIENCE, patiently};
+
+const ELECTION: &str = "hustings.v1.Election";
+const SERVING: i32 = 1;
+const NOT_SERVING: i32 = 2;
+const SERVICE_UNKNOWN: i32 = 3;
+
+async fn hear(stream: &mut Streaming<CheckResponse>) -> i32 {
+    patiently(stream.message()).await.expect("the stream stands").expect("it goes on").status
+}
+
+// ---- members
+// ----------------------------------------------------------------------------------------------------------
+
+fn addresses<const N: usize>(names: [&'static str; N]) -> Vec<(&'static str, String)> {
+    names.into_iter().map(|name| (name, ports::free())).collect()
+}
+
+fn builder(at: usize, peers: &[(&'static str, String)]) -> ElectorBuilder {
+    Elector::builder()
+        .cluster("health")
+        .node(peers[at].0)
+        .listen(peers[at].1.clone())
+        .peers(peers.to_vec())
+        .timing(Timing::of(Duration::from_millis(100)))
+        .volatile()
+}
+
+async fn leads(elector: &Elector) {
+    patiently(elector.watch().wait_for(|view| view.role == Role::Leader)).await.expect("it runs");
+}
+
+async fn is_ready(elector: &Elector) {
+    let end = Instant::now() + PATIENCE;
+    while !elector.readiness().is_ready() {
+        assert!(Instant::now() < end, "{}", elector.readiness().to_json());
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+}
+
+async fn becomes(elector: &Elector, wanted: Health) {
+    let end = Instant::now() + PATIENCE;
+    while elector.health() != wanted {
+        assert!(Instant::now() < end, "it is {}, not {wanted}", elector.health());
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+}
+
+#[tokio::test]
+async fn followers_serve_like_the_leader_and_while_nobody_leads() {
+    let peers = addresses(["a", "b", "c"]);
+    // One of three: it waits for the others, knows no leader, and is no failure for it; but nobody
+    // can rely on it yet.
+    let mut electors = vec![builder(0, &peers).start().await.expect("it starts")];
+    let mut probes = vec![Probe::connect(&peers[0].1).await];
+    assert_eq!(electors[0].view().leader, None);
+    assert_eq!(probes[0].check("liveness").await, Ok(SERVING));
+    assert_eq!(probes[0].check("").await, Ok(NOT_SERVING));
+    assert_eq!(
+        (electors[0].readiness().http_status(), electors[0].health()),
+        (503, Health::Serving)
+    );
+    for at in [1, 2] {
+        electors.push(builder(at, &peers).start().await.expect("it starts"));
+        probes.push(Probe::connect(&peers[at].1).await);
+    }
+    for elector in &electors {
+        is_ready(elector).await;
+    }
+    for ((elector, probe), (name, _)) in electors.iter().zip(&mut probes).zip(&peers) {
+        assert_eq!(probe.check("").await, Ok(SERVING));
+        assert_eq!(probe.check(ELECTION).await, Ok(SERVING));
+        let list: ListResponse =
+            probe.ask("/grpc.health.v1.Health/List", "").await.expect("a list");
+        let serving = CheckResponse { status: SERVING };
+        let mut statuses: BTreeMap<String, CheckResponse> = ["", ELECTION, "liveness", "readiness"]
+            .map(|name| (name.to_owned(), serving.clone()))
+            .into();
+        statuses.insert("leader".to_owned(), CheckResponse { status: NOT_SERVING });
+        assert_eq!(list.statuses, statuses, "no work leads");
+        let readiness = elector.readiness();
+        assert_eq!((readiness.http_status(), readiness.is_ready()), (200, true));
+        let said = format!(
+            r#"{{"status":"serving","ready":true,"reason":null,"message":null,"node":"{name}","group":"main","role":""#
+        );
+        assert!(readiness.to_json().starts_with(&said), "{}", readiness.to_json());
+    }
+    for elector in electors {
+        elector.shutdown().await;
+        let readiness = elector.readiness();
+        assert_eq!((readiness.http_status(), readiness.status), (503, "stopped"));
+    }
+}
+
+#[tokio::test]
+async fn what_is_not_here_is_answered_as_the_description_says() {
+    let peers = addresses(["a"]);
+    let elector = builder(0, &peers).start().await.expect("it starts");
+    let mut probe = Probe::connect(&peers[0].1).await;
+    assert_eq!(probe.check("hustings").await, Err(Code::NotFound));
+    assert_eq!(probe.check("x".repeat(2000).as_str()).await, Err(Code::OutOfRange));
+    let none: Result<CheckResponse, Status> = probe.ask("/grpc.health.v1.Health/Cheque", "").await;
+    assert_eq!(none.map_err(|status| status.code()), Err(Code::Unimplemented));
+    let mut unknown = probe.watch("hustings").await;
+    assert_eq!(hear(&mut unknown).await, SERVICE_UNKNOWN);
+    // The stream stays: the service might yet come. What would end it would do so before the calls
+    // that follow it.
+    assert_eq!(probe.check("liveness").await, Ok(SERVING));
+    tokio::select! {
+        biased;
+        more = unknown.message() => panic!("{more:?}"),
+        () = tokio::task::yield_now() => {}
+    }
+    elector.shutdown().await;
+}
+
+#[tokio::test]
+async fn who_leaves_says_so_while_its_work_drains() {
+    let peers = addresses(["a"]);
+    let elector = builder(0, &peers).start().await.expect("it starts");
+    let mut probe = Probe::connect(&peers[0].1).await;
+    is_ready(&elector).await;
+    let mut watched = probe.watch(ELECTION).await;
+    assert_eq!(hear(&mut watched).await, SERVING);
+    let mut leads = probe.watch("leader").await;
+    assert_eq!((hear(&mut leads).await, elector.readiness().leads), (NOT_SERVING, false));
+    let lead = patiently(elector.campaign()).await.expect("it leads");
+    assert_eq!((hear(&mut leads).await, elector.readiness().leads), (SERVING, true));
+    let leaving = tokio::spawn({
+        let elector = elector.clone();
+        async move { elector.shutdown().await }
+    });
+    assert_eq!(hear(&mut watched).await, NOT_SERVING);
+    assert_eq!(probe.check("").await, Ok(NOT_SERVING), "the port answers until the work has ended");
+    assert_eq!((elector.health(), elector.readiness().http_status()), (Health::Stopping, 503));
+    assert_eq!(hear(&mut leads).await, NOT_SERVING);
+    drop(lead);
+    patiently(leaving).await.expect("it leaves");
+    assert_eq!(elector.health(), Health::Stopped);
+}
+
+/// Writes and starts over, unless it is told to fail.
+struct Failing(Arc<AtomicBool>);
+
+impl Storage for Failing {
+    fn load(&mut self, _: &GroupId) -> Result<Option<HardState>, StorageError> {
+        Ok(None)
+    }
+    fn save(&mut self, _: &[(GroupId, HardState)]) -> Result<(), StorageError> {
+        match self.0.load(Ordering::SeqCst) {
+            true => Err(StorageError::Other("no space left".into())),
+            false => Ok(()),
+        }
+    }
+    fn start_over(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
+        self.save(states)
+    }
+}
+
+/// And is not restarted for it: the storage starts over by itself.
+#[tokio::test]
+async fn a_member_whose_disk_failed_does_not_serve() {
+    let peers = addresses(["a"]);
+    let fails = Arc::new(AtomicBool::new(false));
+    let elector =
+        builder(0, &peers).storage(Failing(fails.clone())).start().await.expect("it starts");
+    let mut probe = Probe::connect(&peers[0].1).await;
+    is_ready(&elector).await;
+    let mut watched = probe.watch("").await;
+    assert_eq!(hear(&mut watched).await, SERVING);
+    leads(&elector).await;
+    fails.store(true, Ordering::SeqCst);
+    elector.proclaim("x").await.expect_err("it cannot be written");
+    assert_eq!(hear(&mut watched).await, NOT_SERVING);
+    assert_eq!(probe.check(ELECTION).await, Ok(NOT_SERVING));
+    assert_eq!(elector.health(), Health::StorageFailed);
+    assert_eq!(probe.check("readiness").await, Ok(NOT_SERVING));
+    assert_eq!(probe.check("liveness").await, Ok(SERVING));
+    fails.store(false, Ordering::SeqCst);
+    assert_eq!(hear(&mut watched).await, SERVING);
+    assert_eq!(elector.health(), Health::Serving);
+    elector.shutdown().await;
+}
+
+/// A loop that stands still answers nobody. The application, which has threads of its own, is told
+/// why.
+#[tokio::test]
+async fn a_loop_that_stands_still_is_told_apart_and_may_recover() {
+    let brake = Brake::default();
+    let transport = MemoryNetwork::new(1).transport(&NodeId::new("a").unwrap());
+    let elector = Elector::builder().cluster("test").node("a").members(["a"]).volatile();
+    let elector =
+        elector.transport(Braked(transport, brake.clone())).start().await.expect("it starts");
+    patiently(elector.campaign()).await.expect("it leads");
+    brake.set(true);
+    becomes(&elector, Health::Stalled).await;
+    assert_eq!(elector.readiness().http_status(), 503);
+    brake.set(false);
+    becomes(&elector, Health::Serving).await;
+    elector.shutdown().await;
+}
+
+// ---- status
+// -----------------------------------------------------------------------------------------------------------
+
+async fn ask(address: &str) -> MemberStatus {
+    status::ask(address, None, &Security::Loopback, PATIENCE).await.expect("a status")
+}
+
+async fn order(address: &str, order: Order) -> Result<String, String> {
+    let done = status::order(address, None, &Security::Loopback, &order, PATIENCE).await;
+    done.map_err(|error| error.to_string())
+}
+
+#[tokio::test]
+async fn who_asks_learns_who_leads_and_may_have_it_changed() {
+    let peers = addresses(["a", "b", "c"]);
+    let mut electors = Vec::new();
+    for at in 0..3 {
+        electors.push(builder(at, &peers).start().await.expect("it starts"));
+    }
+    electors[1].set_status("warming up").expect("it runs");
+    let work: Vec<_> = electors
+        .iter()
+        .cloned()
+        .map(|elector| {
+            tokio::spawn(async move {
+                elector
+                    .while_leader(async |lead| {
+                        lead.lost().await;
+                        Ok(())
+                    })
+                    .await
+            })
+        })
+        .collect();
+    for elector in &electors {
+        is_ready(elector).await;
+    }
+    let told = ask(&peers[1].1).await;
+    let leader = told.leader.clone().expect("a leader");
+    assert_eq!((told.node.as_str(), told.ready, told.unready.as_deref()), ("b", true, None));
+    assert!(told.leader_ms.is_some() && !told.elections.is_empty(), "{told:?}");
+    for (name, address) in &peers {
+        let member = told.members.iter().find(|member| member.node.as_str() == *name);
+        let member = member.expect("each member is listed");
+        assert_eq!(member.address.as_ref(), Some(address));
+        assert_eq!(member.says.as_deref(), (*name == "b").then_some("warming up"));
+    }
+
+    let address = |node: &NodeId| {
+        peers.iter().find(|(name, _)| *name == node.as_str()).expect("a member").1.clone()
+    };
+    let next =
+        told.members.iter().find(|member| member.node != leader).expect("two others").node.clone();
+    let to_next = Order::Transfer { to: Some(next.clone()) };
+    let refused = order(&address(&next), to_next.clone()).await.expect_err("it does not lead");
+    assert_eq!(refused, format!("this node does not lead: {leader} does"));
+    assert_eq!(order(&address(&leader), to_next).await, Ok(format!("{next} leads")));
+    assert_eq!(ask(&address(&next)).await.leader, Some(next));
+
+    for elector in &electors {
+        elector.shutdown().await;
+    }
+    for work in work {
+        work.await.expect("no panic").expect_err("the elector has stopped");
+    }
+}
+
+/// Each group of a member is asked by its name.
+#[tokio::test]
+async fn each_group_of_a_member_answers_for_itself() {
+    let peers = addresses(["a"]);
+    let electors = builder(0, &peers).start_groups(["billing", "r&d"]).await.expect("they start");
+    let lead = patiently(electors[1].campaign()).await.expect("it leads");
+    let first = ask(&peers[0].1).await;
+    let names: Vec<_> = first.groups.iter().map(GroupId::as_str).collect();
+    assert_eq!((first.group.as_str(), names), ("billing", vec!["billing", "r&d"]));
+    let of = async |group: &GroupId| {
+        status::ask(&peers[0].1, Some(group), &Security::Loopback, PATIENCE).await
+    };
+    let second = of(&first.groups[1]).await.expect("a status");
+    assert_eq!((second.group.as_str(), second.working.as_str()), ("r&d", "yes"));
+    let none = of(&GroupId::new("mail").unwrap()).await.expect_err("there is none");
+    assert!(none.to_string().contains("no such group"), "{none}");
+    let mut probe = Probe::connect(&peers[0].1).await;
+    for (service, answer) in [
+        ("leader", Ok(NOT_SERVING)),
+        ("leader/billing", Ok(NOT_SERVING)),
+        ("leader/r&d", Ok(SERVING)),
+        ("leader/mail", Err(Code::NotFound)),
+        ("leaders", Err(Code::NotFound)),
+    ] {
+        assert_eq!(probe.check(service).await, answer, "{service}");
+    }
+    drop(lead);
+    for elector in &electors {
+        elector.shutdown().await;
+    }
+}
+
+/// What a stranger sends: the answer says what would be right.
+#[tokio::test]
+async fn whoever_asks_wrongly_is_told() {
+    let peers = addresses(["a"]);
+    let elector = builder(0, &peers).insecure().start().await.expect("it starts");
+    let refused = order(&peers[0].1, Order::Campaign).await.expect_err("anyone could say that");
+    assert!(refused.contains("with .insecure() anyone could give them"), "{refused}");
+    assert_eq!(ask(&peers[0].1).await.cluster.as_str(), "health");
+    elector.shutdown().await;
+    let elector = builder(0, &peers).start().await.expect("it starts");
+    for (method, path, body, code, says) in [
+        ("POST", "/status", "", 405, "ask with GET"),
+        ("GET", "/order", "", 405, "order with POST"),
+        ("POST", "/order", "{}", 400, "that is no order"),
+        ("POST", "/order", "\"dance\"", 400, "unknown variant `dance`"),
+        ("POST", "/order", &"x".repeat(5_000), 400, "more than 4096 bytes"),
+    ] {
+        let (found, text) = http(&peers[0].1, method, path, body).await;
+        assert!(found == code && text.contains(says), "{method} {path}: {found} {text}");
+    }
+    elector.shutdown().await;
+}
+
+/// A request by HTTP/2, as curl would send it.
+async fn http(address: &str, method: &str, path: &str, body: &str) -> (u16, String) {
+    use hyper::body::Body as _;
+    let stream = tokio::net::TcpStream::connect(address).await.expect("it listens");
+    let (mut sender, connection) = hyper::client::conn::http2::handshake(
+        hyper_util::rt::TokioExecutor::new(),
+        hyper_util::rt::TokioIo::new(stream),
+    )
+    .await
+    .expect("it speaks HTTP/2");
+    let connection = tokio::spawn(connection);
+    let request = hyper::Request::builder().method(method).uri(format!("http://{address}{path}"));
+    let request = request.body(body.to_owned()).expect("a request");
+    let response = patiently(sender.send_request(request)).await.expect("an answer");
+    let (code, mut answer, mut text) =
+        (response.status().as_u16(), response.into_body(), Vec::new());
+    while let Some(frame) =
+        std::future::poll_fn(|cx| std::pin::Pin::new(&mut answer).poll_frame(cx)).await
+    {
+        text.extend(frame.expect("all of it").into_data().unwrap_or_default());
+    }
+    connection.abort();
+    (code, String::from_utf8(text).expect("a text"))
+}

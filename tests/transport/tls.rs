@@ -1,0 +1,468 @@
+//! Members that speak TLS with each other: real sockets, and certificates that are made here.
+
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use hustings::config::Timing;
+use hustings::elector::{Elector, ElectorBuilder, PeerCause, StartError};
+use hustings::event::Event;
+use hustings::message::{
+    CallError, Identity, PROTOCOL_VERSION, Reason, Request, RequestBody, RequestId, Verdict,
+};
+use hustings::observer::{Gauges, Notice, Observer};
+use hustings::status::Order;
+use hustings::transport::grpc::tls::Plaintext;
+use hustings::transport::grpc::{GrpcConfig, GrpcTransport, Security, Tls, status};
+use hustings::transport::{Transport, contract};
+use hustings::types::{
+    ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
+};
+
+use crate::support::authority::Authority;
+use crate::support::log;
+use crate::support::ports;
+use crate::support::probe::Probe;
+use crate::support::process;
+use crate::support::waiting::{PATIENCE, patiently, until};
+
+const NAMES: [&str; 3] = ["a", "b", "c"];
+
+fn node(name: &str) -> NodeId {
+    NodeId::new(name).expect("a name")
+}
+
+/// Where the members of one cluster are.
+struct Places(Vec<(&'static str, String)>);
+
+impl Places {
+    fn new() -> Places {
+        Places(NAMES.into_iter().map(|name| (name, ports::free())).collect())
+    }
+
+    fn of(&self, name: &str) -> String {
+        self.0.iter().find(|(node, _)| *node == name).expect("a member").1.clone()
+    }
+
+    async fn start(
+        &self,
+        name: &str,
+        disk: &Path,
+        tls: Option<Tls>,
+    ) -> Result<Elector, StartError> {
+        self.builder(name, disk, tls).start().await
+    }
+
+    fn builder(&self, name: &str, disk: &Path, tls: Option<Tls>) -> ElectorBuilder {
+        let mut builder = Elector::builder()
+            .cluster("planner")
+            .node(name)
+            .listen(self.of(name))
+            .peers(self.0.clone())
+            .data_dir(disk.join(name))
+            .timing(Timing::of(Duration::from_millis(100)));
+        if let Some(tls) = tls {
+            builder = builder.tls(tls);
+        }
+        builder
+    }
+
+    fn transport(&self, name: &str, security: Security) -> GrpcTransport {
+        GrpcTransport::new(GrpcConfig {
+            node: node(name),
+            listen: "127.0.0.1:0".to_owned(),
+            peers: self.0.iter().map(|(name, address)| (node(name), address.clone())).collect(),
+            security,
+            backoff_max: Duration::from_millis(50),
+        })
+    }
+}
+
+/// Whom all of them call their leader.
+async fn leader(electors: &[&Elector]) -> NodeId {
+    let agreed = || {
+        let first = electors[0].view().leader.clone()?;
+        electors
+            .iter()
+            .all(|elector| elector.view().leader.as_ref() == Some(&first))
+            .then_some(first)
+    };
+    until("one leader", agreed).await
+}
+
+/// An answer to a pre-vote that claims to be of that node.
+async fn ask(transport: &GrpcTransport, from: &str, to: &str) -> Result<Verdict, CallError> {
+    let identity = Identity {
+        version: PROTOCOL_VERSION,
+        cluster: ClusterId::new("planner").expect("a name"),
+        cluster_hash: ClusterHash(0),
+        group: GroupId::default(),
+        node: node(from),
+        disk: DiskId(7),
+        incarnation: Incarnation(1),
+        start_id: StartId(1),
+        timing: 1,
+        priority: 0,
+        amnesiac: false,
+    };
+    let request = Request {
+        from: Arc::new(identity),
+        to: node(to),
+        id: RequestId(1),
+        term: Term(2),
+        body: RequestBody::PreVote { last: None },
+        newer_start: None,
+    };
+    let limit = Duration::from_secs(2);
+    transport.call(request, TraceContext::NONE, limit).await.map(|reply| reply.verdict)
+}
+
+/// What the first call that does not only say that there is no connection yet comes to.
+async fn first_answer(
+    transport: &GrpcTransport,
+    from: &str,
+    to: &str,
+) -> Result<Verdict, CallError> {
+    let began = Instant::now();
+    loop {
+        let answer = ask(transport, from, to).await;
+        let early = matches!(&answer, Err(CallError::Unreachable(text)) if text.contains("yet"));
+        if !early {
+            return answer;
+        }
+        assert!(began.elapsed() < PATIENCE, "no connection at all");
+        tokio::time::sleep(Duration::from_millis(2)).await;
+    }
+}
+
+/// A certificate names its node by its own name, within a domain, or by a URI.
+#[tokio::test]
+async fn members_elect_with_whatever_names_them() {
+    let (authority, places) = (Authority::new(), Places::new());
+    let disk = tempfile::tempdir().expect("a directory");
+    let named = [
+        authority.tls(&["a"]),
+        authority.tls(&["elsewhere", "b.planner.svc"]).domain("planner.svc"),
+        authority.tls(&["spiffe://corp.example/planner/c"]),
+    ];
+    let mut electors = Vec::new();
+    for (name, tls) in NAMES.into_iter().zip(named) {
+        // Who dials b must know the domain, too.
+        let tls = tls.domain("planner.svc");
+        electors.push(places.start(name, disk.path(), Some(tls)).await.expect("it starts"));
+    }
+    let first = leader(&electors.iter().collect::<Vec<_>>()).await;
+    let gone = electors.remove(NAMES.iter().position(|name| *name == first.as_str()).expect("one"));
+    patiently(gone.shutdown()).await;
+    let others: Vec<&Elector> = electors.iter().collect();
+    until("another leader", || others[0].view().leader.clone().filter(|leader| *leader != first))
+        .await;
+    for elector in &electors {
+        patiently(elector.shutdown()).await;
+    }
+}
+
+/// A node joins by itself if a certificate of the members' authority names it.
+#[tokio::test]
+async fn who_joins_by_itself_needs_a_certificate() {
+    let (authority, places) = (Authority::new(), Places::new());
+    let disk = tempfile::tempdir().expect("a directory");
+    let start = async |name: &'static str, tls: Tls| {
+        let c = places.of("c");
+        let listed = places.0.iter().filter(|(other, _)| *other != "c" || name == "c").cloned();
+        let builder = places.builder(name, disk.path(), Some(tls)).peers(listed);
+        let builder = builder.admit(move |node| (node.as_str() == "c").then(|| c.clone()));
+        let builder = if name == "c" { builder.join_existing() } else { builder };
+        builder.start().await.expect("it starts")
+    };
+    let founders =
+        [start("a", authority.tls(&["a"])).await, start("b", authority.tls(&["b"])).await];
+    leader(&founders.iter().collect::<Vec<_>>()).await;
+
+    let stranger = start("c", Authority::new().tls(&["c"])).await;
+    let is_refused = || {
+        let conditions = stranger.conditions();
+        let mut peers = conditions.iter().flat_map(|condition| &condition.peers);
+        peers.any(|peer| matches!(peer.cause, PeerCause::Tls(_)))
+    };
+    until("nobody speaks to it", is_refused).await;
+    assert_eq!(founders[0].members().len(), 2);
+    patiently(stranger.shutdown()).await;
+
+    let newcomer = start("c", authority.tls(&["c"])).await;
+    until("it votes", || newcomer.readiness().is_ready()).await;
+    for elector in founders.iter().chain([&newcomer]) {
+        patiently(elector.shutdown()).await;
+    }
+}
+
+/// A wrong certificate is told at the start, with what it names.
+#[tokio::test]
+async fn a_certificate_that_is_of_no_use_is_told_at_the_start() {
+    let (authority, places) = (Authority::new(), Places::new());
+    let disk = tempfile::tempdir().expect("a directory");
+    for (tls, expected) in [
+        (authority.tls(&["b"]), "the certificate of a is of no use to it: it names b"),
+        (authority.expired(&["a"]), "has expired"),
+        (
+            authority.tls(&["spiffe://corp.example/other/a"]),
+            "it names spiffe://corp.example/other/a",
+        ),
+        (
+            Authority::new().tls_trusting(&authority, &["a"]),
+            "an authority that this node does not know",
+        ),
+    ] {
+        let refused = places.start("a", disk.path(), Some(tls)).await.expect_err(expected);
+        assert!(refused.to_string().contains(expected), "{refused}");
+    }
+    let (other, key) = (authority.issue(&["a"], false), authority.issue(&["a"], false).1);
+    let refused = Tls::from_pem(authority.pem(), other.0, key).expect_err("another key");
+    assert!(refused.to_string().contains("key"), "{refused}");
+    let refused = Tls::from_pem("", "", "").expect_err("nothing");
+    assert!(refused.to_string().contains("BEGIN CERTIFICATE"), "{refused}");
+    let refused = Tls::from_directory(disk.path()).expect_err("no files");
+    assert!(refused.to_string().contains("ca.crt"), "{refused}");
+}
+
+/// Hands on the gauges that an observer is given.
+struct Attached(std::sync::mpsc::Sender<Arc<Gauges>>);
+
+impl Observer for Attached {
+    fn observe(&mut self, _: &Event) {}
+    fn notice(&mut self, notice: &Notice) {
+        if let Notice::Gauges(gauges) = notice {
+            let _ = self.0.send(gauges.clone());
+        }
+    }
+}
+
+/// Connections that stand do not notice that a certificate ends.
+#[tokio::test]
+async fn a_certificate_that_ends_soon_is_told() {
+    log::start();
+    let (authority, places) = (Authority::new(), Places::new());
+    let disk = tempfile::tempdir().expect("a directory");
+    for (days, is_told) in [(20, false), (13, true)] {
+        let tls = authority.ending_in(days, &["a"]);
+        let (gauges, attached) = std::sync::mpsc::channel();
+        let builder = places.builder("a", disk.path(), Some(tls));
+        let elector = builder.observer(Attached(gauges)).start().await.expect("it starts");
+        let gauges = attached.recv_timeout(PATIENCE).expect("every observer has them");
+        let remaining = || gauges.driver_gauges().certificate_remaining(hustings::clock::now());
+        let left = until("the metric", remaining).await;
+        assert_eq!(left.as_secs() / (24 * 3600), u64::from(days));
+        let told = || log::all().contains(&format!("expires in {days} days: replace it"));
+        match is_told {
+            true => until("a warning", &told).await,
+            false => assert!(!told()),
+        }
+        patiently(elector.shutdown()).await;
+        assert_eq!(told(), is_told);
+    }
+}
+
+/// Whoever cannot connect says so, and so does whoever it cannot reach, with the cause.
+#[tokio::test]
+async fn what_keeps_a_member_out_is_a_condition_with_its_cause() {
+    let (authority, other, places) = (Authority::new(), Authority::new(), Places::new());
+    let disk = tempfile::tempdir().expect("a directory");
+    let mut electors = Vec::new();
+    for (name, by) in NAMES.into_iter().zip([&authority, &authority, &other]) {
+        electors
+            .push(places.start(name, disk.path(), Some(by.tls(&[name]))).await.expect("it starts"));
+    }
+    let told = |at: usize, peer: &str| {
+        let conditions = electors[at].conditions();
+        let mut peers = conditions.iter().flat_map(|condition| &condition.peers);
+        peers.any(|found| found.node == node(peer) && matches!(found.cause, PeerCause::Tls(_)))
+    };
+    until("both sides say why", || told(0, "c") && told(2, "a")).await;
+    for elector in &electors {
+        patiently(elector.shutdown()).await;
+    }
+}
+
+/// Whoever has no certificate, one of another authority, or that of another node, changes nothing.
+#[tokio::test]
+async fn strangers_and_impostors_change_nothing() {
+    log::start();
+    let (authority, places) = (Authority::new(), Places::new());
+    let disk = tempfile::tempdir().expect("a directory");
+    let mut electors = Vec::new();
+    for name in NAMES {
+        let started = places.start(name, disk.path(), Some(authority.tls(&[name]))).await;
+        electors.push(started.expect("it starts"));
+    }
+    let all: Vec<&Elector> = electors.iter().collect();
+    let first = leader(&all).await;
+    let term = electors[0].view().term;
+
+    // Health is for everybody: a kubelet has no certificate.
+    let mut probe = Probe::connect(&places.of("a")).await;
+    assert_eq!(probe.check("liveness").await, Ok(1));
+
+    let cases = [
+        (Security::Insecure, "c", "the peer says"),
+        (Security::Tls(Authority::new().tls(&["c"])), "c", "authority"),
+        (Security::Tls(authority.tls(&["c"])), "b", ""),
+    ];
+    for (security, claimed, expected) in cases {
+        let transport = places.transport("c", security);
+        transport.start(contract::inbox().0).await.expect("it starts");
+        match first_answer(&transport, claimed, "a").await {
+            Ok(verdict) => {
+                assert_eq!(verdict, Verdict::Refused(Reason::NotAMember), "who poses as another");
+                assert!(expected.is_empty());
+            }
+            Err(error) => {
+                assert!(!expected.is_empty() && error.to_string().contains(expected), "{error}");
+            }
+        }
+        transport.stop().await;
+    }
+    assert_eq!((leader(&all).await, electors[0].view().term), (first, term));
+    // Who runs the members is told, too.
+    let told = || log::all().contains("a connection from 127.0.0.1 was refused: ");
+    until("a warning", told).await;
+    for elector in &electors {
+        patiently(elector.shutdown()).await;
+    }
+}
+
+/// Whoever has a certificate may ask, and operators may give orders, too.
+#[tokio::test]
+async fn orders_are_for_operators() {
+    let (authority, places) = (Authority::new(), Places::new());
+    let disk = tempfile::tempdir().expect("a directory");
+    let mut electors = Vec::new();
+    for name in NAMES {
+        let tls = authority.tls(&[name]).operators(["operator.planner"]);
+        electors.push(places.start(name, disk.path(), Some(tls)).await.expect("it starts"));
+    }
+    leader(&electors.iter().collect::<Vec<_>>()).await;
+    let address = places.of("a");
+    let operator = Security::Tls(authority.tls(&["operator.planner"]));
+    let member = Security::Tls(authority.tls(&["b"]));
+    for security in [&operator, &member] {
+        let told =
+            status::ask(&address, None, security, PATIENCE).await.expect("a certificate is enough");
+        assert_eq!(told.node, node("a"));
+    }
+    let error =
+        status::ask(&address, None, &Security::Insecure, PATIENCE).await.expect_err("plaintext");
+    assert!(error.to_string().contains("show a certificate"), "{error}");
+    let foreign = Security::Tls(Authority::new().tls(&["operator.planner"]));
+    let error =
+        status::ask(&address, None, &foreign, PATIENCE).await.expect_err("another authority");
+    assert!(matches!(error, CallError::Tls(_)), "{error:?}");
+
+    let campaign =
+        async |security| status::order(&address, None, security, &Order::Campaign, PATIENCE).await;
+    let refused = campaign(&member).await.expect_err("a member is no operator");
+    assert!(refused.to_string().contains("not that of an operator"), "{refused}");
+    assert_eq!(campaign(&operator).await.as_deref(), Ok("a campaigns"));
+    for elector in &electors {
+        patiently(elector.shutdown()).await;
+    }
+}
+
+/// The authority changes: members that run on take the new files, and one that comes back with a new
+/// certificate is let in. Nobody is elected for it.
+#[tokio::test]
+async fn new_certificates_need_no_restart_and_no_election() {
+    let (old, new, places) = (Authority::new(), Authority::new(), Places::new());
+    let disk = tempfile::tempdir().expect("a directory");
+    let secrets = tempfile::tempdir().expect("a directory");
+    let both = old.pem() + &new.pem();
+    let mut electors = Vec::new();
+    for name in NAMES {
+        let secret = secrets.path().join(name);
+        old.write(&secret, &old.pem(), name);
+        let tls = Tls::from_directory(&secret).expect("its files");
+        electors.push(places.start(name, disk.path(), Some(tls)).await.expect("it starts"));
+    }
+    let first = leader(&electors.iter().collect::<Vec<_>>()).await;
+    let term = electors[0].view().term;
+    for name in NAMES {
+        new.write(&secrets.path().join(name), &both, name);
+    }
+    let follower = NAMES.iter().position(|name| *name != first.as_str()).expect("one");
+    patiently(electors.remove(follower).shutdown()).await;
+    let tls = Tls::from_directory(secrets.path().join(NAMES[follower])).expect("its files");
+    let back = places.start(NAMES[follower], disk.path(), Some(tls)).await.expect("it starts");
+    let follows = || (back.view().leader.as_ref() == Some(&first)).then_some(());
+    until("it is let in with its new certificate", follows).await;
+    assert_eq!(back.view().term, term, "and costs no election");
+    electors.push(back);
+    for elector in &electors {
+        patiently(elector.shutdown()).await;
+    }
+}
+
+/// From plaintext to TLS, one member after the other, with a leader after each step.
+#[tokio::test]
+async fn a_cluster_in_plaintext_gets_to_tls_by_rolling_restarts() {
+    let (authority, places) = (Authority::new(), Places::new());
+    let disk = tempfile::tempdir().expect("a directory");
+    let mut electors = Vec::new();
+    for name in NAMES {
+        electors.push(places.start(name, disk.path(), None).await.expect("it starts"));
+    }
+    leader(&electors.iter().collect::<Vec<_>>()).await;
+    for plaintext in [Plaintext::Spoken, Plaintext::Accepted, Plaintext::Refused] {
+        for (at, name) in NAMES.into_iter().enumerate() {
+            patiently(electors[at].shutdown()).await;
+            let tls = authority.tls(&[name]).plaintext(plaintext);
+            electors[at] = places.start(name, disk.path(), Some(tls)).await.expect("it starts");
+            leader(&electors.iter().collect::<Vec<_>>()).await;
+        }
+    }
+    for elector in &electors {
+        patiently(elector.shutdown()).await;
+    }
+}
+
+/// The commands that the guide gives, in an empty directory.
+#[tokio::test]
+#[ignore = "needs openssl"]
+async fn the_commands_of_the_guide_make_certificates_that_work() {
+    process::find("openssl");
+    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/guide/encryption.md");
+    let guide = std::fs::read_to_string(guide).expect("the guide");
+    let (_, commands) = guide.split_once("```sh\n").expect("commands");
+    let (commands, _) = commands.split_once("```").expect("their end");
+    let made = tempfile::tempdir().expect("a directory");
+    let run = Command::new("sh").args(["-e", "-c", commands]).current_dir(made.path()).output();
+    let run = run.expect("a shell");
+    assert!(run.status.success(), "{}", String::from_utf8_lossy(&run.stderr));
+    for node in ["planner-0", "planner-1", "planner-2"] {
+        let tls = Tls::from_directory(made.path().join(node)).expect("its files");
+        let alone = Elector::builder().cluster("planner").node(node).listen("127.0.0.1:0");
+        let alone = alone.peers([(node, "127.0.0.1:1")]).volatile().tls(tls);
+        patiently(alone.start().await.expect("a certificate of use").shutdown()).await;
+    }
+}
+
+struct Encrypted(Authority, Places);
+
+impl contract::Cluster for Encrypted {
+    type Transport = GrpcTransport;
+
+    async fn transport(&mut self, node: &NodeId) -> GrpcTransport {
+        let security = Security::Tls(self.0.tls(&[node.as_str()]));
+        GrpcTransport::new(GrpcConfig {
+            node: node.clone(),
+            listen: self.1.of(node.as_str()),
+            peers: self.1.0.iter().map(|(name, at)| (self::node(name), at.clone())).collect(),
+            security,
+            backoff_max: Duration::from_millis(50),
+        })
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn it_keeps_the_contract_of_transports() {
+    contract::check_all(&mut Encrypted(Authority::new(), Places::new())).await;
+}

@@ -1,0 +1,81 @@
+//! Leaders whose heartbeats are as quick as the network permits.
+
+use std::time::Duration;
+
+use crate::cluster::{Cluster, Plan};
+
+fn ms(ms: u64) -> Duration {
+    Duration::from_millis(ms)
+}
+
+/// With the default timing, whose interval is 50 ms.
+fn plan(seed: u64, round_trip: u64, fastest: Option<u64>) -> Plan {
+    Plan { round_trip: ms(round_trip), fastest_heartbeat: fastest.map(ms), ..Plan::of(seed, 3) }
+}
+
+/// How long it takes until somebody works again after the leader was killed.
+fn takes_over(mut cluster: Cluster, after: Duration) -> Duration {
+    cluster.run(after);
+    let (leader, _) = cluster.leader().expect("somebody leads");
+    cluster.kill(leader);
+    let took = cluster.settle(ms(900)).expect("another one leads");
+    cluster.history().check().expect("one at a time");
+    took
+}
+
+#[test]
+fn a_quick_network_has_work_go_on_sooner() {
+    for seed in 0..3 {
+        let [quick, usual] = [None, Some(50)]
+            .map(|fastest| takes_over(Cluster::settled(&plan(seed, 4, fastest)), ms(15_000)));
+        println!("{quick:?}, and {usual:?} at the configured pace");
+        assert!(quick < usual * 2 / 3, "{quick:?}, and {usual:?} at the configured pace");
+    }
+}
+
+/// It has seen that the heartbeats of its leader could be quick, unless that fell silent.
+#[test]
+fn a_successor_finds_its_pace_sooner() {
+    let second_loss = |first_loss: fn(&mut Cluster, usize)| {
+        let mut cluster = Cluster::settled(&Plan { round_trip: ms(4), ..Plan::of(1, 5) });
+        cluster.run(ms(15_000));
+        let (leader, _) = cluster.leader().expect("somebody leads");
+        first_loss(&mut cluster, leader);
+        takes_over(cluster, ms(3_000))
+    };
+    let [killed, vanished] = [Cluster::kill, Cluster::vanish].map(second_loss);
+    assert!(killed < ms(100) && vanished >= ms(100), "{killed:?}, and {vanished:?}");
+}
+
+/// Half of a heartbeat that is quick is no time for a message to Australia.
+#[test]
+fn a_slow_network_keeps_its_pace_and_its_leader() {
+    for seed in 0..3 {
+        let mut cluster = Cluster::settled(&plan(seed, 40, Some(15)));
+        let before = cluster.leader();
+        cluster.run(ms(30_000));
+        assert_eq!(cluster.leader(), before, "{:#?}", cluster.views());
+        cluster.history().check().expect("one at a time");
+    }
+}
+
+/// Whoever stands still for longer than a short lease may lose the leadership. The next attempts come
+/// later and later, so that this stays rare.
+#[test]
+fn stumbles_cost_fewer_and_fewer_elections() {
+    const MINUTES: u64 = 8;
+    let mut cluster = Cluster::settled(&plan(1, 4, None));
+    let first = cluster.leader().expect("somebody leads").1;
+    for _ in 0..MINUTES * 3 {
+        cluster.run(ms(20_000 - 60));
+        let (leader, _) = cluster.leader().expect("somebody leads");
+        cluster.isolate(leader);
+        cluster.run(ms(60));
+        cluster.network().release();
+        cluster.settle(ms(2_000)).expect("everybody agrees");
+    }
+    let last = cluster.leader().expect("somebody leads").1;
+    println!("{first:?} to {last:?}");
+    assert!(last.0 - first.0 <= 6, "{first:?} to {last:?} in {MINUTES} minutes");
+    cluster.history().check().expect("one at a time");
+}

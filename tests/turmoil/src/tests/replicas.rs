@@ -1,0 +1,161 @@
+//! A `StatefulSet` whose `replicas` alone are edited: members come and go by themselves.
+
+use std::time::Duration;
+
+use crate::cluster::{Cluster, Plan};
+use crate::member::{Left, REMOVE_AFTER};
+use hustings::elector::Elector;
+
+const SEEDS: std::ops::Range<u64> = 0..1;
+/// For a pod to join: it asks, is heard, and gets its vote.
+const JOINS: Duration = Duration::from_secs(15);
+/// For two pods to be removed.
+const LEAVES: Duration = Duration::from_secs(20 + 10);
+
+fn elector(cluster: &Cluster, at: usize) -> Elector {
+    cluster.member(at).elector().expect("it runs")
+}
+
+/// Whether every pod that runs knows that just these vote.
+fn votes(cluster: &Cluster, pods: &[usize]) -> bool {
+    let running = (0..cluster.len()).filter(|at| cluster.is_up(*at));
+    running.map(|at| cluster.member(at)).all(|member| {
+        let Some(elector) = member.elector() else { return false };
+        let voters = elector.members().into_iter().filter(|member| member.voter);
+        voters
+            .map(|voter| voter.node.to_string())
+            .eq(pods.iter().map(|at| member.names[*at].clone()))
+    })
+}
+
+fn until_votes(cluster: &mut Cluster, limit: Duration, pods: &[usize]) {
+    let took = cluster.until(limit, |cluster| votes(cluster, pods));
+    assert!(took.is_ok(), "{pods:?}: {took:?}, {:?}", elector(cluster, pods[0]).members());
+}
+
+fn check(cluster: &Cluster) {
+    if let Err(wrong) = cluster.history().check() {
+        panic!("{wrong}\n{}", cluster.history().lines().join("\n"));
+    }
+}
+
+/// Three founders lead and work; the other pods do not run yet.
+fn founded(seed: u64, pods: usize) -> Cluster {
+    let mut cluster = Cluster::new(&Plan::of_pods(seed, pods, 3));
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.settle(Duration::from_secs(5)).expect("three are a cluster");
+    cluster
+}
+
+#[test]
+fn three_become_five_and_three_again_under_one_leader() {
+    for seed in SEEDS {
+        let mut cluster = founded(seed, 5);
+        let leader = cluster.leader();
+        cluster.start(3);
+        cluster.start(4);
+        until_votes(&mut cluster, JOINS, &[0, 1, 2, 3, 4]);
+        cluster.run(Duration::from_secs(1));
+        assert_eq!(cluster.leader(), leader, "seed {seed}: nobody was disturbed");
+
+        // The set is made smaller: both leave at once, and never return.
+        for at in [3, 4] {
+            assert_eq!(cluster.shut_down(at), Ok(Left::NOTHING));
+        }
+        cluster.run(REMOVE_AFTER / 2);
+        assert!(votes(&cluster, &[0, 1, 2, 3, 4]), "seed {seed}: they may be back");
+        until_votes(&mut cluster, LEAVES, &[0, 1, 2]);
+        assert_eq!(cluster.leader(), leader, "seed {seed}");
+
+        // Two of three are a majority again. Of five they would be none.
+        cluster.kill(leader.expect("somebody leads").0);
+        cluster.settle(Duration::from_secs(5)).expect("another one leads");
+        check(&cluster);
+    }
+}
+
+#[test]
+fn a_rolling_restart_removes_nobody_and_newcomers_count() {
+    for seed in SEEDS {
+        let mut cluster = founded(seed, 5);
+        (3..5).for_each(|at| cluster.start(at));
+        until_votes(&mut cluster, JOINS, &[0, 1, 2, 3, 4]);
+        for at in (0..5).rev() {
+            assert_eq!(cluster.shut_down(at), Ok(Left::NOTHING));
+            cluster.run(Duration::from_secs(2));
+            cluster.start(at);
+            let ready = |cluster: &Cluster| {
+                cluster.member(at).elector().is_some_and(|elector| elector.readiness().is_ready())
+            };
+            cluster.until(JOINS, ready).expect("it is ready again");
+        }
+        cluster.run(REMOVE_AFTER + Duration::from_secs(5));
+        assert!(votes(&cluster, &[0, 1, 2, 3, 4]), "seed {seed}");
+        // No list of the founders names the newcomers, and yet they are reached: without them there
+        // is no majority.
+        cluster.kill(0);
+        cluster.kill(1);
+        cluster.settle(Duration::from_secs(5)).expect("the last founder and the newcomers");
+        check(&cluster);
+    }
+}
+
+#[test]
+fn newcomers_found_nothing() {
+    for seed in SEEDS {
+        let mut cluster = Cluster::new(&Plan::of_pods(seed, 6, 3));
+        (3..6).for_each(|at| cluster.start(at));
+        cluster.run(Duration::from_secs(10));
+        for at in 3..6 {
+            assert!(elector(&cluster, at).members().is_empty(), "seed {seed}");
+            assert_eq!(elector(&cluster, at).view().term.0, 0, "seed {seed}");
+        }
+        (0..3).for_each(|at| cluster.start(at));
+        until_votes(&mut cluster, JOINS * 2, &[0, 1, 2, 3, 4, 5]);
+        check(&cluster);
+    }
+}
+
+/// The pods of a set may come in any order, and any of them may lead by then.
+#[test]
+fn a_newcomer_is_led_by_a_later_one() {
+    for seed in SEEDS {
+        let mut cluster = founded(seed, 5);
+        cluster.start(4);
+        until_votes(&mut cluster, JOINS, &[0, 1, 2, 4]);
+        let to = elector(&cluster, 4).view();
+        assert!(to.leader.is_some());
+        let leads = |cluster: &Cluster| cluster.leader().is_some_and(|(at, _)| at == 4);
+        while !leads(&cluster) {
+            let (at, _) = cluster.leader().expect("somebody leads");
+            cluster.kill(at);
+            cluster.settle(Duration::from_secs(5)).expect("another one leads");
+            cluster.start(at);
+            cluster.settle(Duration::from_secs(5)).expect("it follows");
+        }
+        cluster.start(3);
+        until_votes(&mut cluster, JOINS, &[0, 1, 2, 3, 4]);
+        check(&cluster);
+    }
+}
+
+#[test]
+fn a_pod_that_was_away_for_too_long_joins_again() {
+    for seed in SEEDS {
+        let mut cluster = founded(seed, 4);
+        cluster.start(3);
+        until_votes(&mut cluster, JOINS, &[0, 1, 2, 3]);
+        cluster.isolate(3);
+        let others_removed_it = |cluster: &Cluster| elector(cluster, 0).members().len() == 3;
+        cluster.until(LEAVES, others_removed_it).expect("it is gone");
+        let leader = cluster.leader().map(|(at, _)| at);
+        assert_ne!(leader, Some(3));
+        cluster.network().release();
+        until_votes(&mut cluster, JOINS, &[0, 1, 2, 3]);
+        cluster.kill(3);
+        cluster.until(LEAVES, others_removed_it).expect("it is gone again");
+        cluster.start(3);
+        until_votes(&mut cluster, JOINS, &[0, 1, 2, 3]);
+        check(&cluster);
+    }
+}
