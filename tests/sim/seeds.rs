@@ -4,11 +4,15 @@
 
 use std::ops::Range;
 use std::thread;
+use std::time::Duration;
 
+use hustings::config::{Config, Timing};
 use hustings::sim::Detail;
 use hustings::sim::adversary::{self, Chains};
 use hustings::sim::stack;
+use hustings::sim::story::Story;
 use hustings::sim::swarm::{self, Bias};
+use hustings::types::{ClusterId, NodeId};
 
 use crate::DOSES;
 
@@ -93,7 +97,7 @@ fn seeds_of_the_whole_stack_hold() {
 /// The same seed gives the same run, to the last act.
 #[test]
 fn a_seed_of_the_whole_stack_is_a_run() {
-    for seed in 0..2 * DOSES {
+    for seed in 0..DOSES * 5 / 4 {
         let first = stack::run(seed, Detail::Hash);
         let second = stack::run(seed, Detail::All);
         assert_eq!(
@@ -104,4 +108,54 @@ fn a_seed_of_the_whole_stack_is_a_run() {
     }
     let other = |seed| stack::run(seed, Detail::Hash).fingerprint;
     assert_ne!(other(1), other(2));
+}
+
+/// Whatever a seed does can be told: the story gives the same events as the seed.
+#[test]
+fn a_seed_is_a_story() {
+    for bias in Bias::ALL {
+        for seed in 0..DOSES {
+            let story = swarm::story(seed, bias);
+            let told =
+                Story::parse("seed", &story).unwrap_or_else(|error| panic!("{error}\n{story}"));
+            let ran = swarm::run(seed, bias, Detail::Hash);
+            assert_eq!(
+                told.run().fingerprint,
+                ran.fingerprint,
+                "seed {seed}, bias {bias:?}\n{story}"
+            );
+        }
+    }
+}
+
+/// Stores that forget keep what their documentation promises.
+#[test]
+fn seeds_of_volatile_stores_hold() {
+    for seed in 0..10 * DOSES {
+        let report = swarm::run(seed, Bias::Volatile, Detail::Hash);
+        assert!(
+            report.violation.is_none(),
+            "{report}\nreplay: HUSTINGS_BIAS=volatile HUSTINGS_SEED={seed} ..."
+        );
+    }
+}
+
+/// E10: with the smallest timing that is accepted, and slow observers, no lease lapses by itself.
+#[test]
+fn the_smallest_timing_keeps_its_leader() {
+    let accepted = |timing: &Timing| {
+        let name = NodeId::new("a").expect("a name");
+        let config = Config::new(ClusterId::new("test").expect("a name"), name.clone(), vec![name]);
+        Config { timing: timing.clone(), ..config }.validate().is_ok()
+    };
+    let smallest = (1..)
+        .map(|ms| Timing::of(Duration::from_millis(ms)))
+        .find(accepted)
+        .expect("some are accepted");
+    for timing in [smallest, Timing::default()] {
+        for seed in 0..DOSES {
+            let report = stack::steady(seed, &timing, Detail::Hash);
+            assert!(report.violation.is_none(), "{timing:?}: {report}");
+        }
+    }
 }

@@ -1,32 +1,8 @@
 //! Whole electors in virtual time, with their threads, users and work. Their seeds run in
 //! `seeds.rs`.
 
-use std::time::Duration;
-
-use hustings::config::{Config, Timing};
 use hustings::sim::Detail;
 use hustings::sim::stack;
-use hustings::types::{ClusterId, NodeId};
-
-/// E10: with the smallest timing that is accepted, and slow observers, no lease lapses by itself.
-#[test]
-fn the_smallest_timing_keeps_its_leader() {
-    let accepted = |timing: &Timing| {
-        let name = NodeId::new("a").expect("a name");
-        let config = Config::new(ClusterId::new("test").expect("a name"), name.clone(), vec![name]);
-        Config { timing: timing.clone(), ..config }.validate().is_ok()
-    };
-    let smallest = (1..)
-        .map(|ms| Timing::of(Duration::from_millis(ms)))
-        .find(accepted)
-        .expect("some are accepted");
-    for timing in [smallest, Timing::default()] {
-        for seed in 0..3 {
-            let report = stack::steady(seed, &timing, Detail::Hash);
-            assert!(report.violation.is_none(), "{timing:?}: {report}");
-        }
-    }
-}
 
 /// Seeds in which the checker once reported a violation where there was none.
 #[test]

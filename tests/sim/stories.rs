@@ -69,7 +69,7 @@ fn run(file: &Path, rewrite: bool) -> Result<(), String> {
 fn every_scenario_is_told_or_tested_under_its_number() {
     const SCENARIOS: u32 = 48;
     let stories: String = files().iter().map(|file| name(file) + "\n").collect();
-    let tests = fs::read_to_string(directory().with_file_name("scenarios.rs"))
+    let tests = fs::read_to_string(directory().with_file_name("sim/scenarios.rs"))
         .expect("tests/sim/scenarios.rs");
     let is_covered = |number: &u32| {
         let begin = format!("scenario_{number:02}_");

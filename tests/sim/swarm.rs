@@ -49,36 +49,6 @@ fn pinned_seeds_replay_to_the_last_event() {
     assert_eq!(pinned.lines().count(), now.lines().count());
 }
 
-/// Whatever a seed does can be told: the story gives the same events as the seed.
-#[test]
-fn a_seed_is_a_story() {
-    for bias in Bias::ALL {
-        for seed in 0..5 {
-            let story = swarm::story(seed, bias);
-            let told =
-                Story::parse("seed", &story).unwrap_or_else(|error| panic!("{error}\n{story}"));
-            let ran = swarm::run(seed, bias, Detail::Hash);
-            assert_eq!(
-                told.run().fingerprint,
-                ran.fingerprint,
-                "seed {seed}, bias {bias:?}\n{story}"
-            );
-        }
-    }
-}
-
-/// Stores that forget keep what their documentation promises.
-#[test]
-fn seeds_of_volatile_stores_hold() {
-    for seed in 0..50 {
-        let report = swarm::run(seed, Bias::Volatile, Detail::Hash);
-        assert!(
-            report.violation.is_none(),
-            "{report}\nreplay: HUSTINGS_BIAS=volatile HUSTINGS_SEED={seed} ..."
-        );
-    }
-}
-
 /// What stories require is able to fail: with every third message lost, leaders change.
 #[test]
 fn what_must_come_right_can_go_wrong() {
