@@ -1,20 +1,22 @@
 //! The loop that runs the core: receive, step, publish, persist, transmit, wait.
 //!
+//! This module is public for compatibility only: import its types from [`crate::elector`].
+//!
 //! One loop serves every group of a process: one queue of deadlines on one precise timer, one
 //! writer thread, one thread for all observers, and a short task for each request of an election.
 //! Nothing is a thread or a task for each group.
 //!
-//! Everything reaches the loop through one [mailbox](mailbox), what this node waits for first (V5).
+//! Everything reaches the loop through one mailbox, what this node waits for first (V5).
 //! These are the channels that leave it:
 //!
 //! | to | carries |
 //! |---|---|
-//! | [`writer`] | hard states to save; the answers come back as mail |
-//! | [`calls`] | requests; so do these answers |
-//! | whoever asked | replies to requests, and answers to users' [commands](command) |
-//! | [`observers`] | events, samples and log lines |
-//! | [`guard`], [`lease_cell`] | leadership, and for how long it lasts |
-//! | [`view`] | what this node knows of its group |
+//! | `writer` | hard states to save; the answers come back as mail |
+//! | `calls` | requests; so do these answers |
+//! | whoever asked | replies to requests, and answers to users' commands |
+//! | `observers` | events, samples and log lines |
+//! | `guard`, `lease_cell` | leadership, and for how long it lasts |
+//! | `view` | what this node knows of its group |
 //!
 //! After every step, in this order: guards see what has changed; the write starts; requests leave,
 //! those that an event announced with a trace context, for which they wait a short while; replies

@@ -249,7 +249,13 @@ impl Elector {
     /// # Errors
     /// [`LeadError::Stopped`].
     pub async fn campaign(&self) -> Result<Leadership, LeadError> {
-        let when = self.shared.start_when;
+        #[allow(deprecated)]
+        self.campaign_when(self.shared.start_when).await
+    }
+
+    /// Like [`campaign`](Self::campaign), with the start condition given for this call.
+    #[deprecated(note = "use `ElectorBuilder::start_when` and `campaign`")]
+    pub async fn campaign_when(&self, when: StartWhen) -> Result<Leadership, LeadError> {
         let guard = self.guard(when).await?;
         let hold = OwnedSession::of_handles(guard, self.shared.work_timeout);
         self.shared.set_session(hold.session());

@@ -513,3 +513,7 @@ pub enum EventKind {
         promise: Duration,
     },
 }
+
+/// The former name of `TimeoutWait`.
+#[deprecated(note = "use `TimeoutWait`")]
+pub type Waited = TimeoutWait;

@@ -145,7 +145,7 @@ pub mod event;
 pub mod message;
 #[doc(hidden)]
 pub mod promise;
-mod quorum;
+pub mod quorum;
 pub mod record;
 pub mod types;
 // Floor 2: the machine.
@@ -161,7 +161,8 @@ pub mod wire;
 // Floor 4: users of the machine.
 #[cfg(feature = "agent")]
 pub mod agent;
-mod driver;
+mod deprecated;
+pub mod driver;
 pub mod elector;
 #[cfg(feature = "sim")]
 pub mod sim;

@@ -563,3 +563,11 @@ pub enum Message {
     /// An answer.
     Reply(Reply),
 }
+
+/// The former name of `Instance`.
+#[deprecated(note = "use `Instance`")]
+pub type Holder = Instance;
+
+/// The former name of `LeaderHint`.
+#[deprecated(note = "use `LeaderHint`")]
+pub type Hearsay = LeaderHint;

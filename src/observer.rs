@@ -9,6 +9,8 @@ use crate::types::{GroupId, TraceContext};
 mod collective;
 mod command;
 pub mod condition;
+#[allow(deprecated)]
+mod deprecated;
 pub mod explain;
 mod gauges;
 pub mod journal;
@@ -24,6 +26,7 @@ pub use command::{UserCommand, UserCommandKind};
 pub use condition::{
     Condition, ConditionKind, ConditionNews, ConditionStage, PeerCause, PeerState,
 };
+pub use deprecated::*;
 pub use gauges::{DriverGauges, Gauges, Lag, ObserverBacklog, Traffic};
 pub use peers::{PeerGauges, Peers};
 pub use sample::{ClockOffset, HeartbeatSample, SampleKind};
@@ -47,8 +50,31 @@ pub trait Observer: Send + 'static {
     /// Receives what is not an event of the Raft machine: gauges, sampled heartbeats, user
     /// commands, the state of the group, and conditions. Most observers need none of them.
     fn notice(&mut self, notice: &Notice) {
-        let _ = notice;
+        #[allow(deprecated)]
+        match notice {
+            Notice::Gauges(gauges) => self.attach(gauges),
+            Notice::Heartbeat(sample) => self.beat(sample),
+            Notice::Command(command) => self.order(command),
+            Notice::Collective(state) => self.collective(state),
+            Notice::Condition(_) => {}
+        }
     }
+
+    /// Receives [`Notice::Gauges`], unless `notice` is implemented.
+    #[deprecated(note = "implement `notice`")]
+    fn attach(&mut self, _gauges: &Arc<Gauges>) {}
+
+    /// Receives [`Notice::Heartbeat`], unless `notice` is implemented.
+    #[deprecated(note = "implement `notice`")]
+    fn beat(&mut self, _sample: &HeartbeatSample) {}
+
+    /// Receives [`Notice::Command`], unless `notice` is implemented.
+    #[deprecated(note = "implement `notice`")]
+    fn order(&mut self, _command: &UserCommand) {}
+
+    /// Receives [`Notice::Collective`], unless `notice` is implemented.
+    #[deprecated(note = "implement `notice`")]
+    fn collective(&mut self, _state: &CollectiveState) {}
 }
 
 /// What an observer is told beside the events.

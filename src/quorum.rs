@@ -2,13 +2,13 @@
 
 /// How many of `voters` are a quorum: a strict majority.
 #[must_use]
-pub(crate) fn quorum(voters: usize) -> usize {
+pub fn quorum(voters: usize) -> usize {
     voters / 2 + 1
 }
 
 /// The state of a round of votes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Tally {
+pub enum Tally {
     /// A quorum granted.
     Won,
     /// So many refused that no quorum can be reached any more.
@@ -20,7 +20,7 @@ pub(crate) enum Tally {
 impl Tally {
     /// Counts the answers of a round among `voters`.
     #[must_use]
-    pub(crate) fn of(granted: usize, denied: usize, voters: usize) -> Tally {
+    pub fn of(granted: usize, denied: usize, voters: usize) -> Tally {
         let needed = quorum(voters);
         if granted >= needed {
             Tally::Won
@@ -37,7 +37,7 @@ impl Tally {
 /// With as many values as voters this is check-quorum that *slides*: no window, only the q-th
 /// newest contact.
 #[must_use]
-pub(crate) fn reached<T: Ord + Copy>(values: &mut [T]) -> Option<T> {
+pub fn reached<T: Ord + Copy>(values: &mut [T]) -> Option<T> {
     let needed = quorum(values.len());
     values.sort_unstable_by(|a, b| b.cmp(a));
     values.get(needed - 1).copied()
@@ -46,7 +46,7 @@ pub(crate) fn reached<T: Ord + Copy>(values: &mut [T]) -> Option<T> {
 /// The value that `needed` of `values` are at or below: the `needed`-th smallest. Sorts `values` in
 /// place.
 #[must_use]
-pub(crate) fn within<T: Ord + Copy>(values: &mut [T], needed: usize) -> Option<T> {
+pub fn within<T: Ord + Copy>(values: &mut [T], needed: usize) -> Option<T> {
     values.sort_unstable();
     values.get(needed.checked_sub(1)?).copied()
 }

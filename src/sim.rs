@@ -50,7 +50,7 @@
 //! bias of its own, [`swarm::Bias::Losses`].
 
 pub mod adversary;
-mod check;
+pub mod check;
 mod clock;
 mod cluster;
 mod figures;
@@ -58,7 +58,7 @@ pub mod graph;
 mod log;
 mod parallel;
 mod rng;
-mod shrink;
+pub mod shrink;
 #[cfg(feature = "grpc")]
 pub mod sockets;
 pub mod stack;
@@ -72,3 +72,18 @@ pub use self::figures::Figures;
 pub use self::log::Detail;
 pub use self::parallel::run_parallel;
 pub use self::shrink::{Shrunk, shrink};
+
+/// The former name of `hustings::StartWhen`.
+#[deprecated(note = "use `hustings::StartWhen`")]
+pub type StartWhen = crate::StartWhen;
+
+/// The former name of `run_parallel`.
+#[deprecated(note = "use `run_parallel`")]
+pub fn side_by_side<T: Send>(
+    numbers: std::ops::Range<u64>,
+    jobs: usize,
+    run: &(dyn Fn(u64) -> T + Sync),
+    taken: &mut dyn FnMut(u64, T) -> bool,
+) {
+    run_parallel(numbers, jobs, run, taken);
+}

@@ -86,6 +86,11 @@ pub const SCOPE: &str = "hustings";
 /// The semantic conventions that general attributes (`server.address`, `rpc.system.name`) follow.
 pub const SCHEMA_URL: &str = "https://opentelemetry.io/schemas/1.39.0";
 
+/// The former name of `Exporter`.
+#[deprecated(note = "use `Exporter`")]
+#[cfg(feature = "otlp")]
+pub type Guard = Exporter;
+
 #[cfg(test)]
 mod tests {
     #[test]

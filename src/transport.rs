@@ -206,3 +206,7 @@ fn listening_advice(source: &std::io::Error) -> &'static str {
         _ => "",
     }
 }
+
+/// How many requests may wait for the driver.
+#[deprecated(note = "the inbox applies its limits itself")]
+pub const INBOX_CAPACITY: usize = inbox::CAPACITY;

@@ -364,6 +364,10 @@ fn hex(text: &str, len: usize) -> Option<u128> {
     (text.len() == len && text.bytes().all(lower)).then(|| u128::from_str_radix(text, 16).ok())?
 }
 
+/// The former name of `ClusterHash`.
+#[deprecated(note = "use `ClusterHash`")]
+pub type Founding = ClusterHash;
+
 #[cfg(test)]
 mod tests {
     use super::*;

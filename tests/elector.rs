@@ -7,6 +7,7 @@ mod elector {
     mod cancel;
     mod conditions;
     mod contention;
+    mod deprecated;
     mod disks;
     mod elections;
     mod groups;

@@ -541,3 +541,9 @@ impl Text<'_> {
 
 #[cfg(test)]
 mod tests;
+
+/// The former name of `EventKind::is_routine`.
+#[deprecated(note = "use `EventKind::is_routine`")]
+pub fn is_routine(kind: &EventKind) -> bool {
+    kind.is_routine()
+}

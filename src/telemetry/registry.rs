@@ -159,3 +159,7 @@ pub struct Metric {
     /// What is measured, and when.
     pub meaning: &'static str,
 }
+
+/// The former name of `GROUP_ATTRIBUTES`.
+#[deprecated(note = "use `GROUP_ATTRIBUTES`")]
+pub const METRIC_ATTRIBUTES: &[&str] = GROUP_ATTRIBUTES;

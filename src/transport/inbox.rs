@@ -29,7 +29,7 @@ pub(crate) use responder::Responder;
 
 /// How many requests of members may wait for the driver before further ones are refused, and how
 /// many changes of connections before a transport waits.
-const CAPACITY: usize = 4096;
+pub(super) const CAPACITY: usize = 4096;
 /// How many requests under one member's name may wait: those of all groups of that member.
 const OF_ONE_MAX: usize = 1024;
 /// How many requests of strangers may wait.

@@ -35,6 +35,7 @@ const FLOORS: &[(&str, u32)] = &[
     ("status", 3),
     // Imports nothing at all: see `ALONE`.
     ("trace", 3),
+    ("deprecated", 4),
     ("driver", 4),
     ("telemetry", 4),
     ("elector", 5),

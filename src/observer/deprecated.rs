@@ -1,0 +1,55 @@
+//! Former names of this module's items.
+
+use super::{
+    DriverGauges, Gauges, HeartbeatSample, Propagator, SampleKind, UserCommand, UserCommandKind,
+};
+use crate::message::RequestId;
+use crate::types::{GroupId, TraceContext};
+
+/// The former name of `observer::explain`.
+#[deprecated(note = "use `observer::explain`")]
+pub mod recent {
+    pub use crate::observer::explain::{
+        Answered, Asked, CAPACITY, Campaign, Decided, ElectionSummary, Establishing,
+        GivenAnswer as Given, Perspective as Part, Phase, PhaseName, Question, Recent, Round,
+    };
+}
+
+/// A propagator that sends no trace context.
+#[deprecated(note = "set no propagator instead")]
+#[derive(Debug, Clone, Copy, Default)]
+pub struct NoPropagator;
+
+impl Propagator for NoPropagator {
+    fn request(&mut self, _: &GroupId, _: RequestId) -> TraceContext {
+        TraceContext::NONE
+    }
+
+    fn election(&mut self, _: &GroupId) -> TraceContext {
+        TraceContext::NONE
+    }
+}
+
+/// The former name of `Gauges`.
+#[deprecated(note = "use `Gauges`")]
+pub type Vitals = Gauges;
+
+/// The former name of `DriverGauges`.
+#[deprecated(note = "use `DriverGauges`")]
+pub type Workload = DriverGauges;
+
+/// The former name of `HeartbeatSample`.
+#[deprecated(note = "use `HeartbeatSample`")]
+pub type Beat = HeartbeatSample;
+
+/// The former name of `SampleKind`.
+#[deprecated(note = "use `SampleKind`")]
+pub type BeatKind = SampleKind;
+
+/// The former name of `UserCommand`.
+#[deprecated(note = "use `UserCommand`")]
+pub type Order = UserCommand;
+
+/// The former name of `UserCommandKind`.
+#[deprecated(note = "use `UserCommandKind`")]
+pub type OrderKind = UserCommandKind;
