@@ -213,6 +213,11 @@ impl Group {
         }
     }
 
+    /// Whether this is a follower that still waits for a heartbeat after a pause.
+    pub(super) fn is_listening(&self, now: Time) -> bool {
+        now < self.listens_until && self.node.role() == Role::Follower
+    }
+
     /// Tells the core, once, that the driver stood still. Returns whether it did.
     ///
     /// A node that stood still cannot know whether its leader was silent: the leader's calls have

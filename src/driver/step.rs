@@ -70,7 +70,10 @@ impl GroupMut<'_> {
             group.advertisement.record_reply(reply);
         }
         let said = Advertisement::said(&input);
-        group.node.step(now, input, &mut io.out);
+        // A command that waited during a pause asks for its tick before the pause is noticed.
+        if !(matches!(input, Input::Tick) && group.is_listening(now)) {
+            group.node.step(now, input, &mut io.out);
+        }
         group.advertisement.hear(&group.node, said);
         self.process_output(now)
     }

@@ -884,10 +884,19 @@ async fn a_leadership_is_lost_before_its_end_is_told() {
     drop(patiently(proclaimed).await);
 }
 
-/// After a stall, a follower waits one heartbeat and a round trip before it acts on its deadline. The
-/// times are its own, so a busy machine can only make the wait longer.
 #[tokio::test]
 async fn a_follower_that_stalled_listens_before_it_campaigns() {
+    assert_listens_after_a_stall(|_| {}).await;
+}
+
+#[tokio::test]
+async fn a_follower_that_stalled_listens_also_when_a_command_is_waiting() {
+    assert_listens_after_a_stall(|follower| follower.set_status("busy").expect("it fits")).await;
+}
+
+/// After a stall, a follower waits one heartbeat and a round trip before it acts on its deadline. The
+/// times are its own, so a busy machine can only make the wait longer.
+async fn assert_listens_after_a_stall(meanwhile: impl FnOnce(&Elector)) {
     let brakes: [Brake; 3] = Default::default();
     let events: [Arc<Mutex<Vec<Event>>>; 3] = Default::default();
     let network = MemoryNetwork::new(1);
@@ -906,6 +915,7 @@ async fn a_follower_that_stalled_listens_before_it_campaigns() {
     network.cut(&node(leader), &node(still));
     brakes[still].set(true);
     until("it stalls", || brakes[still].stands()).await;
+    meanwhile(&cluster.electors[still]);
     let began = hustings::clock::now();
     let resumed = until("its deadline passes", || {
         Some(hustings::clock::now())
@@ -921,6 +931,11 @@ async fn a_follower_that_stalled_listens_before_it_campaigns() {
             .map(|event| event.at)
     })
     .await;
+    let log: Vec<String> =
+        events[still].lock().expect("unpoisoned").iter().map(Event::to_string).collect();
     let waited = campaigned.since(resumed);
-    assert!(waited >= calm().heartbeat + calm().round_trip_max, "it listened for {waited:?}");
+    assert!(
+        waited >= calm().heartbeat + calm().round_trip_max,
+        "it listened for {waited:?}: {log:#?}"
+    );
 }
