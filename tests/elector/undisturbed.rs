@@ -25,6 +25,7 @@ use hustings::types::{
 use tokio::sync::mpsc;
 
 use crate::support::brake::{Brake, Braked};
+#[cfg(feature = "grpc")]
 use crate::support::ports;
 use crate::support::process;
 use crate::support::waiting::{patiently, until};

@@ -119,7 +119,7 @@ fn run(arguments: impl Iterator<Item = String>) -> Outcome {
         println!("{USAGE}");
         return Ok(ExitCode::SUCCESS);
     }
-    let cancannot_run = |what: &str| Err(format!("cannot run: {what}").into());
+    let cannot_run = |what: &str| Err(format!("cannot run: {what}").into());
     if !rustix::process::geteuid().is_root() {
         return cannot_run("needs root");
     }
