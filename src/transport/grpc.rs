@@ -156,7 +156,8 @@ impl GrpcTransport {
             let address = listener.local_addr().map_err(listen)?;
             self.config.security.check(&address.to_string(), address.ip().is_loopback())?;
             listener.set_nonblocking(true).map_err(listen)?;
-            return tokio::net::TcpListener::from_std(listener).map(Listener::of).map_err(listen);
+            let listener = tokio::net::TcpListener::from_std(listener).map_err(listen)?;
+            return Ok(Listener::given(listener));
         }
         let address = Address::parse(&self.config.listen)?;
         self.config.security.check(&self.config.listen, address.is_loopback())?;

@@ -78,7 +78,7 @@ impl Net {
         if let Some(sockets) = &self.simulated {
             return sockets.listen(host, port).await.map(Listener::Simulated);
         }
-        TcpListener::bind((host, port)).await.map(Listener::of)
+        TcpListener::bind((host, port)).await.map(Listener::own)
     }
 }
 
@@ -96,20 +96,27 @@ fn limit_segments<T>(_: &T) {
 
 /// A socket that listens.
 pub(super) enum Listener {
-    System(TcpListener),
+    Own(TcpListener),
+    /// From the application or a service manager, which may listen on it after the transport stops.
+    Given(TcpListener),
     #[cfg(feature = "sim")]
     Simulated(Box<dyn Listening>),
 }
 
 impl Listener {
-    pub(super) fn of(listener: TcpListener) -> Listener {
+    fn own(listener: TcpListener) -> Listener {
         limit_segments(&listener);
-        Listener::System(listener)
+        Listener::Own(listener)
+    }
+
+    pub(super) fn given(listener: TcpListener) -> Listener {
+        limit_segments(&listener);
+        Listener::Given(listener)
     }
 
     pub(super) fn local_addr(&self) -> io::Result<SocketAddr> {
         match self {
-            Listener::System(listener) => listener.local_addr(),
+            Listener::Own(listener) | Listener::Given(listener) => listener.local_addr(),
             #[cfg(feature = "sim")]
             Listener::Simulated(listener) => listener.local_addr(),
         }
@@ -118,11 +125,22 @@ impl Listener {
     /// The next connection. May be dropped and called again.
     pub(super) async fn accept(&self) -> io::Result<Stream> {
         match self {
-            Listener::System(listener) => {
+            Listener::Own(listener) | Listener::Given(listener) => {
                 listener.accept().await.map(|(stream, _)| Stream::System(stream))
             }
             #[cfg(feature = "sim")]
             Listener::Simulated(listener) => listener.accept().await.map(Stream::Simulated),
+        }
+    }
+}
+
+/// A child process holds a copy of every socket from `fork` to `exec`, so closing ours may leave the
+/// port open. On Linux, `shutdown` stops the listening in every copy.
+#[cfg(target_os = "linux")]
+impl Drop for Listener {
+    fn drop(&mut self) {
+        if let Listener::Own(listener) = self {
+            let _ = socket2::SockRef::from(&*listener).shutdown(std::net::Shutdown::Read);
         }
     }
 }
@@ -257,4 +275,30 @@ mod simulated {
     pub trait Connection: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin {}
 
     impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> Connection for T {}
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::os::fd::AsFd as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_dropped_listener_frees_its_port_while_a_child_holds_a_copy() {
+        let listener = Net::default().listen("127.0.0.1", 0).await.expect("a free port");
+        let address = listener.local_addr().expect("it is bound");
+        let Listener::Own(socket) = &listener else { panic!("it bound the socket itself") };
+        let _copy = socket.as_fd().try_clone_to_owned().expect("a copy, as `fork` makes it");
+        drop(listener);
+        Net::default().listen("127.0.0.1", address.port()).await.expect("the port is free");
+    }
+
+    #[tokio::test]
+    async fn a_given_listener_still_listens_for_its_owner() {
+        let socket = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = socket.local_addr().expect("it is bound");
+        let _owner = socket.as_fd().try_clone_to_owned().expect("a copy");
+        drop(Listener::given(socket));
+        TcpStream::connect(address).await.expect("it listens");
+    }
 }
