@@ -28,12 +28,15 @@ fn answer(elector: &Elector) -> (u16, String) {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let mut peers = Vec::new();
+    let (mut peers, mut reserved) = (Vec::new(), Vec::new());
     for name in ["a", "b", "c"] {
-        peers.push((name, StdListener::bind("127.0.0.1:0")?.local_addr()?.to_string()));
+        let port = StdListener::bind("127.0.0.1:0")?;
+        peers.push((name, port.local_addr()?.to_string()));
+        reserved.push(port);
     }
     let (mut electors, mut pages) = (Vec::new(), Vec::new());
-    for (name, address) in &peers {
+    for ((name, address), port) in peers.iter().zip(reserved) {
+        drop(port);
         let builder = Elector::builder().cluster("readiness").node(*name).listen(address.as_str());
         let elector = builder.peers(peers.clone()).volatile().start().await?;
         let listener = TcpListener::bind("127.0.0.1:0").await?;

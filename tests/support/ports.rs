@@ -1,23 +1,25 @@
 //! Addresses that stay free until somebody listens there.
 
-use std::net::TcpListener;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
 
-/// Below the ports that systems give to outgoing connections: one of these could take a port that was
-/// free a moment ago, or that a killed process wants back.
-const FIRST: u16 = 18_000;
-const COUNT: u16 = 14_000;
+use tokio::net::TcpSocket;
 
-/// An address of loopback where nobody listens: another one each time.
+/// A loopback address where nobody listens: another one each time.
 pub(crate) fn free() -> String {
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    // Other processes begin elsewhere.
-    let begin = std::process::id().wrapping_mul(97) % u32::from(COUNT);
-    let mut tried = 0..COUNT;
-    let found = tried.find_map(|_| {
-        let next = u32::from(NEXT.fetch_add(1, Ordering::Relaxed));
-        let port = FIRST + u16::try_from((begin + next) % u32::from(COUNT)).unwrap_or_default();
-        TcpListener::bind(("127.0.0.1", port)).ok()
-    });
-    found.and_then(|free| free.local_addr().ok()).expect("one of many ports is free").to_string()
+    reserve().expect("a free port").to_string()
+}
+
+/// Binds a socket and never listens on it. While it is open, Linux gives its port to no outgoing
+/// connection and to no other process that asks for a free one. Connections are refused, and a server
+/// that sets `SO_REUSEADDR`, as servers do, can listen there. Other systems would not let it.
+fn reserve() -> io::Result<SocketAddr> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
+    let address = socket.local_addr()?;
+    if cfg!(target_os = "linux") {
+        std::mem::forget(socket);
+    }
+    Ok(address)
 }

@@ -24,8 +24,8 @@ macro_rules! mutants {
 include!(concat!(env!("OUT_DIR"), "/faults.rs"));
 
 impl Mutant {
-    /// Not faults of this machine but the ways of other protocols: `benches/rivals` measures what
-    /// they cost.
+    /// Not faults of this machine but the ways of other protocols: the binary `rivals` measures
+    /// what they cost.
     pub const PROTOCOLS: &[Mutant] = &[
         Mutant::NoPreVote,
         Mutant::NoCheckQuorum,

@@ -46,14 +46,14 @@ pub(crate) struct Collector {
 
 impl Collector {
     pub(crate) fn start(failure: Failure) -> Collector {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-        let address = listener.local_addr().expect("bound").to_string();
+        let address = crate::support::ports::free();
+        let listen = || TcpListener::bind(&address).expect("a free port");
         let connections = Arc::new(AtomicUsize::new(0));
         let mut kept = None;
         match failure {
-            Failure::Down => drop(listener),
-            Failure::Deaf => kept = Some(listener),
-            _ => serve(failure, listener, Arc::clone(&connections)),
+            Failure::Down => {}
+            Failure::Deaf => kept = Some(listen()),
+            _ => serve(failure, listen(), Arc::clone(&connections)),
         }
         Collector { failure, address, connections, _kept: kept }
     }
