@@ -93,7 +93,7 @@ fn nobody_who_watches_allocates_for_a_round_that_is_not_picked() {
 fn heartbeats_allocate_nothing_from_socket_to_socket() {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    let heartbeat = Duration::from_millis(500);
+    let heartbeat = Duration::from_millis(250);
     let peers = ["a", "b", "c"].map(|name| (name, ports::free()));
     let members = peers.clone().map(|(name, address)| {
         let builder = Elector::builder().cluster("test").node(name).listen(address);
@@ -113,8 +113,8 @@ fn heartbeats_allocate_nothing_from_socket_to_socket() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    // The first rounds spread the members' states and size the buffers.
-    runtime.block_on(renew(6));
+    // A tokio channel allocates a second block after 32 messages, and reuses both from then on.
+    runtime.block_on(renew(40));
     // Each `block_on` allocates a list for tasks that yield.
-    assert_eq!(measure(|| runtime.block_on(renew(10))).count_total.saturating_sub(1), 0);
+    assert_eq!(measure(|| runtime.block_on(renew(32))).count_total.saturating_sub(1), 0);
 }

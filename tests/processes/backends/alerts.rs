@@ -10,7 +10,7 @@ use crate::support::backends::prometheus::Prometheus;
 fn start(prometheus: &Prometheus) -> Cluster {
     let mut cluster = Cluster::untraced(&MEMBERS);
     cluster.set("OTEL_TRACES_EXPORTER", "none");
-    cluster.report_to(&prometheus);
+    cluster.report_to(prometheus);
     for id in MEMBERS {
         cluster.start(id);
     }
