@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use super::member::{Cluster, wait_for};
 
@@ -29,6 +30,7 @@ fn a_released_cluster_is_upgraded_member_by_member() {
         let reopened =
             wait_for("its second start", || word_after(&cluster, id, "started i2 on disk "));
         assert_eq!(reopened, disk);
+        wait_out_quarantine(&cluster, id);
         fence = lead_in_turn(&cluster, &tools, fence);
     }
 
@@ -45,7 +47,8 @@ fn lead_in_turn(cluster: &Cluster, tools: &[PathBuf; 2], mut fence: u64) -> u64 
     for (id, tool) in successors.zip(tools.iter().cycle()).take(2 * MEMBERS.len()) {
         let address = cluster.address(id);
         wait_for("every member to be ready", || {
-            let status = run(tool, &["status", address, "--json"]).ok()?;
+            // `status` exits with 1 while the members' releases differ.
+            let (Ok(status) | Err(status)) = run(tool, &["status", address, "--json"]);
             (status.matches(r#""ready":true"#).count() == MEMBERS.len()).then_some(())
         });
         run(tool, &["transfer", address, "--to-member", id]).expect("a transfer");
@@ -55,6 +58,14 @@ fn lead_in_turn(cluster: &Cluster, tools: &[PathBuf; 2], mut fence: u64) -> u64 
         fence = next.expect("compared above");
     }
     fence
+}
+
+/// A restarted member refuses leadership for the time that it prints. No event marks the end of it.
+fn wait_out_quarantine(cluster: &Cluster, id: &str) {
+    let printed = word_after(cluster, id, "refuses votes for ").expect("a quarantine");
+    let millis: f64 = printed.trim_end_matches("ms").parse().expect("milliseconds");
+    let end = Instant::now() + Duration::from_secs_f64(millis / 1e3);
+    wait_for("the quarantine to end", || (Instant::now() > end).then_some(()));
 }
 
 fn stop(cluster: &mut Cluster, id: &str) {
