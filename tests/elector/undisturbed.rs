@@ -156,6 +156,13 @@ impl Flood {
         });
         Flood { stop, served, thread: Some(thread) }
     }
+
+    /// The leader keeps its lease, at least until that many requests have been served.
+    async fn costs_no_lease(&self, requests: u64, lead: &Leadership, electors: &[Elector]) {
+        keeps(lead, electors).await;
+        until("a flood", || self.served.load(Ordering::Relaxed) > requests).await;
+        assert!(lead.is_valid());
+    }
 }
 
 impl Drop for Flood {
@@ -228,8 +235,7 @@ async fn a_flood_costs_no_lease() {
         let name = if name == "member" { node((leader + 1) % 3).to_string() } else { name.into() };
         let flood =
             Flood::begin(vec![(electors[leader].clone(), request(cluster, &name, leader))], width);
-        keeps(&lead, &electors).await;
-        assert!(flood.served.load(Ordering::Relaxed) > 1000, "that was no flood");
+        flood.costs_no_lease(1000, &lead, &electors).await;
     }
 }
 
@@ -241,8 +247,7 @@ async fn flooded_followers_hear_their_leader() {
     let followers = (0..3).filter(|at| *at != leader);
     let flood = followers.map(|at| (electors[at].clone(), request("other", "x", at))).collect();
     let flood = Flood::begin(flood, 6000);
-    keeps(&lead, &electors).await;
-    assert!(flood.served.load(Ordering::Relaxed) > 12_000, "that was no flood");
+    flood.costs_no_lease(12_000, &lead, &electors).await;
 }
 
 /// Three members that talk through real ports, and their addresses.
@@ -320,9 +325,7 @@ async fn a_flood_at_the_port_costs_no_lease() {
                 .block_on(flood);
         });
         let flood = Flood { stop, served, thread: Some(thread) };
-        keeps(&lead, &electors).await;
-        let served = flood.served.load(Ordering::Relaxed);
-        assert!(served > 1000, "that was no flood: {served}");
+        flood.costs_no_lease(1000, &lead, &electors).await;
     }
 }
 
