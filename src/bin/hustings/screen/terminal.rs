@@ -1,8 +1,8 @@
 //! The terminal: taken for a screen, and given back whatever happens.
 
 use std::io::{self, IsTerminal};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use ratatui::DefaultTerminal;
@@ -60,12 +60,14 @@ fn is_interrupt(key: KeyEvent) -> bool {
     key.code == KeyCode::Char('c') && key.modifiers.contains(KeyModifiers::CONTROL)
 }
 
-/// Notes that somebody wants the program to end.
+/// Notes that somebody wants the program to end. Returns once the signal handlers are installed: an
+/// earlier signal would leave the terminal in raw mode.
 fn listen(ended: Arc<AtomicBool>) {
+    let (installing, installed) = mpsc::channel();
     let wait = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         if let Ok(runtime) = runtime
-            && runtime.block_on(asked_to_end()).is_ok()
+            && runtime.block_on(asked_to_end(installing)).is_ok()
         {
             ended.store(true, Ordering::Relaxed);
             std::thread::sleep(GRACE);
@@ -74,21 +76,26 @@ fn listen(ended: Arc<AtomicBool>) {
     };
     // Without the thread a signal ends the program at once, as it always did.
     let _ = std::thread::Builder::new().name("signals".to_owned()).spawn(wait);
+    let _ = installed.recv();
 }
 
 #[cfg(unix)]
-async fn asked_to_end() -> io::Result<()> {
+async fn asked_to_end(installing: mpsc::Sender<()>) -> io::Result<()> {
     use tokio::signal::unix::{SignalKind, signal};
     let mut terminate = signal(SignalKind::terminate())?;
     let mut hangup = signal(SignalKind::hangup())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    drop(installing);
     tokio::select! {
         _ = terminate.recv() => Ok(()),
         _ = hangup.recv() => Ok(()),
-        interrupted = tokio::signal::ctrl_c() => interrupted,
+        _ = interrupt.recv() => Ok(()),
     }
 }
 
 #[cfg(not(unix))]
-async fn asked_to_end() -> io::Result<()> {
+async fn asked_to_end(installing: mpsc::Sender<()>) -> io::Result<()> {
+    // In raw mode Ctrl-C is a key, so nothing has to wait for this handler.
+    drop(installing);
     tokio::signal::ctrl_c().await
 }
