@@ -400,6 +400,28 @@ async fn the_heartbeats_of_a_member_are_23_bytes_each() {
     let a = Node::start("a", &[("b", address)]).await;
     b.transport.reach(&a.node, &a.address().to_string()).expect("an address");
     a.reach("b").await;
+    until_heartbeats_are_short(&a, &b, &bytes).await;
+}
+
+/// One connection from a member's address counts as that member's. Here it is first the wrong one,
+/// as when the member gave up an attempt to connect.
+#[tokio::test]
+async fn a_closed_connection_no_longer_counts_as_the_members() {
+    let mut b = Node::start("b", &[]).await;
+    let mut abandoned = TcpStream::connect(b.address()).await.expect("it listens");
+    abandoned.write_all(OFFER).await.expect("an offer");
+    patiently(abandoned.read_exact(&mut [0; ACCEPT.len()])).await.expect("it is accepted");
+    let (address, bytes) = relay(b.address(), Speaks::Frames).await;
+    let a = Node::start("a", &[("b", address)]).await;
+    a.reach("b").await;
+    b.transport.reach(&a.node, &a.address().to_string()).expect("an address");
+    b.hear(News::Connected(name("a"))).await;
+    abandoned.shutdown().await.expect("it closes");
+    patiently(abandoned.read_to_end(&mut Vec::new())).await.expect("b closes, too");
+    until_heartbeats_are_short(&a, &b, &bytes).await;
+}
+
+async fn until_heartbeats_are_short(a: &Node, b: &Node, bytes: &AtomicUsize) {
     until_told("all are short", async || {
         let before = bytes.load(Ordering::Relaxed);
         for group in 0..10 {

@@ -117,6 +117,8 @@ async fn connection(
         }
     };
     standing.run(serving).await;
+    // `Connections` may hold the standing until the next connection comes.
+    standing.leave_place();
 }
 
 async fn serve_grpc(stream: MeteredStream, session: Session, standing: Arc<Standing>) {

@@ -101,7 +101,7 @@ impl Standing {
         self.is_member.store(is_member, Ordering::Relaxed);
     }
 
-    fn leave_place(&self) {
+    pub(super) fn leave_place(&self) {
         let Some(address) = self.address.filter(|_| self.has_place.swap(false, Ordering::Relaxed))
         else {
             return;
