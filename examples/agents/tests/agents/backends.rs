@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 
 use crate::support::backends::program::{escaped, get, get_json};
 use crate::support::backends::prometheus::Prometheus;
@@ -19,13 +18,8 @@ fn delegate(endpoint: &str) {
     play(show.env("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint));
 }
 
-/// One program at a time: each has many processes.
 fn play(program: &mut Command) {
-    static TURN: Mutex<()> = Mutex::new(());
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    let played = program.env("RUST_LOG", "off").output().expect("it runs");
-    let told = String::from_utf8_lossy(&played.stdout).into_owned();
-    assert!(played.status.success(), "{told}{}", String::from_utf8_lossy(&played.stderr));
+    super::programs::run_alone(program.env("RUST_LOG", "off"));
 }
 
 fn read(answer: &[u8]) -> Vec<Act> {

@@ -1,9 +1,17 @@
 //! The programs as a person runs them: each judges itself, by what its processes have written.
 
 use std::process::Command;
+use std::sync::{Mutex, PoisonError};
 
 fn play(program: &str, arguments: &[&str]) -> String {
-    let run = Command::new(program).args(arguments).output().expect("it runs");
+    run_alone(Command::new(program).args(arguments))
+}
+
+/// One program at a time: each has many processes, and `cascade` judges by deadlines.
+pub(super) fn run_alone(program: &mut Command) -> String {
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    let run = program.output().expect("it runs");
     let told = String::from_utf8(run.stdout).expect("text");
     assert!(run.status.success(), "{told}\n{}", String::from_utf8_lossy(&run.stderr));
     told
