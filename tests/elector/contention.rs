@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::support::electors::{members, node};
+use crate::support::electors::{members, members_with, node, steady};
 use crate::support::waiting::{PATIENCE, until};
 use hustings::elector::{Elector, LeadError, Leadership, TransferDone, TransferError, Willingness};
 use hustings::event::Role;
@@ -89,7 +89,7 @@ async fn the_one_that_contends_works() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_error_and_a_hand_over_leave_somebody_at_work() {
     let network = MemoryNetwork::new(1);
-    let electors = members(&network, 3).await;
+    let electors = members_with(&network, 3, |_, builder| builder.timing(steady())).await;
     let works = Arc::default();
     let first = electors[0].while_leader(|_lead| async { Err("away for a moment".into()) }).await;
     assert!(matches!(first, Err(LeadError::Work(_))), "{first:?}");

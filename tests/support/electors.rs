@@ -12,6 +12,11 @@ pub(crate) fn node(at: usize) -> NodeId {
     NodeId::new(format!("n{at}")).expect("a name")
 }
 
+/// For a test that needs one leader throughout, or a hand-over in time: it bears a stall of half a second.
+pub(crate) fn steady() -> Timing {
+    Timing::of(Duration::from_millis(400))
+}
+
 /// One of so many members, that forgets at a restart.
 pub(crate) fn builder(network: &MemoryNetwork, size: usize, at: usize) -> ElectorBuilder {
     Elector::builder()

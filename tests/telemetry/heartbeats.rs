@@ -1,9 +1,7 @@
 //! The heartbeats that are looked at, of real members.
 
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
-use hustings::config::Timing;
 use hustings::elector::Elector;
 use hustings::event::{Event, Role};
 use hustings::observer::{Gauges, Notice, Observer};
@@ -14,6 +12,7 @@ use opentelemetry::trace::{SpanId, SpanKind};
 use opentelemetry_sdk::trace::SpanData;
 
 use super::stage::*;
+use crate::support::electors::steady;
 use crate::support::waiting::until;
 
 struct Cluster {
@@ -52,7 +51,7 @@ impl Cluster {
                 .node(member(at).as_str())
                 .members((0..3).map(|at| member(at).to_string()))
                 .volatile()
-                .timing(Timing::of(Duration::from_millis(100)))
+                .timing(steady())
                 .transport(network.transport(&member(at)))
                 .heartbeats_per_trace(every)
                 .observer(Witness(witness))
@@ -151,7 +150,7 @@ pub(crate) async fn a_round_that_ends_a_gap_is_traced() {
         cluster.rounds().into_iter().find(|round| attribute(round, "raft.heartbeat.gap").is_some())
     };
     let round = until("the gap ends", ended).await;
-    assert!(seconds(&round, "raft.heartbeat.gap") > 0.2);
+    assert!(seconds(&round, "raft.heartbeat.gap") > (2 * steady().heartbeat).as_secs_f64());
 
     cluster.stop().await;
 }

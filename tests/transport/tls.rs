@@ -21,6 +21,7 @@ use hustings::types::{
 };
 
 use crate::support::authority::Authority;
+use crate::support::electors::steady;
 use crate::support::log;
 use crate::support::ports;
 use crate::support::probe::Probe;
@@ -376,12 +377,16 @@ async fn new_certificates_need_no_restart_and_no_election() {
     let disk = tempfile::tempdir().expect("a directory");
     let secrets = tempfile::tempdir().expect("a directory");
     let both = old.pem() + &new.pem();
+    let start = async |name, tls| {
+        let builder = places.builder(name, disk.path(), Some(tls)).timing(steady());
+        builder.start().await.expect("it starts")
+    };
     let mut electors = Vec::new();
     for name in NAMES {
         let secret = secrets.path().join(name);
         old.write(&secret, &old.pem(), name);
         let tls = Tls::from_directory(&secret).expect("its files");
-        electors.push(places.start(name, disk.path(), Some(tls)).await.expect("it starts"));
+        electors.push(start(name, tls).await);
     }
     let first = leader(&electors.iter().collect::<Vec<_>>()).await;
     let term = electors[0].view().term;
@@ -391,7 +396,7 @@ async fn new_certificates_need_no_restart_and_no_election() {
     let follower = NAMES.iter().position(|name| *name != first.as_str()).expect("one");
     patiently(electors.remove(follower).shutdown()).await;
     let tls = Tls::from_directory(secrets.path().join(NAMES[follower])).expect("its files");
-    let back = places.start(NAMES[follower], disk.path(), Some(tls)).await.expect("it starts");
+    let back = start(NAMES[follower], tls).await;
     let follows = || (back.view().leader.as_ref() == Some(&first)).then_some(());
     until("it is let in with its new certificate", follows).await;
     assert_eq!(back.view().term, term, "and costs no election");
