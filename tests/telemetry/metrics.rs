@@ -268,8 +268,12 @@ fn assert_meaningful(
             "{node} knew two leaders"
         );
     }
-    let won = [("raft.election.outcome", "won"), ("raft.election.trigger", "connection_lost")];
-    assert!(sum(seen, "raft.elections", &won) >= 1.0);
+    // The kill follows a cut, so the successor may have acted on its timeout.
+    let won = |trigger| {
+        let won = [leads[0], ("raft.election.outcome", "won"), ("raft.election.trigger", trigger)];
+        sum(seen, "raft.elections", &won)
+    };
+    assert!(won("connection_lost") + won("election_timeout") >= 1.0);
     let lease = sum(seen, "raft.lease.remaining", &[("raft.node.id", &led)]);
     assert!(lease > 0.0 && lease <= 0.15, "{lease}");
     let granted =
