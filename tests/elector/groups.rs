@@ -10,15 +10,15 @@ use hustings::transport::memory::MemoryNetwork;
 use hustings::transport::{Inbox, Transport, TransportError};
 use hustings::types::{GroupId, NodeId, TraceContext};
 
-use crate::support::electors::{builder, node};
-use crate::support::waiting::{patiently, until};
+use crate::support::electors::{builder, node, steady};
+use crate::support::waiting::{patiently, until, until_told};
 
 const GROUPS: [&str; 4] = ["billing", "mail", "reports", "search"];
 
 async fn members(network: &MemoryNetwork) -> Vec<Vec<Elector>> {
     let mut members = Vec::new();
     for at in 0..3 {
-        let electors = builder(network, 3, at).start_groups(GROUPS).await;
+        let electors = builder(network, 3, at).timing(steady()).start_groups(GROUPS).await;
         members.push(electors.expect("they start"));
     }
     members
@@ -61,6 +61,14 @@ async fn each_group_has_a_leader_and_no_member_leads_them_all() {
         hand_over(&members, group).await;
     }
     assert_eq!(led(&members).await, [(node(0), 4)].into());
+    // A leader hands over only to a member that it has heard.
+    for leader in &members[0] {
+        until_told("both followers are heard", async || {
+            let state = leader.collective_state().await?;
+            state.member(&node(1))?.willingness.and(state.member(&node(2))?.willingness)
+        })
+        .await;
+    }
     assert_eq!(patiently(balance(&members[1])).await, 0, "it leads nothing");
     assert_eq!(patiently(balance(&members[0])).await, 2);
     let shares: Vec<usize> = led(&members).await.into_values().collect();

@@ -110,7 +110,9 @@ pub(crate) async fn the_first_round_and_one_in_many_are_traced() {
         (elected[0].0.as_str(), text(won.expect("its election"), "raft.election.outcome")),
         ("elected_by", "won".to_owned())
     );
-    let asked = cluster.exported.below(first);
+    assert_eq!(cluster.exported.below(first).len(), 2);
+    // Not the first round: a follower that must write the term before it answers has no span for it.
+    let asked = cluster.exported.below(&rounds[1]);
     assert_eq!(asked.len(), 2, "{asked:#?}");
     for request in &asked {
         assert_eq!(
