@@ -20,6 +20,23 @@
 //!
 //! Then all faults end, and at last everybody shuts down.
 //!
+//! # With an operator
+//!
+//! In [`operate`] an operator changes the cluster while threads stall, links are cut and processes
+//! are killed. It scales up and down, replaces and moves members, wipes any subset of the disks and
+//! recovers, adds and removes groups by a rollout that waits for readiness, and restarts members.
+//! Members are configured by lists of names, by lists of addresses, or as a `StatefulSet`.
+//!
+//! The operator follows the guide, except for mistakes that must be safe:
+//! - Lists of peers are not updated when members come, go or move.
+//! - A wiped member starts without `join_existing` if a peer on its list, or a later pod that it can
+//!   reach, holds a record.
+//! - A healthy follower is removed right after another one has crashed.
+//!
+//! E1, F1, F2 and S1 are checked in each group. After each action every member must become ready
+//! and vote, and work must run in every group (V1). The other checks of liveness apply once the
+//! operator is done.
+//!
 //! # What is checked
 //!
 //! Users write down what they do. Whenever no task can run, that history is checked:
@@ -38,6 +55,7 @@
 //! The same seed gives the same run ([`Report::fingerprint`]). [`shrink`] drops from a failing one
 //! what does not matter.
 
+mod actions;
 mod checker;
 mod disk;
 mod endurance;
@@ -53,8 +71,9 @@ mod simulation;
 mod transport;
 mod user;
 
+pub use self::actions::Actions;
 pub use self::endurance::{Endurance, Surroundings, endure};
-pub use self::shrink::shrink;
+pub use self::shrink::{shrink, shrink_operated};
 
 use self::simulation::{Plan, Simulation};
 use super::Detail;
@@ -69,6 +88,19 @@ pub fn run(seed: u64, detail: Detail) -> Report {
         Simulation::new(seed, Plan::draw(seed), Timing::default(), detail),
         Simulation::simulate,
     )
+}
+
+/// Runs a seed with [an operator](self#with-an-operator), and counts its actions. The run has nothing
+/// in common with [`run`] of the same seed.
+#[must_use]
+pub fn operate(seed: u64, detail: Detail) -> (Report, Actions) {
+    let simulation = Simulation::new(seed, Plan::operated(seed), Timing::default(), detail);
+    let mut actions = Actions::default();
+    let report = finish(seed, simulation, |simulation| {
+        simulation.simulate();
+        actions = simulation.actions();
+    });
+    (report, actions)
 }
 
 /// Runs a cluster without faults, in which each observer blocks for two promises at every event,

@@ -110,6 +110,38 @@ fn a_seed_of_the_whole_stack_is_a_run() {
     assert_ne!(other(1), other(2));
 }
 
+#[test]
+fn seeds_with_an_operator_hold() {
+    side_by_side(24 * DOSES, |seeds| {
+        let runs = seeds.end - seeds.start;
+        let mut actions = stack::Actions::default();
+        for seed in seeds {
+            let (report, ran) = stack::operate(seed, Detail::Hash);
+            assert!(
+                report.violation.is_none(),
+                "{report}\nreplay: HUSTINGS_OPERATOR=1 HUSTINGS_SEED={seed} cargo test -F sim --test sim stack::replay -- --ignored --nocapture"
+            );
+            actions.add(&ran);
+        }
+        assert!(actions.all().map(|(_, count)| count).sum::<u64>() >= 2 * runs, "{actions:?}");
+        for (name, count) in actions.all() {
+            assert!(count >= runs / 50, "{name}: only {count} times in {runs} seeds");
+        }
+    });
+}
+
+/// The product draws random numbers for a recovery, which must not reach the run.
+#[test]
+fn a_seed_with_an_operator_is_a_run() {
+    let recovers = |(_, (_, actions)): &(u64, (_, stack::Actions))| {
+        actions.all().any(|(name, count)| name.starts_with("recover") && count > 0)
+    };
+    let runs = (0..200).map(|seed| (seed, stack::operate(seed, Detail::Hash)));
+    let (seed, (first, _)) = { runs }.find(recovers).expect("some seed has a recovery");
+    let (second, _) = stack::operate(seed, Detail::All);
+    assert_eq!((first.fingerprint, first.steps), (second.fingerprint, second.steps), "seed {seed}");
+}
+
 /// Whatever a seed does can be told: the story gives the same events as the seed.
 #[test]
 fn a_seed_is_a_story() {

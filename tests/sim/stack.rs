@@ -24,12 +24,17 @@ fn only_a_failing_seed_is_told() {
 }
 
 /// `HUSTINGS_SEED=7 cargo test -F sim --test sim stack::replay -- --ignored --nocapture` tells what happens in seed 7.
+/// With `HUSTINGS_OPERATOR=1` it is the seed with an operator.
 #[test]
 #[expect(clippy::print_stdout, reason = "the log is what was asked for")]
 #[ignore = "a manual tool: set HUSTINGS_SEED"]
 fn replay() {
     let seed = std::env::var("HUSTINGS_SEED").expect("set HUSTINGS_SEED");
-    let report = stack::run(seed.parse().expect("HUSTINGS_SEED is a number"), Detail::All);
+    let seed = seed.parse().expect("HUSTINGS_SEED is a number");
+    let report = match std::env::var_os("HUSTINGS_OPERATOR") {
+        Some(_) => stack::operate(seed, Detail::All).0,
+        None => stack::run(seed, Detail::All),
+    };
     for line in &report.log {
         println!("{line}");
     }

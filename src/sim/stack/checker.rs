@@ -83,8 +83,9 @@ impl Checker {
         let leads = |status: &Option<Status>| {
             status.as_ref().is_some_and(|status| status.role() == Some(Role::Leader))
         };
-        let leaderless =
-            snapshot.calm && seen[..snapshot.members].iter().all(serves) && !seen.iter().any(leads);
+        let leaderless = snapshot.calm
+            && snapshot.members.iter().all(|at| serves(&seen[*at]))
+            && !seen.iter().any(leads);
         // Who has started anew does not know who the members are.
         self.listed = snapshot
             .electors()
@@ -213,13 +214,13 @@ pub(super) struct Snapshot<'a> {
     pub(super) disks: &'a [Disk],
     pub(super) traffic: &'a Mutex<Traffic>,
     pub(super) names: &'a [NodeId],
-    /// How many of them are members from the start: the others may become some.
-    pub(super) members: usize,
+    /// Which of them are expected to take part. Others may be members for a while.
+    pub(super) members: &'a [usize],
     /// All faults are over for good.
     pub(super) after: bool,
     /// No user does anything that ends a leadership.
     pub(super) quiet: bool,
-    /// No link is cut or lossy at this moment.
+    /// No link is cut or lossy at this moment, and no operator is at work.
     pub(super) calm: bool,
 }
 
@@ -272,7 +273,11 @@ impl Snapshot<'_> {
                     contends[other] > self.timing.election_timeout_min + self.timing.heartbeat;
                 steady && theirs.leader == view.leader && theirs.term == view.term
             };
-            seen[..self.members].iter().enumerate().any(follows).then_some((view.term, drains))
+            self.members
+                .iter()
+                .map(|at| (*at, &seen[*at]))
+                .any(follows)
+                .then_some((view.term, drains))
         })
     }
 
@@ -308,8 +313,8 @@ impl Snapshot<'_> {
             status.as_ref().is_some_and(|status| status.fit)
                 && elector.is_some_and(|it| it.readiness().is_ready())
         };
-        self.processes.iter().zip(seen).take(self.members).filter(votes).count()
-            >= quorum(self.members)
+        let members = self.members.iter().map(|at| (&self.processes[*at], &seen[*at]));
+        members.filter(votes).count() >= quorum(self.members.len())
     }
 
     /// Every call returns within its bound, not counting the time in which its process was stalled.

@@ -6,10 +6,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::executor::{Executor, lock, panic_quietly};
-use crate::record::{HardState, Record};
+use crate::record::{HardState, Member, Record, RecordId};
 use crate::sim::rng::Rng;
+use crate::storage::file::recovery;
+use crate::storage::file::slot::{Owner, Slot};
 use crate::storage::{Storage, StorageError};
-use crate::types::{DiskId, GroupId, NodeId, Time};
+use crate::types::{ClusterHash, ClusterId, DiskId, GroupId, NodeId, Term, Time};
 
 /// How a disk behaves.
 #[derive(Debug, Clone, Default)]
@@ -46,7 +48,7 @@ struct Content {
     lingers: Time,
     options: DiskOptions,
     rng: Rng,
-    /// Every record that was ever stored here, repetitions left out.
+    /// Every record of `main` that was ever stored here, repetitions left out.
     records: Vec<Arc<Record>>,
 }
 
@@ -107,10 +109,43 @@ impl Disk {
         content.states.clear();
     }
 
-    /// Which disk it is, and the record that it holds.
+    /// Does to a group what `hustings disk recover` does. The new cluster gets that hash instead of a
+    /// random one.
+    pub(super) fn recover(
+        &self,
+        group: &GroupId,
+        node: &NodeId,
+        fence_floor: u64,
+        cluster_hash: ClusterHash,
+    ) -> Result<(), StorageError> {
+        let mut content = lock(&self.0);
+        let (Some(state), Ok(cluster)) = (content.states.get(group), ClusterId::new("sim")) else {
+            return Err(StorageError::Other(format!("{node} has no state of group {group}")));
+        };
+        let owner = Owner { cluster, group: group.clone(), node: node.clone() };
+        let slot = Slot { sequence: 0, owner, state: state.clone() };
+        let state = HardState { cluster_hash, ..recovery::recovered(&slot, fence_floor)? };
+        content.keep(Time::ZERO, &[(group.clone(), state)]);
+        Ok(())
+    }
+
+    /// The record and the term of `main`: the greatest disk is the one to recover from.
+    pub(super) fn freshness(&self) -> Option<(Option<RecordId>, Term)> {
+        lock(&self.0).states.get(&GroupId::default()).map(|state| (state.last(), state.term))
+    }
+
+    /// Whether it has stored these members of a group, and is the disk that they name for `node`.
+    pub(super) fn votes_in(&self, group: &GroupId, node: &NodeId, members: &[Member]) -> bool {
+        let content = lock(&self.0);
+        let Some(state) = content.states.get(group) else { return false };
+        let record = state.record.as_ref().filter(|_| state.votes_above.is_some());
+        record.is_some_and(|record| record.members == members && record.has_voter(node, state.disk))
+    }
+
+    /// Which disk it is, and the record of `main` that it holds.
     pub(super) fn record(&self) -> Option<(DiskId, Arc<Record>)> {
         let content = lock(&self.0);
-        let state = content.states.values().next()?;
+        let state = content.states.get(&GroupId::default())?;
         Some((state.disk, state.record.clone()?))
     }
 
@@ -129,8 +164,9 @@ impl Content {
     fn keep(&mut self, until: Time, states: &[(GroupId, HardState)]) {
         self.before = Some((until, self.states.clone()));
         self.states.extend(states.iter().cloned());
-        for record in states.iter().filter_map(|(_, state)| state.record.as_ref()) {
-            if self.records.last().is_none_or(|last| last.id != record.id) {
+        let main = states.iter().filter(|(group, _)| *group == GroupId::default());
+        for record in main.filter_map(|(_, state)| state.record.as_ref()) {
+            if self.records.last().is_none_or(|last| last != record) {
                 self.records.push(record.clone());
             }
         }

@@ -93,6 +93,11 @@ impl History {
         History { executor: executor.clone(), entries: Arc::new(Mutex::new(entries)) }
     }
 
+    /// An empty one, for another group of the same members.
+    pub(super) fn of_another_group(&self) -> History {
+        History::new(&self.executor, lock(&self.entries).given.len(), Detail::Hash)
+    }
+
     /// Reads or changes what was recorded.
     pub(super) fn with<T>(&self, read: impl FnOnce(&mut Entries) -> T) -> T {
         read(&mut lock(&self.entries))
@@ -122,6 +127,23 @@ impl History {
 
     pub(super) fn elections(&self) -> usize {
         lock(&self.entries).elected.len()
+    }
+
+    /// The highest term that had a leader.
+    pub(super) fn highest_term(&self) -> u64 {
+        lock(&self.entries).elected.keys().next_back().map_or(0, |term| term.0)
+    }
+
+    /// Whether work runs at that member, and has not been told to end.
+    pub(super) fn works_at(&self, at: usize) -> bool {
+        lock(&self.entries).works.values().any(|work| work.at == at && !work.token.is_cancelled())
+    }
+
+    /// Logs an event of another group, whose own history checks it.
+    pub(super) fn log_event(&self, event: &Event) {
+        let (now, log) = (self.executor.now(), &mut lock(&self.entries).log);
+        log.note(now, &event.who.node, event.who.group.as_str());
+        log.event(now, event);
     }
 
     /// An event of a node. S1: one leader per term.

@@ -240,6 +240,25 @@ impl Options {
         }
     }
 
+    /// For a run with an operator, on so many hosts. Work lasts and every fault ends, so that the
+    /// operator can wait for work to resume.
+    pub(super) fn operated(seed: u64, members: usize, hosts: usize) -> Options {
+        let drawn = Options::draw(seed);
+        let mut rng = Rng::stream(seed, "operated work");
+        let kinds = [WorkKind::Watches, WorkKind::Ignores, WorkKind::Children, WorkKind::Verifies];
+        let usage = |_| Usage { work: Some(kinds[rng.index(kinds.len())]), ..Usage::SIMPLE };
+        Options {
+            members,
+            usage: (0..hosts).map(usage).collect(),
+            drain_limit: drawn.drain_limit.min(Duration::from_millis(300)),
+            delay: drawn.delay,
+            duplicates: drawn.duplicates,
+            clocks: drawn.clocks,
+            on_current_runtime: drawn.on_current_runtime,
+            ..Options::steady(Duration::ZERO, Duration::ZERO)
+        }
+    }
+
     /// Whether nobody but faults changes who leads.
     pub(super) fn is_quiet(&self) -> bool {
         !self.spare

@@ -16,7 +16,16 @@ const LINES_MAX: usize = 400;
 /// properties hold.
 #[must_use]
 pub fn shrink(seed: u64, runs: usize) -> Option<String> {
-    let plan = Plan::draw(seed);
+    shrink_plan(seed, Plan::draw(seed), runs)
+}
+
+/// The same for a seed of [`operate`](super::operate). The operator's actions are dropped, too.
+#[must_use]
+pub fn shrink_operated(seed: u64, runs: usize) -> Option<String> {
+    shrink_plan(seed, Plan::operated(seed), runs)
+}
+
+fn shrink_plan(seed: u64, plan: Plan, runs: usize) -> Option<String> {
     let violation = fails(seed, &plan)?;
     let before = plan.faults.len();
     let mut search = Search { seed, plan, violation, left: runs };
@@ -24,6 +33,7 @@ pub fn shrink(seed: u64, runs: usize) -> Option<String> {
         let left = search.left;
         let best = search.plan.clone();
         search.drop_faults();
+        search.drop_actions();
         search.simplify_options();
         if search.plan == best || search.left == 0 {
             let Search { plan, violation, .. } = search;
@@ -84,6 +94,15 @@ impl Search {
         self.accept(Plan { length: self.plan.length.min(last), ..self.plan.clone() });
     }
 
+    fn drop_actions(&mut self) {
+        let count = self.plan.schedule.as_ref().map_or(0, |schedule| schedule.steps.len());
+        for at in (0..count).rev() {
+            let mut plan = self.plan.clone();
+            plan.schedule.iter_mut().for_each(|schedule| _ = schedule.steps.remove(at));
+            self.accept(plan);
+        }
+    }
+
     fn simplify_options(&mut self) {
         for without in Options::WITHOUT {
             let mut plan = self.plan.clone();
@@ -108,9 +127,9 @@ fn tell(seed: u64, plan: &Plan, violation: &Violation, before: usize, runs: usiz
         plan.faults.len(),
         before
     );
-    for transport in
-        plan.options.tell().into_iter().chain(plan.faults.iter().map(ToString::to_string))
-    {
+    let schedule = plan.schedule.iter().map(ToString::to_string);
+    let faults = plan.faults.iter().map(ToString::to_string);
+    for transport in plan.options.tell().into_iter().chain(schedule).chain(faults) {
         let _ = writeln!(text, "- {transport}");
     }
     let mut simulation = Simulation::new(seed, plan.clone(), Timing::default(), Detail::All);

@@ -2,16 +2,19 @@
 
 mod endure;
 mod inject;
+mod operator;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use self::operator::Operator;
+use super::actions::Schedule;
 use super::checker::{Checker, Snapshot};
 use super::disk::{Disk, DiskOptions};
 use super::executor::{DRIVER, Executor, Step, WRITER, lock};
-use super::faults::{self, Fault};
+use super::faults::{self, Fault, FaultKind};
 use super::history::History;
 use super::machine::{Machine, NetworkClock};
 use super::observers::{BlockingObserver, PanickingObserver};
@@ -26,7 +29,7 @@ use crate::sim::clock::Clock;
 use crate::sim::log::Detail;
 use crate::sim::rng::Rng;
 use crate::transport::memory::MemoryNetwork;
-use crate::types::{NodeId, Time};
+use crate::types::{GroupId, NodeId, Time};
 
 /// A run takes no more polls than this: a loop without end is a failure.
 const POLLS_MAX: u64 = 3_000_000;
@@ -38,13 +41,37 @@ pub(super) struct Plan {
     pub(super) faults: Vec<Fault>,
     /// For how long there are faults.
     pub(super) length: Duration,
+    /// What an operator does meanwhile, if there is one.
+    pub(super) schedule: Option<Schedule>,
 }
 
 impl Plan {
     pub(super) fn draw(seed: u64) -> Plan {
         let options = Options::draw(seed);
         let (faults, length) = faults::draw(seed, &options, &Timing::default());
-        Plan { options, faults, length }
+        Plan { options, faults, length, schedule: None }
+    }
+
+    /// With an operator, who alone decides when a disk is lost.
+    pub(super) fn operated(seed: u64) -> Plan {
+        let (schedule, members) = Schedule::draw(seed);
+        let hosts = Operator::names(&schedule, members).len();
+        let options = Options::operated(seed, members, hosts);
+        // Faults are drawn for every host: they hit those that are members by then.
+        let everybody = Options { members: hosts, ..options.clone() };
+        let (mut faults, length) = faults::draw(seed, &everybody, &Timing::default());
+        faults
+            .retain(|fault| !matches!(fault.kind, FaultKind::LosesDisk | FaultKind::Flood { .. }));
+        Plan { options, faults, length, schedule: Some(schedule) }
+    }
+
+    fn names(&self) -> Vec<NodeId> {
+        let Options { members, spare, .. } = self.options;
+        if let Some(schedule) = &self.schedule {
+            return Operator::names(schedule, members);
+        }
+        let names = ["a", "b", "c", "d", "e"].into_iter().take(members).chain(spare.then_some("x"));
+        names.filter_map(|name| NodeId::new(name).ok()).collect()
     }
 
     /// No faults, and slow observers.
@@ -53,6 +80,7 @@ impl Plan {
             options: Options::steady(delay, observer_takes),
             faults: Vec::new(),
             length: Duration::ZERO,
+            schedule: None,
         }
     }
 }
@@ -68,8 +96,11 @@ pub(super) struct Simulation {
     traffic: Arc<Mutex<Traffic>>,
     /// Whether observers that may block do.
     blocks: Arc<AtomicBool>,
-    /// The members, and then the node that may join them.
+    /// The first members, and then the nodes that may join them.
     names: Arc<Vec<NodeId>>,
+    /// Which of them are expected to take part. Only an operator changes that.
+    members: Vec<usize>,
+    operator: Option<Operator>,
     disks: Vec<Disk>,
     clocks: Vec<Clock>,
     processes: Vec<Option<Process>>,
@@ -93,9 +124,10 @@ impl Simulation {
             link.delay = options.delay.0..options.delay.1;
             (link.loss, link.duplication) = (options.loss, options.duplicates);
         });
-        let count = options.members + usize::from(options.spare);
-        let names =
-            ["a", "b", "c", "d", "e"].iter().take(options.members).chain(&["x"]).take(count);
+        let names = plan.names();
+        let count = names.len();
+        let operator =
+            plan.schedule.as_ref().map(|schedule| Operator::new(schedule, options.members, &names));
         let mut rates = Rng::stream(seed, "clock rates");
         let drift = i64::from(timing.drift_ppm);
         let clocks = (0..count).map(|_| {
@@ -129,7 +161,9 @@ impl Simulation {
             network,
             traffic: Arc::default(),
             blocks: Arc::new(AtomicBool::new(true)),
-            names: Arc::new(names.filter_map(|name| NodeId::new(name).ok()).collect()),
+            names: Arc::new(names),
+            members: (0..options.members).collect(),
+            operator,
             disks: (0..count).map(disk).collect(),
             clocks: clocks.collect(),
             processes: vec![None; count],
@@ -149,6 +183,9 @@ impl Simulation {
     }
 
     pub(super) fn simulate(&mut self) {
+        if let Some(schedule) = self.plan.schedule.clone() {
+            return self.simulate_with_operator(&schedule);
+        }
         for at in 0..self.names.len() {
             self.start(at);
         }
@@ -225,20 +262,22 @@ impl Simulation {
             members: self.names.clone(),
             start_id,
             responders: Arc::new(Mutex::new(BTreeSet::new())),
+            group: GroupId::default(),
+            others: Arc::default(),
         };
+        let operator = self.operator.as_ref();
+        let process = process.with_groups(operator.map(|it| it.groups_of(at)).unwrap_or_default());
         let transport = RecordingTransport {
             inner: self.network.transport(&self.names[at]),
             responders: process.responders.clone(),
             traffic: self.traffic.clone(),
             rng: Mutex::new(rng("transport")),
             panics: options.transport_panics,
+            addresses: operator.and_then(|operator| operator.address_book(at, &self.names)),
         };
-        let joins = at >= options.members;
-        let listed = if joins { &self.names[..] } else { &self.names[..options.members] };
         let builder = Elector::builder()
             .cluster("sim")
             .node(self.names[at].as_str())
-            .members(listed.iter().map(NodeId::as_str))
             .timing(self.timing.clone())
             .storage(disk)
             .transport(transport)
@@ -247,32 +286,59 @@ impl Simulation {
             .insecure()
             .start_when(if options.elected { StartWhen::Elected } else { StartWhen::Exclusive })
             .clock(Handle::simulated(machine.clone()));
-        let builder = if joins { builder.join_existing() } else { builder };
-        let spare = self.names.get(options.members).filter(|_| options.admits).cloned();
-        let builder = match spare {
-            Some(spare) => builder
-                .admit(move |node| (*node == spare).then(|| "somewhere".to_owned()))
-                .remove_after(Duration::ZERO),
-            None => builder,
-        };
+        let builder = self.with_members(builder, at);
         let builder =
             if options.on_current_runtime { builder.on_current_runtime() } else { builder };
         let builder = match self.fastest_heartbeat {
             Some(fastest) => builder.fastest_heartbeat(fastest),
             None => builder,
         };
-        let builder = self.watched(builder, &rng);
+        let builder = self.watched(builder, &process, &rng);
         self.executor
             .spawn(machine.user, Box::pin(process.clone().start(builder, options.poll_time)));
         self.history.note(&self.names[at], "starts");
         self.processes[at] = Some(process);
     }
 
+    /// Adds who the members are, and who may join them.
+    fn with_members(&self, builder: ElectorBuilder, at: usize) -> ElectorBuilder {
+        if let Some(operator) = &self.operator {
+            return operator.configure(builder, at, &self.names);
+        }
+        let options = &self.plan.options;
+        let joins = at >= options.members;
+        let listed = if joins { &self.names[..] } else { &self.names[..options.members] };
+        let builder = builder.members(listed.iter().map(NodeId::as_str));
+        let builder = if joins { builder.join_existing() } else { builder };
+        match self.names.get(options.members).filter(|_| options.admits).cloned() {
+            Some(spare) => builder
+                .admit(move |node| (*node == spare).then(|| "somewhere".to_owned()))
+                .remove_after(Duration::ZERO),
+            None => builder,
+        }
+    }
+
     /// Adds the observers, the propagator and telemetry.
-    fn watched(&self, builder: ElectorBuilder, rng: &dyn Fn(&str) -> Rng) -> ElectorBuilder {
+    fn watched(
+        &self,
+        builder: ElectorBuilder,
+        process: &Process,
+        rng: &dyn Fn(&str) -> Rng,
+    ) -> ElectorBuilder {
         let options = &self.plan.options;
         let witness = self.history.clone();
-        let mut builder = builder.observer(move |event: &Event| witness.event(event));
+        let others: Vec<_> = process
+            .others
+            .iter()
+            .map(|other| (other.group.clone(), other.history.clone()))
+            .collect();
+        let mut builder = builder.observer(move |event: &Event| {
+            let Some((_, own)) = others.iter().find(|(group, _)| *group == event.who.group) else {
+                return witness.event(event);
+            };
+            witness.log_event(event);
+            own.event(event);
+        });
         let mut panicking = rng("fragile");
         if options.observer_panics {
             builder = builder.observer(PanickingObserver(panicking.below(200)));
@@ -306,8 +372,7 @@ impl Simulation {
         self.history.note(&self.names[at], "dies");
         self.network.kill(&self.names[at]);
         process.machine.kill();
-        lock(&process.kept).clear();
-        *lock(&process.elector) = None;
+        process.release();
         self.disks[at].kill(self.executor.now());
     }
 
@@ -345,10 +410,7 @@ impl Simulation {
             self.leave(at);
         }
         self.run(self.shutdown_bound());
-        for process in self.processes.iter().flatten() {
-            lock(&process.kept).clear();
-            *lock(&process.elector) = None;
-        }
+        self.processes.iter().flatten().for_each(Process::release);
         // Users notice it at their next call.
         self.run(self.timeouts(14));
         if self.history.violation().is_some() {
@@ -440,10 +502,12 @@ impl Simulation {
             disks: &self.disks,
             traffic: &self.traffic,
             names: &self.names,
-            members: self.plan.options.members,
+            members: &self.members,
             after: self.after,
             quiet: self.plan.options.is_quiet(),
-            calm: self.plan.options.loss == 0.0 && self.cuts.is_empty(),
+            calm: self.plan.options.loss == 0.0
+                && self.cuts.is_empty()
+                && self.operator.as_ref().is_none_or(|operator| operator.busy.is_none()),
         }
     }
 

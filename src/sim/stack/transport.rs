@@ -1,6 +1,6 @@
 //! A member's transport: it records what passes, and panics now and then.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::Future;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -18,6 +18,28 @@ const COPIES_MAX: usize = 64;
 
 /// The nodes that have answered a process since its start.
 pub(super) type Responders = Arc<Mutex<BTreeSet<NodeId>>>;
+
+/// Where each node listens.
+pub(super) type Directory = Arc<Mutex<BTreeMap<NodeId, String>>>;
+
+/// Where one process takes its peers to be: at the addresses of its list, unless its elector has
+/// given it others.
+#[derive(Debug)]
+pub(super) struct AddressBook {
+    listed: BTreeMap<NodeId, String>,
+    learned: Mutex<BTreeMap<NodeId, String>>,
+    directory: Directory,
+}
+
+impl AddressBook {
+    pub(super) fn new(listed: BTreeMap<NodeId, String>, directory: Directory) -> AddressBook {
+        AddressBook { listed, learned: Mutex::default(), directory }
+    }
+
+    fn finds(&self, node: &NodeId) -> bool {
+        lock(&self.learned).get(node).or(self.listed.get(node)) == lock(&self.directory).get(node)
+    }
+}
 
 /// What has passed between the members.
 #[derive(Debug, Default)]
@@ -63,9 +85,15 @@ pub(super) struct RecordingTransport {
     pub(super) rng: Mutex<Rng>,
     /// The probability that a call panics.
     pub(super) panics: f64,
+    /// `None` if names are enough to reach a peer.
+    pub(super) addresses: Option<AddressBook>,
 }
 
 impl RecordingTransport {
+    fn finds(&self, node: &NodeId) -> bool {
+        self.addresses.as_ref().is_none_or(|addresses| addresses.finds(node))
+    }
+
     fn may_panic(&self) {
         let panics = self.panics > 0.0 && lock(&self.rng).chance(self.panics);
         if panics {
@@ -87,6 +115,9 @@ impl Transport for RecordingTransport {
     ) -> Result<Reply, CallError> {
         lock(&self.traffic).note_request(&request);
         self.may_panic();
+        if !self.finds(&request.to) {
+            return Err(CallError::Unreachable(format!("no current address of {}", request.to)));
+        }
         let reply = self.inner.call(request, context, deadline).await?;
         if let ReplyBody::Vote { record, .. } = &reply.body {
             lock(&self.traffic).note_record(record.as_ref());
@@ -100,7 +131,8 @@ impl Transport for RecordingTransport {
     fn send_heartbeat(&self, heartbeat: PendingHeartbeat, deadline: Duration) {
         self.may_panic();
         // The first answer is noted, and so the first heartbeat is a call.
-        if lock(&self.responders).contains(&heartbeat.request().to) {
+        let to = &heartbeat.request().to;
+        if lock(&self.responders).contains(to) && self.finds(to) {
             lock(&self.traffic).note_request(heartbeat.request());
             self.inner.send_heartbeat(heartbeat, deadline);
         }
@@ -110,12 +142,18 @@ impl Transport for RecordingTransport {
         self.inner.stop()
     }
 
-    fn reach(&self, _: &NodeId, _: &str) -> Result<(), TransportError> {
+    fn reach(&self, node: &NodeId, address: &str) -> Result<(), TransportError> {
         self.may_panic();
+        if let Some(addresses) = &self.addresses {
+            lock(&addresses.learned).insert(node.clone(), address.to_owned());
+        }
         Ok(())
     }
 
-    fn forget(&self, _: &NodeId) {
+    fn forget(&self, node: &NodeId) {
         self.may_panic();
+        if let Some(addresses) = &self.addresses {
+            lock(&addresses.learned).remove(node);
+        }
     }
 }

@@ -15,9 +15,13 @@ use super::machine::Machine;
 use super::options::{Usage, WorkKind};
 use super::transport::Responders;
 use crate::clock::{Errand, Simulated};
-use crate::elector::{BoxError, Elector, ElectorBuilder, Health, LeadError, Leadership};
+use crate::elector::{
+    BoxError, Elector, ElectorBuilder, Health, LeadError, Leadership, MembershipError,
+};
+use crate::event::Change;
+use crate::node::MembershipRefused;
 use crate::sim::rng::Rng;
-use crate::types::NodeId;
+use crate::types::{GroupId, NodeId};
 
 /// A process with an elector. Clones are the same one.
 #[derive(Debug, Clone)]
@@ -42,11 +46,35 @@ pub(super) struct Process {
     /// Which start of any process it was.
     pub(super) start_id: usize,
     pub(super) responders: Responders,
+    /// The group of `elector` and `history`.
+    pub(super) group: GroupId,
+    /// The same process in each of its other groups.
+    pub(super) others: Arc<[Process]>,
 }
 
 impl Process {
     pub(super) fn elector(&self) -> Option<Elector> {
         lock(&self.elector).clone()
+    }
+
+    /// Gives a process that has not started these groups beside its own.
+    pub(super) fn with_groups(self, groups: Vec<(GroupId, History)>) -> Process {
+        let other = |(group, history): (GroupId, History)| {
+            history.forget(self.at);
+            Process { group, history, elector: Arc::default(), ..self.clone() }
+        };
+        Process { others: groups.into_iter().map(other).collect(), ..self }
+    }
+
+    /// This process in each of its groups.
+    pub(super) fn groups(&self) -> impl Iterator<Item = Process> {
+        [self].into_iter().chain(self.others.iter()).cloned()
+    }
+
+    /// Drops its electors, and the leaderships that it has kept.
+    pub(super) fn release(&self) {
+        lock(&self.kept).clear();
+        self.groups().for_each(|process| *lock(&process.elector) = None);
     }
 
     /// A call of the library that has to return within `bound`, unless it is cancelled.
@@ -84,15 +112,23 @@ impl Process {
 
     /// Starts its elector, and what uses it.
     pub(super) async fn start(self, builder: ElectorBuilder, poll_time: Duration) {
-        let Some(started) = self.or_cancel(builder.start()).await else {
+        let start = async {
+            if self.others.is_empty() {
+                return builder.start().await.map(|elector| vec![elector]);
+            }
+            builder.start_groups(self.groups().map(|process| process.group.to_string())).await
+        };
+        let Some(started) = self.or_cancel(start).await else {
             return self.abandoned.store(true, Ordering::Relaxed);
         };
-        let Ok(elector) = started else { return };
+        let Ok(electors) = started else { return };
         if let Some(lane) = self.machine.thread_named(DRIVER) {
             self.executor.set_poll_time(lane, poll_time);
         }
-        *lock(&self.elector) = Some(elector);
-        self.spawn_users();
+        for (process, elector) in self.groups().zip(electors) {
+            *lock(&process.elector) = Some(elector);
+            process.spawn_users();
+        }
     }
 
     fn spawn_users(&self) {
@@ -349,6 +385,9 @@ impl Process {
     pub(super) async fn leave(self, bound: Duration, is_left: impl Fn() -> Vec<&'static str>) {
         let Some(elector) = self.elector() else { return };
         let _call = self.history.call(self.at, "shutdown", bound);
+        for other in self.others.iter().filter_map(Process::elector) {
+            other.shutdown().await;
+        }
         if self.or_cancel(elector.shutdown()).await.is_none() {
             // The cancelled call may have had no effect.
             elector.shutdown().await;
@@ -377,6 +416,30 @@ impl Process {
                 false => drop(own.ask("remove_member", bound, elector.remove_member(node)).await),
             }
         });
+    }
+
+    /// Carries out an operator's command, and sends the answer. A leader that is to be removed hands
+    /// over, and must be asked again.
+    pub(super) fn command(
+        &self,
+        change: Change,
+        node: &NodeId,
+        address: &str,
+    ) -> oneshot::Receiver<Result<(), MembershipError>> {
+        let (own, node, address) = (self.clone(), node.clone(), address.to_owned());
+        let (answer, receiver) = oneshot::channel();
+        self.spawn(async move {
+            let Some(elector) = own.elector() else { return };
+            let result = match change {
+                Change::Add => elector.add_member(node, address).await,
+                Change::Remove => elector.remove_member(node).await,
+            };
+            if matches!(result, Err(MembershipError::Refused(MembershipRefused::IsLeader))) {
+                let _ = elector.transfer_to(None).await;
+            }
+            let _ = answer.send(result);
+        });
+        receiver
     }
 
     /// Polls a future until it completes, or drops it: after some poll, or before it, when an answer

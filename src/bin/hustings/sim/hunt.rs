@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use hustings::sim::adversary::{self, Chains};
-use hustings::sim::stack;
+use hustings::sim::stack::{self, Actions};
 use hustings::sim::swarm::{self, Bias, Report};
 use hustings::sim::{Detail, Violation, run_parallel, shrink};
 
@@ -29,6 +29,7 @@ Exit status: 0 if every seed passed, 1 if one failed.
 Examples:
   hustings sim hunt --seeds 0..100000
   hustings sim hunt --seeds 0..1000000 --net promises --jobs 2
+  hustings sim hunt --seeds 0..20000 --net operator
   hustings sim hunt --seeds 4711                     run one seed again";
 
 /// Which seeds to run, and how.
@@ -68,6 +69,8 @@ enum Net {
     Leases,
     /// Whole electors with their threads and users, not the protocol alone.
     Stack,
+    /// The same, with an operator who changes members, disks and groups.
+    Operator,
 }
 
 impl Net {
@@ -80,18 +83,32 @@ impl Net {
             Net::Disks => Some(Bias::Disks),
             Net::Volatile => Some(Bias::Volatile),
             Net::Losses => Some(Bias::Losses),
-            Net::Leases | Net::Stack => None,
+            Net::Leases | Net::Stack | Net::Operator => None,
         }
     }
 
-    /// The adversary also counts the rare chains of events that it has met.
-    fn run(self, seed: u64, detail: Detail) -> (Report, Chains) {
+    fn run(self, seed: u64, detail: Detail) -> (Report, Counts) {
         match self.bias() {
-            None if self == Net::Stack => (stack::run(seed, detail), Chains::default()),
-            Some(bias) => (swarm::run(seed, bias, detail), Chains::default()),
-            None => adversary::run_counting(seed, detail),
+            Some(bias) => (swarm::run(seed, bias, detail), Counts::default()),
+            None if self == Net::Stack => (stack::run(seed, detail), Counts::default()),
+            None if self == Net::Operator => {
+                let (report, actions) = stack::operate(seed, detail);
+                (report, Counts { actions, ..Counts::default() })
+            }
+            None => {
+                let (report, chains) = adversary::run_counting(seed, detail);
+                (report, Counts { chains, ..Counts::default() })
+            }
         }
     }
+}
+
+/// What only some simulations count.
+#[derive(Debug, Clone, Default)]
+struct Counts {
+    /// The rare chains of events that the adversary has met.
+    chains: Chains,
+    actions: Actions,
 }
 
 fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
@@ -123,15 +140,16 @@ struct Totals {
     exclusive: u64,
     commits: u64,
     wipes: u64,
-    chains: Chains,
+    counts: Counts,
     settled: Vec<f64>,
     /// In the order of the seeds.
     failures: Vec<(u64, Violation)>,
 }
 
 impl Totals {
-    fn add(&mut self, report: Report, chains: &Chains) {
-        self.chains.add(chains);
+    fn add(&mut self, report: Report, counts: &Counts) {
+        self.counts.chains.add(&counts.chains);
+        self.counts.actions.add(&counts.actions);
         self.seeds += 1;
         self.steps += report.steps;
         self.elections += report.elections as u64;
@@ -159,7 +177,8 @@ impl Totals {
         for (count, what) in lines {
             let _ = writeln!(text, "{:>15}  {what}", number(count));
         }
-        for (what, count) in self.chains.all().into_iter().filter(|(_, count)| *count > 0) {
+        let counts = self.counts.chains.all().into_iter().chain(self.counts.actions.all());
+        for (what, count) in counts.filter(|(_, count)| *count > 0) {
             let _ = writeln!(text, "{:>15}  {what}", number(count));
         }
         self.settled.sort_unstable_by(f64::total_cmp);
@@ -240,13 +259,13 @@ fn hunt(
     seeds: Range<u64>,
     jobs: usize,
     keep_going: bool,
-    run: &(dyn Fn(u64) -> (Report, Chains) + Sync),
+    run: &(dyn Fn(u64) -> (Report, Counts) + Sync),
     totals: &mut Totals,
     progress: &mut Progress,
 ) {
     let wanted = seeds.end - seeds.start;
-    run_parallel(seeds, jobs, run, &mut |_, (report, chains)| {
-        totals.add(report, &chains);
+    run_parallel(seeds, jobs, run, &mut |_, (report, counts)| {
+        totals.add(report, &counts);
         progress.show(|elapsed| {
             format!(
                 "{} of {} seeds, {} a second, {} steps a second, {} elections, {} failures",
@@ -267,9 +286,12 @@ fn story_of(net: Net, seed: u64, violation: &Violation) -> String {
     if let Some(shrunk) = net.bias().and_then(|bias| shrink(seed, bias, SHRINKING_RUNS)) {
         return shrunk.story;
     }
-    if let Some(story) =
-        (net == Net::Stack).then(|| stack::shrink(seed, SHRINKING_RUNS / 4)).flatten()
-    {
+    let shrunk = match net {
+        Net::Stack => stack::shrink(seed, SHRINKING_RUNS / 4),
+        Net::Operator => stack::shrink_operated(seed, SHRINKING_RUNS / 20),
+        _ => None,
+    };
+    if let Some(story) = shrunk {
         return story;
     }
     let (report, _) = net.run(seed, Detail::All);
@@ -297,17 +319,17 @@ mod tests {
     }
 
     /// A seed that fails from 20 on, every seventh.
-    fn fake(seed: u64) -> (Report, Chains) {
+    fn fake(seed: u64) -> (Report, Counts) {
         let violation = Violation { property: "S1", time: Time(1), text: "two leaders".to_owned() };
-        let (mut report, chains) = Net::Swarm.run(0, Detail::Hash);
+        let (mut report, counts) = Net::Swarm.run(0, Detail::Hash);
         report.seed = seed;
         report.violation = (seed >= 20 && seed.is_multiple_of(7)).then_some(violation);
-        (report, chains)
+        (report, counts)
     }
 
     #[test]
     fn a_hunt_stops_at_a_failure_unless_it_is_told_to_go_on() {
-        let fakes: Vec<(Report, Chains)> = (0..60).map(fake).collect();
+        let fakes: Vec<(Report, Counts)> = (0..60).map(fake).collect();
         let run = |seed: u64| fakes[usize::try_from(seed).expect("small")].clone();
         let mut found = Totals::default();
         hunt(0..60, 2, false, &run, &mut found, &mut Progress::begin());

@@ -78,7 +78,7 @@ impl Claims {
             let misses = leader.is_some_and(|(leader, term)| {
                 let follows =
                     view.leader.as_ref() == Some(&snapshot.names[leader]) && view.term == term;
-                at < snapshot.members
+                snapshot.members.contains(&at)
                     && at != leader
                     && snapshot.calm
                     && status.fit
@@ -111,7 +111,7 @@ impl Claims {
         if !snapshot.after
             || !snapshot.quiet
             || !snapshot.calm
-            || !seen[..snapshot.members].iter().all(well)
+            || !snapshot.members.iter().all(|at| well(&seen[*at]))
         {
             self.steady = None;
             return;
@@ -138,17 +138,14 @@ impl Claims {
 
     /// After a long time in which nothing was wrong.
     pub(super) fn settled(&self, snapshot: &Snapshot<'_>) {
-        let electors: Vec<_> = snapshot.processes[..snapshot.members]
-            .iter()
-            .flatten()
-            .filter_map(Process::elector)
-            .collect();
-        if electors.len() < snapshot.members
+        let processes = snapshot.members.iter().filter_map(|at| snapshot.processes[*at].as_ref());
+        let electors: Vec<_> = processes.filter_map(Process::elector).collect();
+        if electors.len() < snapshot.members.len()
             || electors.iter().any(|elector| elector.health() >= Health::Stopping)
         {
             return;
         }
-        for (at, elector) in electors.iter().enumerate() {
+        for (at, elector) in snapshot.members.iter().copied().zip(&electors) {
             if self.members[at].led < snapshot.timing.election_timeout_min * 4 {
                 continue;
             }
@@ -211,7 +208,9 @@ impl Member {
 /// What a member lacks to be ready, if anything.
 fn lacks(snapshot: &Snapshot<'_>, at: usize, started_with: Option<RecordId>) -> Option<String> {
     let me = &snapshot.names[at];
-    if !lock(snapshot.traffic).led.contains(me) {
+    // The only voter leads without a heartbeat.
+    let alone = snapshot.disks[at].record().is_some_and(|(_, record)| record.voters() == 1);
+    if !alone && !lock(snapshot.traffic).led.contains(me) {
         return Some("no leader has spoken to it since its start".into());
     }
     let Some((disk, _)) = snapshot.disks[at].record() else {

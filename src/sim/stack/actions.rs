@@ -1,0 +1,135 @@
+//! What an operator does in a run. It is drawn before the run begins, so that a shrinker can drop some.
+
+use std::fmt;
+
+use crate::sim::rng::Rng;
+
+/// How the members are configured.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Deployment {
+    /// By lists of names, over a transport that needs no addresses.
+    Names,
+    /// By lists of names and addresses. A member is reached only at its current address.
+    Addresses,
+    /// As a `StatefulSet`: the first members are its bootstrap members, and later pods join by
+    /// themselves.
+    Pods,
+}
+
+/// A kind of operator action.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Action {
+    ScaleUp,
+    ScaleDown,
+    Replace,
+    Move,
+    RemoveAfterCrash,
+    WipeMinority,
+    WipeMajority,
+    /// Follows [`Action::WipeMajority`], like the next one.
+    RecoverAlone,
+    BootstrapAgain,
+    AddGroup,
+    RemoveGroup,
+    RollingRestart,
+    FullRestart,
+}
+
+impl Action {
+    const ALL: [Action; 13] = [
+        Action::ScaleUp,
+        Action::ScaleDown,
+        Action::Replace,
+        Action::Move,
+        Action::RemoveAfterCrash,
+        Action::WipeMinority,
+        Action::WipeMajority,
+        Action::RecoverAlone,
+        Action::BootstrapAgain,
+        Action::AddGroup,
+        Action::RemoveGroup,
+        Action::RollingRestart,
+        Action::FullRestart,
+    ];
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Action::ScaleUp => "scale up",
+            Action::ScaleDown => "scale down",
+            Action::Replace => "replace a member",
+            Action::Move => "move a member",
+            Action::RemoveAfterCrash => "remove a member right after a crash",
+            Action::WipeMinority => "wipe a minority of the disks",
+            Action::WipeMajority => "wipe half of the disks or more",
+            Action::RecoverAlone => "recover from one disk",
+            Action::BootstrapAgain => "bootstrap again above the last fence",
+            Action::AddGroup => "add a group by a rollout",
+            Action::RemoveGroup => "remove a group by a rollout",
+            Action::RollingRestart => "rolling restart with stale peer lists",
+            Action::FullRestart => "full restart with stale peer lists",
+        }
+    }
+}
+
+/// One action of a run. Which it is depends on what is possible by then.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Step {
+    /// Decides the action and its members.
+    pub(super) seed: u64,
+}
+
+/// The operator's part of a plan.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Schedule {
+    pub(super) deployment: Deployment,
+    /// The members start with a second group.
+    pub(super) two_groups: bool,
+    pub(super) steps: Vec<Step>,
+}
+
+impl Schedule {
+    /// Also returns how many members bootstrap the cluster.
+    pub(super) fn draw(seed: u64) -> (Schedule, usize) {
+        use Deployment::{Addresses, Names, Pods};
+        let mut rng = Rng::stream(seed, "operator");
+        let deployment = [Names, Addresses, Addresses, Pods, Pods][rng.index(5)];
+        let sizes = if deployment == Pods { [1, 2, 3, 3, 3] } else { [3, 3, 3, 3, 5] };
+        let members = sizes[rng.index(sizes.len())];
+        let two_groups = rng.chance(0.2);
+        let count = [2, 2, 3, 3, 5][rng.index(5)];
+        let steps = (0..count).map(|_| Step { seed: rng.next_u64() }).collect();
+        (Schedule { deployment, two_groups, steps }, members)
+    }
+}
+
+impl fmt::Display for Schedule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let deployment = match self.deployment {
+            Deployment::Names => "lists of names",
+            Deployment::Addresses => "lists of addresses",
+            Deployment::Pods => "a StatefulSet",
+        };
+        let groups = if self.two_groups { "two groups" } else { "one group" };
+        write!(f, "{deployment}, {groups} at first, {} operator actions", self.steps.len())
+    }
+}
+
+/// How many operator actions of each kind ran.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Actions([u64; Action::ALL.len()]);
+
+impl Actions {
+    /// Each kind by its name, with its count.
+    pub fn all(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        Action::ALL.into_iter().map(Action::name).zip(self.0)
+    }
+
+    /// Adds the counts of another run.
+    pub fn add(&mut self, other: &Actions) {
+        self.0.iter_mut().zip(other.0).for_each(|(sum, count)| *sum += count);
+    }
+
+    pub(super) fn count(&mut self, action: Action) {
+        self.0[action as usize] += 1;
+    }
+}
