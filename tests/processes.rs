@@ -1,4 +1,4 @@
-//! Members as real processes: failover, telemetry backends and rolling upgrades.
+//! Members as real processes: failover, replacement, telemetry backends and rolling upgrades.
 
 #![cfg(unix)]
 
@@ -10,6 +10,7 @@ mod processes {
     mod failover;
     mod member;
     mod node;
+    mod replacement;
     mod stalls;
     mod upgrade;
 }

@@ -1,5 +1,8 @@
 //! The members' processes, each on a host of its own, and what they have written so far.
 
+mod roster;
+
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -10,6 +13,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use rustix::process::{Pid, Signal, kill_process};
 
+pub use self::roster::Configuration;
 use crate::checker::{Span, StartId};
 use crate::clocks::Clocks;
 use crate::disk::{self, Disks, UserCommand};
@@ -48,6 +52,23 @@ struct Member {
     leaves: bool,
     /// The host that it is on.
     place: u8,
+    /// Without one it lists all members, at their current addresses.
+    configuration: Option<Configuration>,
+}
+
+impl Member {
+    fn new(name: &'static str, place: u8) -> Member {
+        Member {
+            name,
+            lives: 0,
+            process: None,
+            chapter: 0,
+            stopped: None,
+            leaves: false,
+            place,
+            configuration: None,
+        }
+    }
 }
 
 /// What a run leaves behind.
@@ -55,6 +76,8 @@ struct Member {
 pub struct Remains {
     /// What every life wrote.
     pub lives: Vec<StartId>,
+    /// The same for each group beside `main`.
+    pub other_groups: BTreeMap<String, Vec<StartId>>,
     /// Members that ended although nobody ended them, and when that was seen.
     pub ended: Vec<(u64, String)>,
     /// How many syncs hung, and how many failed.
@@ -70,7 +93,11 @@ pub struct Cluster {
     /// The network between them.
     pub links: Links,
     members: Vec<Member>,
+    /// The files that ordered the disks of former members.
+    retired: Vec<PathBuf>,
     chapters: Vec<Chapter>,
+    /// The histories of groups beside `main`: the group, and which of `chapters` is of the same life.
+    other_groups: Vec<(String, usize, Chapter)>,
     random: StdRng,
     kinds: Vec<Kind>,
     clocks: Clocks,
@@ -108,22 +135,16 @@ impl Cluster {
                 .map_err(|error| format!("a temporary folder ({error})"))?;
         }
         let disks = Disks::build(&folder)?;
-        let member = |(at, name)| Member {
-            name,
-            lives: 0,
-            process: None,
-            chapter: 0,
-            stopped: None,
-            leaves: false,
-            place: Self::host(at),
-        };
+        let member = |(at, name)| Member::new(name, Self::host(at));
         Ok(Cluster {
             folder,
             program: std::env::current_exe().map_err(|error| error.to_string())?,
             hosts,
             links,
             members: NAMES.into_iter().take(members).enumerate().map(member).collect(),
+            retired: Vec::new(),
             chapters: Vec::new(),
+            other_groups: Vec::new(),
             random: StdRng::seed_from_u64(seed ^ 1),
             kinds: kinds.to_vec(),
             clocks,
@@ -237,7 +258,8 @@ impl Cluster {
         pairs.collect::<Vec<_>>().join(",")
     }
 
-    fn data(&self, at: usize) -> PathBuf {
+    /// A member's data directory.
+    pub fn data(&self, at: usize) -> PathBuf {
         self.folder.join("data").join(self.members[at].name)
     }
 
@@ -281,6 +303,13 @@ impl Cluster {
         command.arg("--seed").arg(self.random.random::<u32>().to_string());
         command.arg("--value").arg(self.value.to_string());
         command.args(&self.arguments);
+        let configuration = self.members[at].configuration.as_ref();
+        command.args(configuration.map(Configuration::arguments).unwrap_or_default());
+        for group in configuration.iter().flat_map(|configuration| &configuration.groups) {
+            let life = StartId { name: format!("{start_id}/{group}"), ..StartId::default() };
+            let chapter = Chapter::new(life, history::of_group(&path, group));
+            self.other_groups.push((group.clone(), self.chapters.len(), chapter));
+        }
         let clock = self.clocks.rate(at, &mut self.random);
         if let Some(rate) = clock {
             command.arg("--clock").arg(rate.to_string());
@@ -288,7 +317,7 @@ impl Cluster {
         self.disks.mount(&mut command, &self.orders(at));
         let child = self.hosts[usize::from(host) - 1].spawn(command)?;
         let start_id = StartId { name: start_id, clock, ..StartId::default() };
-        self.chapters.push(Chapter { start_id, path, read: 0, rest: String::new() });
+        self.chapters.push(Chapter::new(start_id, path));
         Ok(child)
     }
 
@@ -302,7 +331,9 @@ impl Cluster {
         }
         self.members[at].lives += 1;
         let start_id = format!("{}.{}", self.members[at].name, self.members[at].lives);
-        let (peers, data, place) = (self.peers(), self.data(at), self.place(at));
+        let own = self.members[at].configuration.as_ref().map(Configuration::peers);
+        let (peers, data, place) =
+            (own.unwrap_or_else(|| self.peers()), self.data(at), self.place(at));
         let child = self.start_id(at, start_id, place, peers, &data)?;
         let member = &mut self.members[at];
         (member.process, member.chapter) = (Some(child), self.chapters.len() - 1);
@@ -518,10 +549,11 @@ impl Cluster {
         for chapter in &mut self.chapters {
             chapter.read_on();
         }
-        let met: Vec<[usize; 2]> =
-            (0..self.members.len()).map(|at| disk::met(&self.orders(at))).collect();
+        let orders = (0..self.members.len()).map(|at| self.orders(at)).chain(self.retired.clone());
+        let met: Vec<[usize; 2]> = orders.map(|orders| disk::met(&orders)).collect();
         let syncs = [0, 1].map(|order| met.iter().map(|met| met[order]).sum());
         Remains {
+            other_groups: self.lives_in_other_groups(),
             lives: self.chapters.into_iter().map(|chapter| chapter.start_id).collect(),
             ended: self.ended,
             syncs,
@@ -530,6 +562,10 @@ impl Cluster {
 }
 
 impl Chapter {
+    fn new(start_id: StartId, path: PathBuf) -> Chapter {
+        Chapter { start_id, path, read: 0, rest: String::new() }
+    }
+
     /// The complete lines that were written since the last time.
     fn read_on(&mut self) -> Vec<Entry> {
         // It is made by the process, which may not be so far.

@@ -4,7 +4,7 @@
 use std::fmt;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -98,6 +98,13 @@ impl Entry {
 /// Reads the complete lines of a text.
 pub fn read(text: &str) -> Vec<Entry> {
     text.split_inclusive('\n').filter_map(|line| Entry::parse(line.strip_suffix('\n')?)).collect()
+}
+
+/// Where the life with that history keeps the one of a group beside `main`.
+pub fn of_group(history: &Path, group: &str) -> PathBuf {
+    let mut path = history.as_os_str().to_owned();
+    path.push(format!("+{group}"));
+    path.into()
 }
 
 /// The history of this process. Clones write to the same file.

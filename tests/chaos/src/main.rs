@@ -5,6 +5,7 @@
 //! cargo run --release -p hustings-chaos -- --seconds 60                     # exit code 1 if a rule was broken
 //! cargo run --release -p hustings-chaos -- --seconds 15 --control work      # work that ignores its guard must be found
 //! cargo run --release -p hustings-chaos -- --seconds 15 --control clocks    # so must clocks beyond the timing's bound
+//! cargo run --release -p hustings-chaos -- --seconds 600 --operator         # between the faults an operator changes the cluster
 //! cargo run --release -p hustings-chaos -- --script                         # addresses that change, and a name server that lies
 //! cargo run -p hustings-chaos -- --strangers --seconds 60                   # every kind of stranger at once, and no other fault
 //! ```
@@ -42,6 +43,7 @@ mod monotonic;
 mod names;
 mod nemesis;
 mod network;
+mod operator;
 mod options;
 mod report;
 mod script;
@@ -62,15 +64,17 @@ use checker::{StartId, Violation};
 use clocks::Clocks;
 use cluster::Cluster;
 use nemesis::{Fault, Nemesis};
+use operator::Operator;
 use options::Options;
 use report::Report;
 use work::Kind;
 
 const USAGE: &str = "\
 usage: hustings-chaos [--seconds 60] [--seed N] [--members 3|5] [--only FAULT,..] [--control WHAT] [--script]
-                      [--strangers [--tls] [--heartbeat 200]] [--strict] [--keep] [--required]
+                      [--operator] [--strangers [--tls] [--heartbeat 200]] [--strict] [--keep] [--required]
 
-  --only      faults by their names in the table
+  --only      faults and operator actions by their names in the table
+  --operator  between the faults an operator changes members, disks, groups and certificates
   --control   `work` that ignores its guard, or `clocks` far out of bounds: the exit code is 0 only if the judge finds it
   --script    addresses that change, names that vanish and lie, packets that are swallowed: in a fixed order, without other faults
   --strangers no faults but every kind of stranger, all at once: the leader stays, and members get in
@@ -84,6 +88,7 @@ const KNOWN: &[&str] = &[
     "--seed",
     "--members",
     "--only",
+    "--operator",
     "--control",
     "--script",
     "--strangers",
@@ -123,6 +128,11 @@ fn run(arguments: impl Iterator<Item = String>) -> Outcome {
     if !rustix::process::geteuid().is_root() {
         return cannot_run("needs root");
     }
+    let operates = options.has("--operator");
+    let others = ["--script", "--strangers", "--control"];
+    if let Some(other) = others.into_iter().find(|other| operates && options.has(other)) {
+        return Err(format!("--operator cannot be combined with {other}").into());
+    }
     if options.has("--script") {
         return script::run(options.or("--seed", chance())?, options.has("--keep"))
             .or_else(|what| cannot_run(&what));
@@ -147,15 +157,21 @@ fn run(arguments: impl Iterator<Item = String>) -> Outcome {
         Some(Control::Work) => (&[Kind::Deaf][..], Clocks::Bounded, Fault::DEPOSING.to_vec()),
         // Leadership that goes round comes to the one whose clock is slow.
         Some(Control::Clocks) => (&[Kind::Fair][..], Clocks::Broken, vec![Fault::Isolate]),
-        None => (&Kind::SOUND[..], Clocks::Bounded, chosen(&options.or("--only", String::new())?)?),
+        None => {
+            let all = if operates { Fault::with_operator() } else { Fault::ALL.to_vec() };
+            (&Kind::SOUND[..], Clocks::Bounded, chosen(&options.or("--only", String::new())?, all)?)
+        }
     };
-    let mut cluster = match Cluster::new(folder.clone(), (members, 2), kinds, clocks, seed) {
+    let hosts = (members, if operates { operator::HOSTS - members } else { 2 });
+    let mut cluster = match Cluster::new(folder.clone(), hosts, kinds, clocks, seed) {
         Ok(cluster) => cluster,
         Err(what) => return cannot_run(&what),
     };
     let title = format!("seed {seed}, {members} members, {seconds} s");
     println!("{title}");
+    let operator = operates.then(|| Operator::new(&mut cluster, seed));
     let mut nemesis = Nemesis::new(&mut cluster, &faults, seed);
+    nemesis.operator = operator;
     nemesis.aim = (clocks == Clocks::Broken).then_some(clocks::LAGGARD);
     let rounds = nemesis.run(seconds);
     let remains = cluster.finish();
@@ -204,11 +220,11 @@ fn besiege(cluster: Cluster, means: siege::Means, folder: &Path, keeps: bool) ->
 }
 
 /// Faults by their names, separated by commas; all of them if none is named.
-fn chosen(names: &str) -> Result<Vec<Fault>, String> {
+fn chosen(names: &str, all: Vec<Fault>) -> Result<Vec<Fault>, String> {
     if names.is_empty() {
-        return Ok(Fault::ALL.to_vec());
+        return Ok(all);
     }
-    let named = |name: &str| Fault::ALL.into_iter().find(|fault| fault.to_string() == name);
+    let named = |name: &str| all.iter().copied().find(|fault| fault.to_string() == name);
     let faults = names
         .split(',')
         .map(|name| named(name).ok_or(format!("--only {name}: there is no such fault")));

@@ -13,14 +13,16 @@ use hustings::event::notation::Line;
 use hustings::event::{Event, EventKind};
 use hustings::observer::journal::Journal;
 use hustings::observer::{Gauges, Notice, Observer};
-use hustings::types::Time;
+use hustings::transport::grpc::Tls;
+use hustings::types::{GroupId, Time};
 use rustix::process::{
     Resource, Rlimit, Signal, set_parent_process_death_signal, setpriority_process, setrlimit,
 };
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::history::{Entry, History};
+use crate::history::{self, Entry, History};
 use crate::journal;
 use crate::monotonic;
 use crate::options::{self, Options};
@@ -28,6 +30,8 @@ use crate::work::{self, Kind};
 
 /// The cluster's name.
 pub const CLUSTER: &str = "chaos";
+/// The name in the certificate from which members take commands.
+pub const OPERATOR: &str = "operator";
 /// How often a process looks whether it stood still, and what it calls that.
 const PULSE: Duration = Duration::from_millis(3);
 const GAP: u64 = 12_000_000;
@@ -50,6 +54,9 @@ const KNOWN: &[&str] = &[
     "--files",
     "--record",
     "--certificates",
+    "--groups",
+    "--join",
+    "--fence-floor",
 ];
 /// Of a member that strangers are let loose on: they are on the same machine here, and would have
 /// their own.
@@ -94,14 +101,24 @@ fn pulse(history: &History, last: u64) -> u64 {
 
 async fn live(options: &Options, history: &History) -> Result<ExitCode, BoxError> {
     let gauges = Arc::<OnceLock<_>>::default();
-    let elector = start(options, history, gauges.clone()).await?;
-    let kind = options.get::<Kind>("--kind")?;
+    let mut others = start(options, history, gauges.clone()).await?;
+    let elector = others.remove(0);
+    let (kind, seed) = (options.get::<Kind>("--kind")?, options.get("--seed")?);
+    let mut other_work = JoinSet::new();
+    for other in others.clone() {
+        let path = history::of_group(&options.get::<PathBuf>("--history")?, other.group().as_str());
+        let history = History::open(&path)?;
+        other_work.spawn(async move { work::run(&other, kind, &history, seed).await });
+    }
     let value: usize = options.or("--value", 0)?;
     let mut asked = signal(SignalKind::terminate())?;
     let leaving = async {
         tokio::select! {
-            _ = asked.recv() => elector.shutdown().await,
+            _ = asked.recv() => {}
             () = elector.stopped() => return false,
+        }
+        for group in others.iter().chain([&elector]) {
+            group.shutdown().await;
         }
         true
     };
@@ -114,7 +131,7 @@ async fn live(options: &Options, history: &History) -> Result<ExitCode, BoxError
         }
     };
     let (processing_time, left, ()) =
-        tokio::join!(work::run(&elector, kind, history, options.get("--seed")?), leaving, watched);
+        tokio::join!(work::run(&elector, kind, history, seed), leaving, watched);
     match processing_time {
         Err(LeadError::Stopped) if left => Ok(ExitCode::SUCCESS),
         Ok(()) | Err(LeadError::Stopped) => Ok(ExitCode::from(3)),
@@ -122,11 +139,12 @@ async fn live(options: &Options, history: &History) -> Result<ExitCode, BoxError
     }
 }
 
+/// Starts `main`, and behind it the other groups.
 async fn start(
     options: &Options,
     history: &History,
     gauges: Arc<OnceLock<Arc<Gauges>>>,
-) -> Result<Elector, BoxError> {
+) -> Result<Vec<Elector>, BoxError> {
     let name: String = options.get("--name")?;
     let (history, origin, width) = (history.clone(), clock::now(), name.len());
     let diary = Diary { history, origin, width, gauges };
@@ -136,17 +154,27 @@ async fn start(
         .peers(options::peers(&options.get::<String>("--peers")?))
         .data_dir(options.get::<PathBuf>("--data")?)
         .timing(options.timing()?)
+        .fence_floor(options.or("--fence-floor", 0)?)
         .insecure()
         .node(&name)
         .observer(diary)
         .observer(Journal::create(journal::of(&options.get::<PathBuf>("--history")?))?);
     if options.has("--record") {
         elector = elector.transport(recorder::open(options, &name)?);
+    } else if options.has("--certificates") {
+        let directory = options.get::<PathBuf>("--certificates")?.join(&name);
+        elector = elector.tls(Tls::from_directory(directory)?.operators([OPERATOR]));
+    }
+    if options.has("--join") {
+        elector = elector.join_existing();
     }
     if options.has("--clock") {
         elector = elector.clock_rate(options.get("--clock")?);
     }
-    Ok(elector.start().await?)
+    Ok(match options.or("--groups", String::new())?.as_str() {
+        "" => vec![elector.start().await?],
+        groups => elector.start_groups(["main"].into_iter().chain(groups.split(','))).await?,
+    })
 }
 
 /// Tells what happens in the log, and writes down what a run waits for.
@@ -159,15 +187,19 @@ struct Diary {
 
 impl Observer for Diary {
     fn observe(&mut self, event: &Event) {
-        if matches!(
-            event.kind,
-            EventKind::DiskAdmitted { .. } | EventKind::Started { amnesiac: false, .. }
-        ) {
+        let is_main = event.who.group == GroupId::default();
+        if is_main
+            && matches!(
+                event.kind,
+                EventKind::DiskAdmitted { .. } | EventKind::Started { amnesiac: false, .. }
+            )
+        {
             self.history.write(Entry::Named { at: monotonic::now() });
         }
         if !event.kind.is_routine() {
             let (origin, width) = (self.origin, self.width);
-            println!("{} {}", monotonic::now(), Line { event, origin, width });
+            let group = if is_main { String::new() } else { format!(" [{}]", event.who.group) };
+            println!("{} {}{group}", monotonic::now(), Line { event, origin, width });
         }
     }
 

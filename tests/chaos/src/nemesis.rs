@@ -13,6 +13,7 @@ use crate::cluster::{Cluster, end};
 use crate::disk::UserCommand;
 use crate::monotonic::{self, ms};
 use crate::network::Link;
+use crate::operator::{Action, Operator};
 use crate::stranger::Plan;
 
 /// The faults.
@@ -62,6 +63,8 @@ pub enum Fault {
     Stranger(Plan),
     /// A second process on a copy of a member's disk.
     Twin,
+    /// No fault, but drawn like one: the operator does something.
+    Operator(Action),
 }
 
 impl Fault {
@@ -97,6 +100,13 @@ impl Fault {
     /// Those that may go on beside another one.
     const BESIDE: [Fault; 6] =
         [Fault::OneWay, Fault::Flap, Fault::Delay, Fault::Loss, Fault::Reset, Fault::Starve];
+
+    /// The faults of a run with an operator, and its actions. It wipes disks itself, and its members
+    /// need the hosts of strangers and twins.
+    pub fn with_operator() -> Vec<Fault> {
+        let fits = |fault: &Fault| !matches!(fault, Fault::Wipe | Fault::Stranger(_) | Fault::Twin);
+        Fault::ALL.into_iter().filter(fits).chain(Action::ALL.map(Fault::Operator)).collect()
+    }
 
     fn is_network(self) -> bool {
         use Fault::{
@@ -142,6 +152,7 @@ impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
             Fault::Stranger(plan) => return f.pad(&format!("stranger: {}", plan.name())),
+            Fault::Operator(action) => return action.fmt(f),
             Fault::Kill => "kill -9",
             Fault::KillAll => "kill -9 of all",
             Fault::Leave => "SIGTERM",
@@ -211,6 +222,8 @@ pub struct Nemesis<'a> {
     begin: u64,
     /// Whom each fault hits, as soon as it leads; anybody, at any time, if nobody is named.
     pub aim: Option<usize>,
+    /// Who carries out [`Fault::Operator`].
+    pub operator: Option<Operator>,
 }
 
 impl<'a> Nemesis<'a> {
@@ -227,6 +240,7 @@ impl<'a> Nemesis<'a> {
             deck: Vec::new(),
             begin: monotonic::now(),
             aim: None,
+            operator: None,
         }
     }
 
@@ -248,7 +262,13 @@ impl<'a> Nemesis<'a> {
         let until = self.begin + (seconds * 1_000_000_000).saturating_sub(monotonic::nanos(calm));
         let mut rounds = Vec::new();
         while monotonic::now() < until {
-            rounds.push(self.round()?);
+            let round = self.round()?;
+            // After an action that did not end, nobody knows who the members are.
+            let is_stuck = round.missed.is_some() && matches!(round.faults[0], Fault::Operator(_));
+            rounds.push(round);
+            if is_stuck {
+                break;
+            }
         }
         self.hold(monotonic::nanos(calm), false)?;
         Ok(rounds)
@@ -260,6 +280,9 @@ impl<'a> Nemesis<'a> {
             self.deck.shuffle(&mut self.random);
         }
         let first = self.deck.pop().unwrap_or(Fault::Kill);
+        if let Fault::Operator(action) = first {
+            return self.operate(action);
+        }
         let mut faults = vec![first];
         let alone = matches!(first, Fault::Wipe | Fault::Twin);
         if !alone && self.random.random_bool(if first.is_network() { 0.15 } else { 0.4 }) {
@@ -302,6 +325,17 @@ impl<'a> Nemesis<'a> {
         let pause = self.random.random_range(20..400) * 1_000_000;
         self.hold(pause, false)?;
         Ok(Round { faults, begun, healed, missed })
+    }
+
+    fn operate(&mut self, action: Action) -> io::Result<Round> {
+        let operator = self.operator.as_mut().ok_or(io::Error::other("there is no operator"))?;
+        let (action, begun) = (operator.possible(action, self.cluster), monotonic::now());
+        println!("{:8.3}s  operator: {action}", ms(begun - self.begin) / 1e3);
+        let missed = operator.act(action, self.cluster).err().map(|error| error.to_string());
+        self.steady %= self.cluster.len();
+        let healed = monotonic::now();
+        self.wait(PATIENCE, |cluster| cluster.newest() > healed)?;
+        Ok(Round { faults: vec![Fault::Operator(action)], begun, healed, missed })
     }
 
     /// A member: the leader in most cases. Not the steady one where a life would end.
@@ -401,8 +435,8 @@ impl<'a> Nemesis<'a> {
 
     fn cut(&self, one: usize, other: usize) {
         let cut = Link { cut: true, ..Link::default() };
-        self.cluster.links.set(Cluster::host(one), Cluster::host(other), cut);
-        self.cluster.links.set(Cluster::host(other), Cluster::host(one), cut);
+        self.cluster.links.set(self.cluster.place(one), self.cluster.place(other), cut);
+        self.cluster.links.set(self.cluster.place(other), self.cluster.place(one), cut);
     }
 
     /// What is done to links.
@@ -437,7 +471,7 @@ impl<'a> Nemesis<'a> {
                 _ => None,
             };
             if let Some(link) = link {
-                self.cluster.links.set(Cluster::host(from), Cluster::host(to), link);
+                self.cluster.links.set(self.cluster.place(from), self.cluster.place(to), link);
             }
         }
     }
@@ -477,7 +511,7 @@ impl<'a> Nemesis<'a> {
                 let from = self.random.random_range(0..size);
                 let to = (from + self.random.random_range(1..size)) % size;
                 let link = Link { cut: self.random.random_bool(0.5), ..Link::default() };
-                self.cluster.links.set(Cluster::host(from), Cluster::host(to), link);
+                self.cluster.links.set(self.cluster.place(from), self.cluster.place(to), link);
                 next = monotonic::now() + self.random.random_range(2..80) * 1_000_000;
             }
             self.cluster.look()?;

@@ -7,8 +7,17 @@ use std::time::Duration;
 use hustings::config::Timing;
 
 /// Arguments that may be given without a value.
-const FLAGS: &[&str] =
-    &["--script", "--strangers", "--tls", "--strict", "--keep", "--required", "--help"];
+const FLAGS: &[&str] = &[
+    "--script",
+    "--strangers",
+    "--tls",
+    "--operator",
+    "--join",
+    "--strict",
+    "--keep",
+    "--required",
+    "--help",
+];
 
 /// What was given.
 #[derive(Debug, Default)]

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::checker::{SLACK, Span, Verdict, Violation};
+use crate::checker::{self, SLACK, Span, Verdict, Violation};
 use crate::clocks::TRUE;
 use crate::cluster::Remains;
 use crate::monotonic::ms;
@@ -51,6 +51,8 @@ impl Report {
             rounds.iter().map(|round| leaderless(&verdict.sure, round.healed)).collect();
         let mut violations = verdict.violations.clone();
         violations.extend(growth.violations.clone());
+        let other_groups = remains.other_groups.values();
+        violations.extend(other_groups.flat_map(|lives| checker::check(lives).violations));
         for (round, leaderless) in rounds.iter().zip(&leaderless) {
             let late = match (leaderless, &round.missed) {
                 (_, Some(missed)) => missed.clone(),
@@ -138,7 +140,7 @@ impl fmt::Display for Report {
                 kinds.entry(*fault).or_default().push(*leaderless);
             }
         }
-        writeln!(f, "{:<24}{:>6}   leaderless after healing, ms", "fault", "times")?;
+        writeln!(f, "{:<24}{:>6}   leaderless after healing, ms", "fault or action", "times")?;
         writeln!(f, "{:<24}{:>6} {:>7} {:>7} {:>7}", "", "", "p50", "p99", "max")?;
         for (fault, times) in &kinds {
             let count = times.len();

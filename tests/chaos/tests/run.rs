@@ -1,4 +1,4 @@
-//! Each kind of chaos run. `.ci/run` takes `short_run`, and `.ci/full` all of them.
+//! Each kind of chaos run. `.ci/run` takes the short ones, and `.ci/full` all of them.
 
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
@@ -17,8 +17,21 @@ fn short_run() {
     passes("--seconds 10");
 }
 
+#[test]
+#[ignore = "needs root, ip and cc"]
+fn short_run_with_an_operator() {
+    passes("--operator --seconds 15");
+}
+
 mod long {
     use super::passes;
+
+    /// Long enough for every action.
+    #[test]
+    #[ignore = "needs root, ip and cc"]
+    fn an_operator_breaks_no_rule() {
+        passes("--operator --seconds 150");
+    }
 
     #[test]
     #[ignore = "needs root, ip and cc"]

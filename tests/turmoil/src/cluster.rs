@@ -265,6 +265,12 @@ impl Cluster {
         self.members[at].set_elector(None);
     }
 
+    /// Its process dies, and its disk is empty from now on.
+    pub fn wipe(&mut self, at: usize) {
+        self.kill(at);
+        self.members[at].disk.wipe();
+    }
+
     /// Its machine loses power: no connection is closed.
     pub fn vanish(&mut self, at: usize) {
         let address = self.address(at);

@@ -194,6 +194,10 @@ struct Platter {
 }
 
 impl Disk {
+    pub(crate) fn wipe(&self) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).states.clear();
+    }
+
     /// Counts the processes that start from it, this one included.
     fn starts(&self) -> u32 {
         let mut platter = self.0.lock().unwrap_or_else(PoisonError::into_inner);

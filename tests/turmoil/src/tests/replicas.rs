@@ -159,3 +159,21 @@ fn a_pod_that_was_away_for_too_long_joins_again() {
         check(&cluster);
     }
 }
+
+/// The bootstrap members' lists do not name the later pods, which they must find by their names.
+#[test]
+fn wiped_bootstrap_members_start_no_cluster_beside_later_pods() {
+    for (founders, pods) in [(1, 2), (3, 4), (3, 5)] {
+        let mut cluster = Cluster::new(&Plan::of_pods(0, pods, founders));
+        let all: Vec<usize> = (0..pods).collect();
+        all.iter().for_each(|at| cluster.start(*at));
+        until_votes(&mut cluster, JOINS, &all);
+        cluster.settle(Duration::from_secs(5)).expect("one cluster");
+        let (wiped, begun) = (&all[..founders as usize], cluster.history().begun());
+        wiped.iter().for_each(|at| cluster.wipe(*at));
+        wiped.iter().for_each(|at| cluster.start(*at));
+        cluster.run(Duration::from_secs(5));
+        check(&cluster);
+        assert_eq!(cluster.history().begun(), begun, "{founders} of {pods} disks are lost");
+    }
+}

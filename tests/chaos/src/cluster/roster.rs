@@ -1,0 +1,108 @@
+//! What an operator changes: who the members are, and how each is configured.
+
+use std::collections::BTreeMap;
+
+use super::{Cluster, Member, PORT};
+use crate::checker::StartId;
+use crate::history::Entry;
+use crate::network;
+
+/// A member's own configuration. It stays as it is when the cluster changes.
+#[derive(Debug, Clone, Default)]
+pub struct Configuration {
+    /// Names and addresses, as they were when it was written.
+    pub peers: Vec<(&'static str, String)>,
+    /// Whether it has `join_existing`.
+    pub joins: bool,
+    /// Its groups beside `main`.
+    pub groups: Vec<String>,
+    /// Its `fence_floor`.
+    pub fence_floor: u64,
+}
+
+impl Configuration {
+    pub(super) fn peers(&self) -> String {
+        let pairs = self.peers.iter().map(|(name, address)| format!("{name}={address}"));
+        pairs.collect::<Vec<_>>().join(",")
+    }
+
+    pub(super) fn arguments(&self) -> Vec<String> {
+        let mut arguments = vec!["--fence-floor".to_owned(), self.fence_floor.to_string()];
+        arguments.extend(["--groups".to_owned(), self.groups.join(",")]);
+        arguments.extend(self.joins.then(|| "--join".to_owned()));
+        arguments
+    }
+}
+
+impl Cluster {
+    /// Where a member listens.
+    pub fn address(&self, at: usize) -> String {
+        format!("{}:{PORT}", network::address(self.place(at)))
+    }
+
+    /// The last host, on which no member ever runs.
+    pub fn operators_host(&self) -> u8 {
+        Self::host(self.hosts.len() - 1)
+    }
+
+    /// The hosts without a member. Former members may have had their addresses.
+    pub fn free_hosts(&self) -> Vec<u8> {
+        let is_free = |host: &u8| self.members.iter().all(|member| member.place != *host);
+        (1..self.operators_host()).filter(is_free).collect()
+    }
+
+    /// Whether a member's process runs.
+    pub fn runs(&self, at: usize) -> bool {
+        self.members[at].process.is_some()
+    }
+
+    /// The configuration for a member's next start.
+    pub fn configuration(&mut self, at: usize) -> &mut Configuration {
+        self.members[at].configuration.get_or_insert_default()
+    }
+
+    /// Puts a member with a new name on that host, as the last one. It does not run yet.
+    pub fn enlist(&mut self, host: u8) -> usize {
+        let name = format!("m{}", self.members.len() + self.retired.len() + 1).leak();
+        self.members.push(Member::new(name, host));
+        self.members.len() - 1
+    }
+
+    /// Kills a member for good. Those behind it move up.
+    pub fn retire(&mut self, at: usize) {
+        self.kill(at);
+        let orders = self.orders(at);
+        self.retired.push(orders);
+        self.members.remove(at);
+        self.newest = self
+            .newest
+            .map(|(leader, time)| (leader.saturating_sub(usize::from(leader >= at)), time));
+    }
+
+    /// The highest fence under which work has acted, in any group.
+    pub fn highest_fence(&mut self) -> u64 {
+        let others = self.other_groups.iter_mut().map(|(_, _, chapter)| chapter);
+        let entries = self.chapters.iter_mut().chain(others).flat_map(|chapter| {
+            chapter.read_on();
+            &chapter.start_id.entries
+        });
+        let fences = entries.filter_map(|entry| match entry {
+            Entry::Yes { fence, .. } | Entry::Begin { fence, .. } => Some(*fence),
+            _ => None,
+        });
+        fences.max().unwrap_or(0)
+    }
+
+    /// What work wrote in each group beside `main`, with the times at which its process stood still.
+    pub(super) fn lives_in_other_groups(&mut self) -> BTreeMap<String, Vec<StartId>> {
+        let mut groups: BTreeMap<String, Vec<StartId>> = BTreeMap::new();
+        for (group, of_main, mut chapter) in std::mem::take(&mut self.other_groups) {
+            chapter.read_on();
+            let (mut life, main) = (chapter.start_id, &self.chapters[of_main].start_id);
+            life.stops.clone_from(&main.stops);
+            life.entries.extend(main.entries.iter().filter(|it| matches!(it, Entry::Gap { .. })));
+            groups.entry(group).or_default().push(life);
+        }
+        groups
+    }
+}
