@@ -121,12 +121,13 @@ pub struct Operator {
 }
 
 impl Operator {
-    /// Configures members that have not started yet.
+    /// Configures members that have not started yet, with one group beside `main`.
     pub fn new(cluster: &mut Cluster, seed: u64) -> Operator {
         let certificates = Certificates::new(cluster.folder().join("certificates"));
         cluster.arguments.extend(certificates.arguments());
         let random = StdRng::seed_from_u64(seed ^ 2);
-        let mut operator = Operator { random, certificates, groups: Vec::new(), added: 0 };
+        let mut operator =
+            Operator { random, certificates, groups: vec!["job-0".to_owned()], added: 0 };
         let mut session = Session { operator: &mut operator, cluster };
         for at in session.members() {
             session.operator.certificates.issue(session.cluster.name(at));
