@@ -7,4 +7,5 @@ mod storage {
     mod formats;
     mod journal;
     mod lost;
+    mod recovery;
 }

@@ -310,19 +310,47 @@ fn a_member_that_is_left_is_recovered_on_demand() {
     drop(held);
     let (status, out, _) = recover(&[]);
     assert_eq!(status, 1);
-    for words in
-        ["a becomes the only member of group main", "41 => 1000041", "b, c", "Nothing was written"]
-    {
+    for words in [
+        "a becomes the only member of group main",
+        "41 => 97000000",
+        "b, c",
+        "Recover ONE member only",
+        "Nothing was written",
+    ] {
         assert!(out.contains(words), "{words}: {out}");
     }
     assert_eq!(file(), before);
-    let (status, out, err) = recover(&["--fence-floor", "2000000", "--yes"]);
-    assert!(status == 0 && out.contains("41 => 2000000") && out.contains("Done"), "{out}{err}");
+    let (status, out, err) = recover(&["--fence-floor", "100000000", "--yes"]);
+    assert!(status == 0 && out.contains("41 => 348000000") && out.contains("Done"), "{out}{err}");
+    assert!(out.contains("ONE member only") && out.contains("a new data directory"), "{out}");
     let (_, out, _) = told(&hustings(&["disk", "show", "a"], directory.path()));
     assert!(
-        out.contains("term     2000000, no vote given") && out.matches("member ").count() == 1,
+        out.contains("term     348000000, no vote given") && out.matches("member ").count() == 1,
         "{out}"
     );
+}
+
+#[test]
+fn recovery_names_the_groups_that_it_skips() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let mut storage = disk(&directory.path().join("a"));
+    let good = storage.load(&GroupId::default()).expect("a sound disk").expect("a state");
+    let blank = HardState::new(DiskId(7), Duration::from_millis(150));
+    let states = [("job", good), ("new", blank)];
+    let states = states.map(|(name, state)| (GroupId::new(name).expect("a name"), state));
+    storage.save(&states).expect("a sound disk");
+    drop(storage);
+    let recover = |flags: &[&str]| {
+        told(&hustings(&[&["disk", "recover", "a", "--yes"], flags].concat(), directory.path()))
+    };
+    let (status, out, err) = recover(&["--group", "job", "--group", "new"]);
+    assert!(status == 1 && out.is_empty() && err.contains("new/a holds no record"), "{out}{err}");
+    let (status, out, err) = recover(&["--group", "job"]);
+    assert!(status == 0 && out.contains("of group job\n  term 41 =>"), "{out}{err}");
+    assert!(out.contains("group main is skipped") && out.contains("Keep their"), "{out}");
+    let (status, out, err) = recover(&[]);
+    assert!(status == 0 && out.contains("of group main\n  term 41 =>"), "{out}{err}");
+    assert!(out.contains("group new is skipped: this member holds no record"), "{out}");
 }
 
 // ---- members that run

@@ -157,6 +157,21 @@ fn idle_files_stay_young() {
     assert_eq!(files.each_ref().map(changed), today, "once a day is enough");
 }
 
+/// The check leaves no file and changes no state, also where it cannot create its own.
+#[test]
+fn the_check_of_an_idle_disk_changes_nothing() {
+    let dir = settled();
+    let mut storage = open(dir.path());
+    storage.load(&main_group()).expect("a sound disk");
+    let (before, probe) =
+        (fs::read(file_in(dir.path())).expect("a file"), dir.path().join("probe"));
+    fs::write(&probe, "left by a crash").expect("a file");
+    storage.verify().expect("nothing is wrong");
+    fs::create_dir(&probe).expect("the file is gone");
+    storage.verify().expect("the state file takes writes");
+    assert!(fs::read(file_in(dir.path())).expect("a file") == before);
+}
+
 /// The lock file alone would not do: a cleaner may have deleted it, and a directory may have been
 /// moved.
 #[test]
@@ -257,7 +272,7 @@ fn many_groups_are_written_anew_shown_and_recovered() {
     drop(storage);
     recover(dir.path(), 0).expect("it is free");
     let after = read(dir.path()).expect("readable").states;
-    assert_eq!(after.iter().map(|slot| slot.state.term.0).collect::<Vec<_>>(), [1_000_041; 1001]);
+    assert_eq!(after.iter().filter(|slot| slot.state.term >= Term(1_000_041)).count(), 1001);
 }
 
 #[test]

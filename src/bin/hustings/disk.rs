@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use hustings::record::{Member, Record};
 use hustings::storage::StorageError;
-use hustings::storage::file::recovery::{Contents, read, recover, recovered};
+use hustings::storage::file::recovery::{Contents, Plan, read};
 use hustings::storage::file::slot::Slot;
+use hustings::types::GroupId;
 
 use super::Verdict;
 
@@ -24,9 +25,13 @@ For a cluster that cannot elect a leader any more, because a majority of its
 disks is lost for good. The member that is left becomes a cluster of its own, to
 which new members can be added.
 
-Never do this while a lost member could return with its old disk: there would be
-two clusters, with a leader each. The whole procedure is in the documentation of
+Run this on ONE member only. Each recovered member becomes a separate cluster,
+and their leaders work at the same time. The same happens if the other members
+return with their old disks. The whole procedure is in the documentation of
 `hustings::storage::file::recovery`.
+
+Groups that were never bootstrapped on this disk, or from which this member was
+removed, are skipped and listed.
 
 Exit status: 0 if the change was written, 1 if not.
 
@@ -34,14 +39,29 @@ Examples:
   hustings disk recover /var/lib/planner
       say what would change
   hustings disk recover /var/lib/planner --fence-floor 4711 --yes
-      change it; fencing tokens continue above 4711";
+      change it; fencing tokens continue above 4711
+  hustings disk recover /var/lib/planner --group billing --yes
+      change only this group";
+
+const ONE_MEMBER_ONLY: &str = "\
+Recover ONE member only. Each recovered member becomes a separate cluster, and
+their leaders work at the same time.";
+
+const NEXT_STEPS: &str = "\
+Done. Start this member. Then start each other member with a new data directory
+and join_existing, and add it with `hustings add-member`.";
+
+const NEXT_STEPS_WITH_SKIPPED_GROUPS: &str = "\
+Done. Start this member, and add the others to the recovered groups. Keep their
+data directories: the skipped groups may need them. See \"Several groups\" in the
+documentation of `hustings::storage::file::recovery`.";
 
 /// What to do with a data directory.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Show whose state a data directory holds: its term, vote and members.
     Show(Show),
-    /// Turn a stopped member into a cluster of one, after a majority of disks was lost.
+    /// Turn ONE stopped member into a cluster of one, after a majority of disks was lost.
     Recover(Recover),
 }
 
@@ -64,6 +84,9 @@ pub(crate) struct Recover {
     /// The highest fencing token that was used: new ones will be higher.
     #[arg(long, value_name = "N", default_value_t = 0)]
     fence_floor: u64,
+    /// Recover only this group; may be repeated. Default: every group.
+    #[arg(long = "group", value_name = "NAME", value_parser = |name: &str| GroupId::new(name))]
+    groups: Vec<GroupId>,
     /// Write the change. Without this, only say what it would be.
     #[arg(long)]
     yes: bool,
@@ -150,21 +173,17 @@ fn show(directory: &Path, out: &mut dyn Write) -> Result<Verdict, Failure> {
 }
 
 fn go_on_alone(arguments: &Recover, out: &mut dyn Write) -> Result<Verdict, Failure> {
-    let Recover { directory, fence_floor, yes } = arguments;
-    let contents = states(directory)?;
-    if contents.held {
+    let Recover { directory, fence_floor, groups, yes } = arguments;
+    if states(directory)?.held {
         return Err(StorageError::Locked { path: directory.clone(), by_this_process: false }.into());
     }
-    for slot in &contents.states {
-        let (node, after) = (&slot.owner.node, recovered(slot, *fence_floor)?);
+    let plan = Plan::new(directory, groups, *fence_floor)?;
+    let shown = directory.display();
+    for (slot, after) in plan.changes() {
+        let (node, group) = (&slot.owner.node, &slot.owner.group);
         let others =
             slot.state.record.as_deref().map(|record| others(record, slot)).unwrap_or_default();
-        writeln!(
-            out,
-            "{}: {node} becomes the only member of group {}",
-            directory.display(),
-            slot.owner.group
-        )?;
+        writeln!(out, "{shown}: {node} becomes the only member of group {group}")?;
         writeln!(
             out,
             "  term {} => {}: every new fencing token is higher",
@@ -172,18 +191,20 @@ fn go_on_alone(arguments: &Recover, out: &mut dyn Write) -> Result<Verdict, Fail
         )?;
         writeln!(out, "  removed: {others}")?;
     }
+    for (group, why) in plan.skipped() {
+        writeln!(out, "{shown}: group {group} is skipped: this member {why}")?;
+    }
+    writeln!(out, "\n{ONE_MEMBER_ONLY}")?;
     if !yes {
         writeln!(
             out,
-            "\nNothing was written. Add --yes if the removed members are stopped, and their disks will never\nbe used again."
+            "\nNothing was written. Add --yes if no other member was recovered, and the removed\nmembers will never use their old state of these groups again."
         )?;
         return Ok(Verdict::Failed);
     }
-    recover(directory, *fence_floor)?;
-    writeln!(
-        out,
-        "\nDone. Start this member, then the others with empty disks, and add them to the cluster."
-    )?;
+    let next = if plan.skipped().is_empty() { NEXT_STEPS } else { NEXT_STEPS_WITH_SKIPPED_GROUPS };
+    plan.apply()?;
+    writeln!(out, "\n{next}")?;
     Ok(Verdict::Held)
 }
 

@@ -8,14 +8,11 @@ use super::log::Newest;
 use super::slot::{self, SLOT_LEN, Slot};
 use super::{FileStorage, shared};
 use crate::clock::Clock;
-use crate::config::FENCE_FLOOR_MAX;
 use crate::record::{HardState, Member, Record, RecordId};
 use crate::storage::{Storage, StorageError};
-use crate::types::{ClusterHash, Term};
+use crate::types::{ClusterHash, GroupId};
 
-/// How many terms the lost members can have begun that the last one knows nothing of. At one
-/// election every 150 ms, two days.
-const UNSEEN_TERMS: u64 = 1_000_000;
+mod terms;
 
 /// What a data directory holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,27 +82,17 @@ fn read_file(path: &Path) -> Result<Slot, StorageError> {
     }
 }
 
-/// What [`recover`] makes of a state: this member alone, above every fence that was used.
+/// The state that recovery makes of this one: this member alone, at a term above every fence that
+/// was used, in a range that the recovery of no other member uses.
 ///
 /// # Errors
-/// [`StorageError::Other`] if the disk holds no record, or one in which this member has no part.
+/// [`StorageError::Other`] if the state has no record, if its record does not list this member, or
+/// if `fence_floor` is too high.
 pub fn recovered(slot: &Slot, fence_floor: u64) -> Result<HardState, StorageError> {
     let (state, node) = (&slot.state, &slot.owner.node);
-    let refused = |why: &str| Err(StorageError::Other(format!("{} {why}", slot.owner)));
-    let Some(record) = &state.record else {
-        return refused(
-            "holds no record: it was never part of a cluster. Empty it, and choose another disk",
-        );
-    };
-    if record.member(node).is_none() {
-        return refused("is no member by its own record: it was removed. Choose another disk");
-    }
-    if fence_floor > FENCE_FLOOR_MAX {
-        return refused(&format!(
-            "cannot begin above {fence_floor}: at most {FENCE_FLOOR_MAX}, no term comes there"
-        ));
-    }
-    let term = Term(state.term.0.saturating_add(UNSEEN_TERMS).max(fence_floor));
+    let refused = |why: &str| StorageError::Other(format!("{} {why}", slot.owner));
+    let record = own_record(slot).map_err(refused)?;
+    let term = terms::after_recovery(slot, record, fence_floor).map_err(|why| refused(&why))?;
     let record = Record {
         id: RecordId { term, index: record.id.index.saturating_add(1) },
         parent: record.id,
@@ -124,28 +111,122 @@ pub fn recovered(slot: &Slot, fence_floor: u64) -> Result<HardState, StorageErro
     })
 }
 
-/// Makes the member whose data directory this is the only one of its cluster, in every group, above
-/// every fence that was used and above `fence_floor`. **Only for members whose majority of disks is
-/// lost for good**: see the [module](self).
+/// The record that lists this member, or why there is none.
+fn own_record(slot: &Slot) -> Result<&Record, &'static str> {
+    match slot.state.record.as_deref() {
+        None => Err("holds no record: the group was never bootstrapped on this disk"),
+        Some(record) if record.member(&slot.owner.node).is_none() => {
+            Err("is not a member of the group: it was removed")
+        }
+        Some(record) => Ok(record),
+    }
+}
+
+/// A recovery that was checked, and not yet written.
+#[derive(Debug, Clone)]
+pub struct Plan {
+    directory: PathBuf,
+    changes: Vec<(Slot, HardState)>,
+    skipped: Vec<(GroupId, &'static str)>,
+}
+
+impl Plan {
+    /// Plans the recovery of `groups`, or of every group that can be recovered if none is named.
+    /// Changes nothing.
+    ///
+    /// # Errors
+    /// Those of [`read`] and [`recovered`]; [`StorageError::Other`] if a named group is not in the
+    /// directory or cannot be recovered, or if no group can.
+    pub fn new(
+        directory: &Path,
+        groups: &[GroupId],
+        fence_floor: u64,
+    ) -> Result<Plan, StorageError> {
+        let states = read(directory)?.states;
+        let refused = |why: String| StorageError::Other(format!("{} {why}", directory.display()));
+        if states.is_empty() {
+            return Err(refused("holds no state of any member".to_owned()));
+        }
+        let is_here = |group: &GroupId| states.iter().any(|slot| slot.owner.group == *group);
+        if let Some(group) = groups.iter().find(|group| !is_here(group)) {
+            return Err(refused(format!("has no group {group}: `hustings disk show` lists them")));
+        }
+        let (mut changes, mut skipped, mut reasons) = (Vec::new(), Vec::new(), Vec::new());
+        for slot in states {
+            if !groups.is_empty() && !groups.contains(&slot.owner.group) {
+                skipped.push((slot.owner.group, "was not asked to recover it"));
+            } else if let Err(why) = own_record(&slot) {
+                reasons.push(format!("{} {why}", slot.owner));
+                skipped.push((slot.owner.group, why));
+            } else {
+                let after = recovered(&slot, fence_floor)?;
+                changes.push((slot, after));
+            }
+        }
+        if changes.is_empty() || !groups.is_empty() && !reasons.is_empty() {
+            return Err(refused(format!(
+                "was not changed: {}. Recover such a group on the disk of one of its members",
+                reasons.join("; ")
+            )));
+        }
+        Ok(Plan { directory: directory.to_owned(), changes, skipped })
+    }
+
+    /// Each group that will be recovered: its state now, and afterwards.
+    #[must_use]
+    pub fn changes(&self) -> &[(Slot, HardState)] {
+        &self.changes
+    }
+
+    /// Each group that stays as it is, and why, as words that follow "this member".
+    #[must_use]
+    pub fn skipped(&self) -> &[(GroupId, &'static str)] {
+        &self.skipped
+    }
+
+    /// Writes the changes. **Do this on one member only**: see the [module](self).
+    ///
+    /// # Errors
+    /// [`StorageError::Locked`] if a process has the directory, and others if it is not as planned:
+    /// nothing was changed. If a write fails, the error says that the outcome is unknown.
+    pub fn apply(self) -> Result<(), StorageError> {
+        let Some((Slot { owner, .. }, _)) = self.changes.first() else { return Ok(()) };
+        let mut storage = FileStorage::open(&self.directory, &owner.cluster, &owner.node)?;
+        let mut states = Vec::new();
+        for (before, after) in self.changes {
+            // Again, now that nobody else can write it.
+            if storage.load(&before.owner.group)? != Some(before.state) {
+                return Err(StorageError::Other(format!(
+                    "{} was not changed: the state of {} differs from the one just read. Stop the \
+                     member, and move copies of state files out of the directory",
+                    self.directory.display(),
+                    before.owner
+                )));
+            }
+            states.push((before.owner.group, after));
+        }
+        storage.save(&states).and_then(|()| storage.settle()).map_err(|error| {
+            StorageError::Other(format!(
+                "{error}. It is unknown which groups were recovered: repeat the recovery before \
+                 you start this member"
+            ))
+        })
+    }
+}
+
+/// Makes the member that owns this data directory the only one of its cluster, above every fence
+/// that was used and above `fence_floor`. **Do this on one member only, and only after a majority
+/// of disks is lost for good**: see the [module](self).
 ///
-/// The groups of a file are recovered together, or not at all.
+/// Groups that were never bootstrapped here, or from which this member was removed, are skipped and
+/// logged at `WARN`. [`Plan`] selects groups, and shows the changes first.
 ///
 /// # Errors
-/// [`StorageError::Locked`] if a process has the directory; whatever [`read`] and [`recovered`]
-/// say. Files before that of the group that is named have been recovered.
+/// Those of [`Plan::new`] and [`Plan::apply`].
 pub fn recover(directory: &Path, fence_floor: u64) -> Result<(), StorageError> {
-    for slots in read_files(&state_files(directory)?)? {
-        let Some(Slot { owner, .. }) = slots.first() else { continue };
-        let mut storage = FileStorage::open(directory, &owner.cluster, &owner.node)?;
-        let mut states = Vec::new();
-        for Slot { owner, .. } in slots {
-            // Again, now that nobody else can write it.
-            let Some(state) = storage.load(&owner.group)? else { continue };
-            let group = owner.group.clone();
-            states.push((group, recovered(&Slot { sequence: 0, owner, state }, fence_floor)?));
-        }
-        storage.start_over(&states)?;
-        storage.settle()?;
+    let plan = Plan::new(directory, &[], fence_floor)?;
+    for (group, why) in plan.skipped() {
+        tracing::warn!(target: "hustings::storage", %group, "recovery skips a group: this member {why}");
     }
-    Ok(())
+    plan.apply()
 }
