@@ -47,9 +47,9 @@ pub trait Storage: Send + 'static {
         Ok(())
     }
 
-    /// Checks whether a restart would still find the saved state: called about once a minute while
-    /// nothing is written, and after no failure. A storage that cannot lose its place keeps the
-    /// default.
+    /// Checks that a restart would still find the saved state, and that a `save` would succeed.
+    /// Called every ten seconds while nothing is written. A call of this or of `settle` that takes
+    /// longer than ten seconds counts as failed. The default checks nothing.
     ///
     /// # Errors
     /// [`StorageError`]; as after a failed `save`, the node must stop relying on it.

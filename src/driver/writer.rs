@@ -4,18 +4,20 @@
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 
 use super::mailbox::{Mail, MailSender};
+use super::watchdog::{self, Watched};
 use crate::clock::{self, Clock};
 use crate::config::Config;
 use crate::event::WriteId;
 use crate::node::Input;
 use crate::record::HardState;
 use crate::storage::{FEW_GROUPS, Storage, StorageError, recover_all};
-use crate::types::GroupId;
+use crate::types::{GroupId, Time};
 
 /// How many batches may follow each other before [`Storage::settle`] is called although more is
 /// waiting.
@@ -30,7 +32,11 @@ const COPY_DELAY_MIN: Duration = Duration::from_millis(5);
 const GATHERING: Duration = Duration::from_millis(8);
 
 /// After how long without a write [`Storage::verify`] is called.
-const IDLE_MAX: Duration = Duration::from_secs(60);
+const IDLE_MAX: Duration = Duration::from_secs(10);
+
+/// After how long [`Storage::settle`] or [`Storage::verify`] counts as failed. The core watches only
+/// the writes that it has asked for.
+const HANG_MAX: Duration = Duration::from_secs(10);
 
 /// How long a write may still take once the member leaves. After that the thread is abandoned with
 /// its disk.
@@ -158,8 +164,9 @@ async fn serve(
         return;
     }
     // Recovery has written, before any write had a number.
-    let mut newest = Newest((0..configs.len()).map(|group| (group, WriteId(0))).collect());
-    newest.tell_failure(attempt(|| storage.settle()), SETTLE, mail, clock).await;
+    let mut newest =
+        Newest(Arc::new((0..configs.len()).map(|group| (group, WriteId(0))).collect()));
+    newest.check(|| storage.settle(), SETTLE, mail, clock).await;
     let mut waiting = next(&mut *storage, &mut queue, &newest, mail, clock).await;
     let mut unsettled = 0;
     while let Some(first) = waiting {
@@ -167,7 +174,8 @@ async fn serve(
         let begun = clock.now();
         let saved = save(&mut *storage, std::iter::once(first).chain(others), clock).await;
         let took = clock.now().since(begun);
-        newest.0.extend(saved.iter().map(|ticket| (ticket.group, ticket.write)));
+        Arc::make_mut(&mut newest.0)
+            .extend(saved.iter().map(|ticket| (ticket.group, ticket.write)));
         if saved.len() > FEW_GROUPS {
             clock.timeout_on_thread(GATHERING.saturating_sub(took), pending::<()>()).await;
         }
@@ -178,7 +186,7 @@ async fn serve(
             waiting = clock.timeout_on_thread(delay, queue.recv()).await.flatten();
         }
         if waiting.is_none() || unsettled >= UNSETTLED_MAX {
-            newest.tell_failure(attempt(|| storage.settle()), SETTLE, mail, clock).await;
+            newest.check(|| storage.settle(), SETTLE, mail, clock).await;
             unsettled = 0;
             if waiting.is_none() {
                 waiting = next(&mut *storage, &mut queue, &newest, mail, clock).await;
@@ -200,7 +208,7 @@ async fn next(
     loop {
         match clock.timeout_on_thread(IDLE_MAX, queue.recv()).await {
             Some(waiting) => return waiting,
-            None => newest.tell_failure(attempt(|| storage.verify()), VERIFY, mail, clock).await,
+            None => newest.check(|| storage.verify(), VERIFY, mail, clock).await,
         }
     }
 }
@@ -234,29 +242,58 @@ async fn save(
 }
 
 const SETTLE: &str = "the second copy of the state could not be written";
-const VERIFY: &str = "the state is not where it was saved";
+const VERIFY: &str = "the check of the idle storage failed";
 
 /// The newest write of each group.
-struct Newest(BTreeMap<usize, WriteId>);
+#[derive(Clone)]
+struct Newest(Arc<BTreeMap<usize, WriteId>>);
 
 impl Newest {
-    /// A failure outside of a save concerns every state that the storage holds. Each core hears of
-    /// it at once: otherwise it would go on to promise what its disk may not keep.
-    async fn tell_failure(
+    /// Makes a call that no core has asked for. Its failure concerns every state that the storage
+    /// holds. Each core hears of it at once: otherwise it would go on to promise what its disk may
+    /// not keep.
+    async fn check(
         &self,
-        error: Option<String>,
-        what: &str,
+        call: impl FnOnce() -> Result<(), StorageError>,
+        what: &'static str,
         mail: &MailSender,
         clock: &Clock,
     ) {
-        clock.caught_up().await;
-        let Some(error) = error else { return };
-        for (group, write) in &self.0 {
-            mail.send(Mail::Input(
-                *group,
-                Input::PersistFailed(*write, format!("{what}: {error}")),
-            ));
+        let running = Arc::new(Call { newest: self.clone(), what, mail: mail.clone() });
+        // A simulated call returns at once.
+        if clock.is_real() {
+            let watched: Weak<Call> = Arc::downgrade(&running);
+            watchdog::watch(watched, clock.now() + HANG_MAX, clock);
         }
+        let error = attempt(call);
+        clock.caught_up().await;
+        if let Some(error) = error {
+            running.fail(&error);
+        }
+    }
+}
+
+/// A call of [`Newest::check`], while it runs. One that hangs blocks the writer's thread, so that
+/// the watchdog has to report it.
+struct Call {
+    newest: Newest,
+    what: &'static str,
+    mail: MailSender,
+}
+
+impl Call {
+    fn fail(&self, error: &str) {
+        for (group, write) in self.newest.0.iter() {
+            let failed = Input::PersistFailed(*write, format!("{}: {error}", self.what));
+            self.mail.send(Mail::Input(*group, failed));
+        }
+    }
+}
+
+impl Watched for Call {
+    fn look(&self, _: Time) -> Time {
+        self.fail(&format!("the disk has not answered for {HANG_MAX:?}"));
+        Time::NEVER
     }
 }
 

@@ -11,8 +11,12 @@
 //! | one slot becomes unreadable | the state: the other one is its copy (before it was copied, see below) |
 //! | both become unreadable | nothing: [`StorageError::Corrupt`], and the node does not start |
 //! | a write or a sync fails | the old state or the new one, unknown which: [`StorageError::Poisoned`] until a new file has taken its place |
-//! | the directory is deleted, renamed or replaced | noticed before the next save counts, else within a minute or two: [`StorageError::Lost`] until the state is written anew |
-//! | the disk is full | the files have their full size from the start, so only a new group can fail, or a shared file that has to grow |
+//! | the directory is deleted, renamed or replaced | noticed before the next save counts, else within ten seconds: [`StorageError::Lost`] until the state is written anew |
+//! | the disk is full | the files have their full size from the start, so only a new group can fail, or a shared file that has to grow. An idle member logs a `WARN`, and goes on voting while it can overwrite its files |
+//! | an idle disk turns read-only, or its writes or syncs fail or hang | noticed within ten seconds, a hang within twenty: as if a save had failed |
+//!
+//! To check an idle disk, [`Storage::verify`] writes, syncs and deletes a small file `probe`. If
+//! that fails, it tries a state file, by rewriting one byte outside of the newest state.
 //!
 //! What it does not survive: a slot that becomes unreadable *between* its sync and the copy,
 //! together with a crash in that time. Nothing on the disk tells it from a torn write that nobody
@@ -57,6 +61,7 @@ pub(crate) use self::directory::leads_to;
 
 mod directory;
 mod log;
+mod probe;
 pub mod recovery;
 mod shared;
 #[doc(hidden)]

@@ -2,16 +2,19 @@
 //! memory.
 
 use std::path::PathBuf;
-use std::sync::mpsc;
-use std::time::Duration;
+use std::sync::{Arc, Condvar, Mutex, mpsc};
+use std::time::{Duration, Instant};
 
 use crate::support::waiting::{PATIENCE, until};
-use hustings::config::Timing;
-use hustings::elector::{Elector, ElectorBuilder, Health};
+use hustings::config::{FENCE_FLOOR_MAX, Timing};
+use hustings::elector::{Condition, Elector, ElectorBuilder, Health};
 use hustings::event::{Event, EventKind};
+use hustings::record::HardState;
+use hustings::storage::file::FileStorage;
 use hustings::storage::file::recovery::{read, recover};
+use hustings::storage::{Storage, StorageError};
 use hustings::transport::memory::MemoryNetwork;
-use hustings::types::NodeId;
+use hustings::types::{ClusterId, GroupId, NodeId};
 
 fn node(name: &str) -> NodeId {
     NodeId::new(name).expect("a name")
@@ -89,6 +92,15 @@ async fn a_cluster_founded_anew_goes_on_above_its_floor() {
 /// join it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_of_three_goes_on_alone() {
+    recover_and_add_members(0, 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_can_be_added_after_repeated_recoveries_above_the_highest_floor() {
+    recover_and_add_members(FENCE_FLOOR_MAX, 8).await;
+}
+
+async fn recover_and_add_members(floor: u64, recoveries: usize) {
     let machines = Machines::new();
     let members = machines.start_all(0).await;
     let lead = members[1].campaign().await.expect("it leads");
@@ -100,7 +112,9 @@ async fn the_last_of_three_goes_on_alone() {
     machines.lose("b");
     machines.lose("c");
 
-    recover(&machines.disk("a"), highest).expect("it is stopped");
+    for _ in 0..recoveries {
+        recover(&machines.disk("a"), highest.max(floor)).expect("it is stopped");
+    }
     let last = machines.start("a", |builder| builder).await;
     let lead = last.campaign().await.expect("it leads alone");
     assert!(lead.fence().get() > highest + 1_000_000, "{} after {highest}", lead.fence());
@@ -147,4 +161,80 @@ async fn a_member_whose_directory_is_deleted_writes_it_anew() {
     }
     let state = read(&machines.disk("b")).expect("readable").states.swap_remove(0).state;
     assert_eq!(&state.record.expect("a record").proclaimed[..], b"after it");
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+enum Fault {
+    #[default]
+    None,
+    Fails,
+    Hangs,
+}
+
+/// Real files behind a fault that a test sets.
+struct Faulty(FileStorage, Arc<(Mutex<Fault>, Condvar)>);
+
+impl Faulty {
+    fn files(&mut self) -> Result<&mut FileStorage, StorageError> {
+        let (fault, changed) = &*self.1;
+        let fault = changed.wait_while(fault.lock().expect("unpoisoned"), |is| *is == Fault::Hangs);
+        match *fault.expect("unpoisoned") {
+            Fault::Fails => Err(StorageError::Other("read-only".to_owned())),
+            _ => Ok(&mut self.0),
+        }
+    }
+}
+
+impl Storage for Faulty {
+    fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError> {
+        self.0.load(group)
+    }
+
+    fn save(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
+        self.0.save(states)
+    }
+
+    fn verify(&mut self) -> Result<(), StorageError> {
+        self.files()?.verify()
+    }
+
+    fn start_over(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
+        self.files()?.start_over(states)
+    }
+}
+
+/// Saves succeed, so that only the periodic check can find the fault.
+async fn idle_disk(fault: Fault, of: usize, words: &str) {
+    let (machines, switch) = (Machines::new(), Arc::<(Mutex<Fault>, Condvar)>::default());
+    let mut members = Vec::new();
+    for (at, name) in ["a", "b", "c"].into_iter().enumerate() {
+        let cluster = ClusterId::new("test").expect("a name");
+        let files = FileStorage::open(machines.disk(name), &cluster, &node(name)).expect("a disk");
+        let storage = Faulty(files, if at == of { switch.clone() } else { Arc::default() });
+        members.push(machines.start(name, |builder| builder.storage(storage)).await);
+    }
+    let _lead = members[0].campaign().await.expect("it leads");
+    until("all take part", || members.iter().all(|member| member.readiness().is_ready())).await;
+    let set = |fault| {
+        *switch.0.lock().expect("unpoisoned") = fault;
+        switch.1.notify_all();
+    };
+    set(fault);
+    let began = Instant::now();
+    let names_it = |condition: &Condition| format!("{condition:?}").contains(words);
+    until("it is noticed", || members[of].conditions().iter().any(names_it)).await;
+    assert!(began.elapsed() < Duration::from_secs(30), "{fault:?}: {:?}", began.elapsed());
+    assert_eq!(members[of].health(), Health::StorageFailed);
+    set(Fault::None);
+    until("it has healed", || members[of].readiness().is_ready()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idle_disk_that_fails_or_hangs_is_noticed_on_leader_and_follower() {
+    tokio::join!(
+        idle_disk(Fault::Fails, 0, "read-only"),
+        idle_disk(Fault::Fails, 1, "read-only"),
+        idle_disk(Fault::Hangs, 0, "has not answered"),
+        idle_disk(Fault::Hangs, 1, "has not answered"),
+    );
 }

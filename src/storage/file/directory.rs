@@ -75,6 +75,9 @@ pub(super) trait Directory {
     /// Renames a file.
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()>;
 
+    /// Deletes a file, if there is one.
+    fn remove(&mut self, name: &str) -> io::Result<()>;
+
     /// Makes creations and renames durable.
     fn sync(&mut self) -> io::Result<()>;
 
@@ -243,12 +246,16 @@ impl Directory for OsDirectory {
 
     fn create(&mut self, name: &str) -> io::Result<Held> {
         // A new file, and not the old one emptied: that one's last sync may have failed.
+        self.remove(name)?;
         let path = self.path.join(name);
-        match std::fs::remove_file(&path) {
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
         Held::new(OpenOptions::new().read(true).write(true).create_new(true).open(path)?)
+    }
+
+    fn remove(&mut self, name: &str) -> io::Result<()> {
+        match std::fs::remove_file(self.path.join(name)) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+            _ => Ok(()),
+        }
     }
 
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {

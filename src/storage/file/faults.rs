@@ -58,6 +58,7 @@ struct State {
     crash_after: Option<usize>,
     space: Option<usize>,
     fail_sync: bool,
+    fail_syncs: bool,
     fail_read_from: Option<u64>,
     short_writes: bool,
     /// What each operation took, or would have, from what is left until a crash.
@@ -109,6 +110,11 @@ impl FaultyDisk {
     /// The next sync fails, what was dirty is lost or not, and the cache goes on showing it.
     pub(super) fn fail_next_sync(&self) {
         self.state.borrow_mut().fail_sync = true;
+    }
+
+    /// Every sync of a file fails.
+    pub(super) fn fail_syncs(&self) {
+        self.state.borrow_mut().fail_syncs = true;
     }
 
     /// Reads at this offset and behind it fail with `EIO`.
@@ -193,6 +199,7 @@ impl FaultyDisk {
         let mut state = self.state.borrow_mut();
         (state.crash_after, state.space, state.fail_sync, state.fail_read_from) =
             (None, None, false, None);
+        state.fail_syncs = false;
     }
 
     /// Takes `cost` from what is left until the crash; says how much of it is granted.
@@ -265,6 +272,15 @@ impl Directory for FaultyDisk {
         Ok(())
     }
 
+    fn remove(&mut self, name: &str) -> io::Result<()> {
+        self.spend(1)?;
+        let mut state = self.state.borrow_mut();
+        state.names.remove(name);
+        let names = state.names.clone();
+        state.name_changes.push(names);
+        Ok(())
+    }
+
     fn leads_to(&self, name: &str, file: &FaultyFile) -> io::Result<bool> {
         Ok(self.state.borrow().names.get(name) == Some(&file.inode))
     }
@@ -320,7 +336,7 @@ impl BlockFile for FaultyFile {
         self.disk.spend(1)?;
         let mut state = self.disk.state.borrow_mut();
         state.syncs += 1;
-        let failed = std::mem::take(&mut state.fail_sync);
+        let failed = std::mem::take(&mut state.fail_sync) || state.fail_syncs;
         let fate = if failed { Fate::Drawn } else { Fate::Kept };
         let inode = &mut state.inodes[self.inode];
         for (offset, bytes) in std::mem::take(&mut inode.dirty) {

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 
 use super::directory::{BlockFile, Directory, io_error};
 use super::log::{Head, Newest, Other};
+use super::probe;
 use super::slot::{self, Owner, SLOT_LEN};
 use super::store::{file_name, found, slot_offset};
 use crate::record::HardState;
@@ -126,6 +127,12 @@ impl<F: BlockFile> Shared<F> {
 
     pub(super) fn stay_young(&mut self) {
         self.file.iter_mut().for_each(BlockFile::stay_young);
+    }
+
+    /// Whether the file takes a write; `None` if it may not be written.
+    pub(super) fn probe(&mut self) -> Option<Result<(), StorageError>> {
+        let file = self.file.as_mut().filter(|_| self.next != Next::Replace)?;
+        Some(probe::spare_slot(file, &self.path, self.newest))
     }
 
     /// Whether a restart would find the file.

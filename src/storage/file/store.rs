@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::directory::{BlockFile, Directory, io_error};
+use super::probe;
 use super::shared::{self, Batch, Shared, own_file};
 use super::slot::{self, HEADER_LEN, Newest, Owner, SLOT_LEN, Slot, SlotError};
+use crate::clock;
 use crate::record::HardState;
 use crate::storage::{FEW_GROUPS, StorageError};
 use crate::types::{ClusterId, GroupId, NodeId};
@@ -23,6 +25,8 @@ pub(super) struct Store<D: Directory> {
     knows_shared: bool,
     /// What the disk holds of these groups is unknown since a failure.
     failed: BTreeMap<GroupId, Failure>,
+    /// The last check could not write a new file, and the log has said so.
+    refuses_new_files: bool,
     /// Dropped last, and its lock with it: whoever gets that finds the files free.
     directory: D,
 }
@@ -67,7 +71,16 @@ impl<D: Directory> Store<D> {
         let shared =
             Shared::new(cluster.clone(), node.clone(), directory.path().join(shared::NAME));
         let (groups, failed) = (BTreeMap::new(), BTreeMap::new());
-        Ok(Store { directory, cluster, node, groups, shared, knows_shared: false, failed })
+        Ok(Store {
+            directory,
+            cluster,
+            node,
+            groups,
+            shared,
+            knows_shared: false,
+            failed,
+            refuses_new_files: false,
+        })
     }
 
     pub(super) fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError> {
@@ -155,7 +168,35 @@ impl<D: Directory> Store<D> {
         self.shared.stay_young();
         self.groups.values_mut().for_each(|group| group.file.stay_young());
         let found = self.find(&sound);
-        self.poison_if_failed(found, &[])
+        let checked = found.and_then(|()| self.probe());
+        self.poison_if_failed(checked, &[])
+    }
+
+    /// Fails only if a save would: a save overwrites its file, which works also where no new file
+    /// can be written, as on most full disks.
+    fn probe(&mut self) -> Result<(), StorageError> {
+        let Err(error) = probe::new_file(&mut self.directory) else {
+            if std::mem::take(&mut self.refuses_new_files) {
+                clock::aside(|| {
+                    tracing::info!(target: "hustings::storage", "the data directory takes new files again");
+                });
+            }
+            return Ok(());
+        };
+        let own = self.groups.iter_mut().find(|(id, _)| !self.failed.contains_key(id));
+        let own = own.map(|(_, own)| probe::spare_slot(&mut own.file, &own.path, own.newest));
+        let Some(overwritten) = own.or_else(|| self.shared.probe()) else { return Err(error) };
+        overwritten?;
+        if !std::mem::replace(&mut self.refuses_new_files, true) {
+            // A log that blocks must not delay a vote.
+            clock::aside(move || {
+                tracing::warn!(
+                    target: "hustings::storage", %error,
+                    "the data directory takes no new file: this member still votes, but could not add a group or replace a state file"
+                );
+            });
+        }
+        Ok(())
     }
 
     pub(super) fn settle(&mut self) -> Result<(), StorageError> {

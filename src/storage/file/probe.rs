@@ -1,0 +1,136 @@
+//! Checks that an idle disk still takes writes.
+
+use std::path::Path;
+
+use super::directory::{BlockFile, Directory, io_error};
+use super::slot::SLOT_LEN;
+use super::store::slot_offset;
+use crate::storage::StorageError;
+
+/// No release reads a file of this name. One that a crash left is replaced.
+pub(super) const NAME: &str = "probe";
+
+/// Too large for a file system to keep it in the inode, so that it needs free space.
+const LEN: usize = 4096;
+
+/// Creates, writes, syncs and deletes a file.
+pub(super) fn new_file(directory: &mut impl Directory) -> Result<(), StorageError> {
+    let path = directory.path().join(NAME);
+    let mut file = directory.create(NAME).map_err(|source| io_error("create", &path, source))?;
+    let written = write(&mut file, &path, 0, &[0xa5; LEN]);
+    drop(file);
+    let removed = directory.remove(NAME).map_err(|source| io_error("delete", &path, source));
+    written.and(removed)
+}
+
+/// Rewrites the last byte of the slot that the next save would overwrite anyway.
+pub(super) fn spare_slot(
+    file: &mut impl BlockFile,
+    path: &Path,
+    newest: usize,
+) -> Result<(), StorageError> {
+    let (offset, mut byte) = (slot_offset(1 - newest) + SLOT_LEN as u64 - 1, [0]);
+    file.read_exact_at(offset, &mut byte).map_err(|source| io_error("read", path, source))?;
+    write(file, path, offset, &byte)
+}
+
+fn write(
+    file: &mut impl BlockFile,
+    path: &Path,
+    offset: u64,
+    bytes: &[u8],
+) -> Result<(), StorageError> {
+    file.write_all_at(offset, bytes).map_err(|source| io_error("write", path, source))?;
+    file.sync().map_err(|source| io_error("sync", path, source))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::faults::{Fate, FaultyDisk};
+    use super::super::samples::{cluster, group, node, small};
+    use super::super::store::Store;
+    use super::*;
+    use crate::record::HardState;
+    use crate::types::GroupId;
+
+    /// With a file for each group, and with a shared one.
+    const GROUPS: [usize; 2] = [2, 10];
+
+    fn states(groups: usize, term: u64) -> Vec<(GroupId, HardState)> {
+        (0..groups).map(|at| (group(&format!("g{at}")), small(term))).collect()
+    }
+
+    fn open(disk: &FaultyDisk) -> Store<FaultyDisk> {
+        Store::open(disk.clone(), cluster(), node("a")).expect("a sound disk")
+    }
+
+    /// Term 2 is in one slot only.
+    fn idle(groups: usize) -> (FaultyDisk, Store<FaultyDisk>) {
+        let disk = FaultyDisk::new(1);
+        let mut store = open(&disk);
+        for term in [1, 2] {
+            store.save(&states(groups, term)).expect("a sound disk");
+        }
+        (disk, store)
+    }
+
+    fn assert_holds(disk: &FaultyDisk, groups: usize, term: u64) {
+        let mut store = open(disk);
+        for (group, state) in states(groups, term) {
+            assert_eq!(store.load(&group).expect("it is readable"), Some(state));
+        }
+    }
+
+    #[test]
+    fn a_sound_disk_costs_one_sync_and_keeps_no_file() {
+        for groups in GROUPS {
+            let (disk, mut store) = idle(groups);
+            let syncs = disk.syncs();
+            store.verify().expect("a sound disk");
+            assert!(disk.syncs() == syncs + 1 && !disk.has(NAME));
+        }
+    }
+
+    #[test]
+    fn an_idle_disk_that_fails_is_noticed_and_heals() {
+        let faults: [fn(&FaultyDisk); 3] =
+            [|disk| disk.crash_after(0), |disk| disk.fill_up_after(0), FaultyDisk::fail_syncs];
+        for (groups, fault) in GROUPS.into_iter().flat_map(|n| faults.map(|fault| (n, fault))) {
+            let (disk, mut store) = idle(groups);
+            fault(&disk);
+            assert_eq!(store.verify().expect_err("it takes no write").code(), "io");
+            store.start_over(&states(groups, 3)).expect_err("it still takes none");
+            disk.kill();
+            assert_holds(&disk.fork(), groups, 2);
+            assert_eq!(store.save(&states(1, 3)).expect_err("it failed").code(), "poisoned");
+            store.start_over(&states(groups, 3)).expect("it has healed");
+            store.verify().expect("it has healed");
+            assert_holds(&disk, groups, 3);
+        }
+    }
+
+    /// A full disk, or a process that is out of file descriptors, can still vote.
+    #[test]
+    fn a_failure_that_spares_the_state_files_costs_no_vote() {
+        for groups in GROUPS {
+            let (disk, mut store) = idle(groups);
+            disk.fail_next_sync();
+            store.verify().expect("the state file takes writes");
+            store.save(&states(groups, 3)).expect("it is not poisoned");
+        }
+    }
+
+    #[test]
+    fn a_power_loss_during_the_check_loses_nothing() {
+        for groups in GROUPS {
+            for at in (0..4).chain(LEN..LEN + 10) {
+                let (disk, mut store) = idle(groups);
+                disk.fail_next_sync();
+                disk.crash_after(at);
+                let _ = store.verify();
+                disk.lose_power(Fate::Drawn);
+                assert_holds(&disk, groups, 2);
+            }
+        }
+    }
+}
