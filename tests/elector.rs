@@ -10,6 +10,7 @@ mod elector {
     mod deprecated;
     mod disks;
     mod elections;
+    mod endings;
     mod groups;
     mod handle;
     mod healing;

@@ -2,7 +2,7 @@
 //! guard reads.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::sync::{SetOnce, watch};
@@ -43,6 +43,11 @@ pub(crate) struct LeaseCell {
     end: AtomicU64,
     /// Latches the first *no* (E6).
     over: AtomicBool,
+    /// The user has resigned. The core hears of it by a command, and not through `over`: an order
+    /// that was given before comes first.
+    resigned: AtomicBool,
+    /// How many orders to give up leadership the work has given without learning of a refusal.
+    orders: AtomicUsize,
     cause: OnceLock<LossCause>,
     token: CancellationToken,
     phase: watch::Sender<Phase>,
@@ -72,6 +77,8 @@ impl LeaseCell {
             begin: AtomicU64::new(u64::MAX),
             end: AtomicU64::new(0),
             over: AtomicBool::new(false),
+            resigned: AtomicBool::new(false),
+            orders: AtomicUsize::new(0),
             cause: OnceLock::new(),
             token: CancellationToken::new(),
             phase: watch::Sender::new(Phase::Open),
@@ -113,6 +120,40 @@ impl LeaseCell {
     }
 
     fn revoke_at(&self, now: Time, cause: LossCause) {
+        self.begin_drain(now, cause);
+        self.over.store(true, Ordering::Release);
+        self.token.cancel();
+        self.advance(Phase::Cancelled);
+    }
+
+    /// Makes every guard invalid at once. The caller then tells the driver.
+    pub(crate) fn resign(&self) {
+        self.begin_drain(self.now(), LossCause::Resigning);
+        self.resigned.store(true, Ordering::Release);
+        self.token.cancel();
+        self.advance(Phase::Cancelled);
+    }
+
+    pub(crate) fn has_resigned(&self) -> bool {
+        self.resigned.load(Ordering::Acquire)
+    }
+
+    /// The work has ordered a transfer or a resignation, which revokes the lease unless it is refused.
+    pub(crate) fn note_order(&self) {
+        self.orders.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// The work has learned the outcome of such an order.
+    pub(crate) fn note_answer(&self) {
+        self.orders.fetch_sub(1, Ordering::AcqRel);
+    }
+
+    /// Whether the work must assume that it has given up leadership.
+    pub(crate) fn has_open_order(&self) -> bool {
+        self.orders.load(Ordering::Acquire) > 0
+    }
+
+    fn begin_drain(&self, now: Time, cause: LossCause) {
         if self.cause.set(cause).is_ok() {
             let limit = now + self.drain_limit;
             // Little time is left of a lapsed lease, and a late acknowledgement does not extend it
@@ -122,9 +163,6 @@ impl LeaseCell {
             self.drain_until.fetch_min(until.0, Ordering::AcqRel);
             self.revoked_at.store(now.0, Ordering::Release);
         }
-        self.over.store(true, Ordering::Release);
-        self.token.cancel();
-        self.advance(Phase::Cancelled);
     }
 
     /// Asks the work to end shortly before the lease does, and ends it a little later.
@@ -215,6 +253,9 @@ impl LeaseCell {
 
     /// Whether the lease holds at `now`. The first *no* is final.
     pub(crate) fn holds(&self, now: Time) -> bool {
+        if self.has_resigned() {
+            return false;
+        }
         let holds = self.could_hold(now);
         if !holds {
             self.over.store(true, Ordering::Release);
@@ -230,7 +271,7 @@ impl LeaseCell {
 
     /// Whether work may begin at `now`: the lease holds, and will for a moment.
     pub(super) fn may_begin(&self, now: Time) -> bool {
-        self.could_hold(now) && now < self.end().before(self.margin() * 2)
+        !self.has_resigned() && self.could_hold(now) && now < self.end().before(self.margin() * 2)
     }
 
     /// Whether every promise to a former leader is over at `now`.
@@ -244,7 +285,7 @@ impl LeaseCell {
 
     /// The end of the lease as last published; [`Time::ZERO`] once it is over.
     pub(crate) fn valid_until(&self) -> Time {
-        if self.is_over() { Time::ZERO } else { self.end() }
+        if self.is_over() || self.has_resigned() { Time::ZERO } else { self.end() }
     }
 
     pub(crate) fn end(&self) -> Time {

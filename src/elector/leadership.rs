@@ -219,9 +219,12 @@ impl Leadership {
         &self.session.who.group
     }
 
-    /// Gives up leadership. The guard is revoked at once; the node resigns when the last clone is
-    /// dropped.
+    /// Gives up leadership. When this returns, every clone is invalid and the token is cancelled.
+    /// The node resigns once the work has ended, or the last owner is dropped.
+    ///
+    /// Work that returns `Ok` afterwards has not finished: it runs again when this node next leads.
     pub fn resign(&self) {
+        self.session.lease.resign();
         self.send(Command::Resign { term: Some(self.session.lease.term), caller: None });
     }
 
@@ -234,6 +237,8 @@ impl Leadership {
     /// [`Elector::campaign`](super::Elector::campaign) returned, would wait for itself until the
     /// drain limit.
     ///
+    /// Work that returns `Ok` afterwards has not finished, unless it has awaited a refusal.
+    ///
     /// # Errors
     /// [`TransferError`]; each variant documents whether this node still leads.
     pub fn transfer_to(
@@ -242,9 +247,14 @@ impl Leadership {
     ) -> impl Future<Output = Result<TransferDone, TransferError>> + Send + use<> {
         let (caller, outcome) = Caller::new();
         let (term, context) = (Some(self.session.lease.term), super::caller_context());
+        self.session.lease.note_order();
         self.send(Command::Transfer(Transfer { term, to, context, caller }));
         let session = self.session.clone();
-        async move { transferred(current_work::beside(&session), outcome).await }
+        async move {
+            let outcome = transferred(current_work::beside(&session), outcome).await;
+            session.lease.note_answer();
+            outcome
+        }
     }
 
     fn send(&self, command: Command) {
@@ -270,9 +280,13 @@ pub(super) async fn unless_taken<T>(
     outcome: oneshot::Receiver<T>,
 ) -> Option<Result<T, oneshot::error::RecvError>> {
     let Some(work) = current_work else { return Some(outcome.await) };
-    tokio::select! {
+    // The order stays in force if this future is dropped.
+    work.lease.note_order();
+    let answer = tokio::select! {
         biased;
         answer = outcome => Some(answer),
         _cause = work.lost() => None,
-    }
+    };
+    work.lease.note_answer();
+    answer
 }

@@ -1,6 +1,8 @@
 //! Runs user work under a leadership: starts it, asks it to end, drops it, and starts it again.
 
+use std::error::Error;
 use std::future::{Future, poll_fn};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
@@ -9,6 +11,7 @@ use std::time::Duration;
 use super::current_work::PolledWork;
 use super::{BoxError, Elector, GiveUp, LeadError, Leadership};
 use crate::driver::{self, Caller, Command, OwnedSession, Session};
+use crate::quorum::quorum;
 use crate::types::{Millis, Time};
 
 /// How long [`Elector::while_leader`] and [`Elector::resign`] wait at most, once leadership is
@@ -42,18 +45,32 @@ where
         elector.shared.set_session(session);
         let ending = run(session, work(Leadership::view(session.clone(), when))).await;
         let lost = !session.holds(session.lease.now());
+        let (resigned, ordered) = (session.lease.has_resigned(), session.lease.has_open_order());
         drop(hold);
-        match ending {
-            Ending::Returned(result) if !lost => {
-                farewell(elector).await;
-                return result.map_err(LeadError::Work);
+        let result = match ending {
+            Ending::Returned(Ok(())) if !lost && !ordered => Ok(()),
+            Ending::Returned(Ok(())) | Ending::Dropped => continue,
+            Ending::Returned(Err(error)) if !lost || gives_up(&error) => {
+                Err(LeadError::Work(error))
             }
-            Ending::Returned(Ok(())) | Ending::Dropped => {}
+            Ending::Returned(Err(error)) if resigned => {
+                tracing::warn!(target: "hustings::election", %error, "work failed after it resigned");
+                continue;
+            }
             Ending::Returned(Err(error)) => {
                 tracing::info!(target: "hustings::election", %error, "work failed after its leadership was lost");
+                continue;
             }
-        }
+        };
+        farewell(elector).await;
+        return result;
     }
+}
+
+/// Whether the error is a [`GiveUp`], or was caused by one.
+fn gives_up(error: &BoxError) -> bool {
+    let error: &(dyn Error + 'static) = &**error;
+    std::iter::successors(Some(error), |&error| error.source()).any(<dyn Error>::is::<GiveUp>)
 }
 
 /// Polls the work until it returns or must have ended. The work is dropped before this returns.
@@ -107,21 +124,53 @@ where
     F: FnMut(Leadership) -> Fut,
     Fut: Future<Output = Result<(), BoxError>>,
 {
-    let mut leading = pin!(work_again(elector, work));
-    let result = tokio::select! {
+    let mut leading = pin!(catch_panic(work_again(elector, work)));
+    let ended = tokio::select! {
         biased;
-        result = &mut leading => Some(result),
+        ended = &mut leading => Some(ended),
         _ = signal => None,
     };
-    let mut stopping = pin!(elector.shutdown());
-    let signalled = result.is_none();
-    tokio::select! {
-        biased;
-        () = &mut stopping => {}
+    let ended = match ended {
+        Some(ended) => {
+            if matches!(ended, Ok(Ok(()))) && !elector.shared.leaves() {
+                warn_of_leaving(elector);
+            }
+            elector.shutdown().await;
+            ended
+        }
         // The work is polled until it has ended: the shutdown waits for that.
-        _ = leading, if signalled => stopping.await,
-    }
-    result.unwrap_or(Ok(()))
+        None => {
+            let ((), ended) = tokio::join!(biased; elector.shutdown(), leading);
+            ended
+        }
+    };
+    ended.unwrap_or_else(|panic| resume_unwind(panic))
+}
+
+/// Holds a panic back, so that the member can leave first.
+async fn catch_panic<T>(future: impl Future<Output = T>) -> std::thread::Result<T> {
+    let mut future = pin!(future);
+    poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context))) {
+        Ok(polled) => polled.map(Ok),
+        Err(panic) => Poll::Ready(Err(panic)),
+    })
+    .await
+}
+
+/// Replicas run the same code, so that work which finishes by mistake ends one after the other.
+fn warn_of_leaving(elector: &Elector) {
+    let voters = elector.members().iter().filter(|member| member.voter).count();
+    let (left, needed) = (voters.saturating_sub(1), quorum(voters));
+    let effect = match left.checked_sub(needed) {
+        None => "no leader can be elected until it is back",
+        Some(0) => "if one more stops, no leader can be elected",
+        Some(_) => "each one whose work returns Ok leaves too",
+    };
+    tracing::warn!(
+        target: "hustings::election", group = %elector.shared.group, node = %elector.shared.handle.node,
+        "the work returned Ok, so this member leaves and stops voting. At most {left} of {voters} voters remain, and a \
+         quorum needs {needed}: {effect}. To stay, keep the work running until `lead.lost()`"
+    );
 }
 
 /// Runs work again and again, until it has finished or gives up, or the elector has stopped.
@@ -143,10 +192,10 @@ where
             Err(LeadError::Stopped) if elector.shared.leaves() => return Ok(()),
             ended => return ended,
         };
-        let error = match error.downcast::<GiveUp>() {
-            Ok(given_up) => return Err(LeadError::Work(given_up.into_inner())),
-            Err(error) => error,
-        };
+        if gives_up(&error) {
+            let error = error.downcast::<GiveUp>().map(|given_up| given_up.into_inner());
+            return Err(LeadError::Work(error.unwrap_or_else(|outer| outer)));
+        }
         let now = clock.now();
         if now.since(began) > RETRY_MAX {
             pause = RETRY_MIN;
@@ -155,7 +204,11 @@ where
             target: "hustings::election", group = %elector.shared.group, %error,
             "work failed: it begins again on a member that contends, and this one does so again in {}", Millis(pause)
         );
-        driver::until(now + pause, clock).await;
+        tokio::select! {
+            biased;
+            () = elector.stopped() => {}
+            () = driver::until(now + pause, clock) => {}
+        }
         pause = (pause * 2).min(RETRY_MAX);
     }
 }

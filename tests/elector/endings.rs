@@ -1,0 +1,193 @@
+//! What follows when work resigns, hands over, gives up, panics or finishes.
+
+use std::future::{Future, pending, ready};
+use std::time::Duration;
+
+use hustings::elector::{BoxError, Elector, GiveUp, Health, LeadError, Leadership, LossCause};
+use hustings::event::{Event, EventKind};
+use hustings::transport::memory::MemoryNetwork;
+use hustings::types::Time;
+use tokio::sync::Notify;
+
+use crate::support::electors::{members, members_with, node, steady};
+use crate::support::waiting::{patiently, until};
+use crate::support::{log, process};
+
+async fn alone() -> Elector {
+    members(&MemoryNetwork::new(1), 1).await.remove(0)
+}
+
+/// Polls a call once, and drops it.
+async fn abandon(call: impl Future) {
+    tokio::select! {
+        biased;
+        _ = call => {}
+        () = ready(()) => {}
+    }
+}
+
+/// The driver shares this thread, so that it cannot have run.
+#[tokio::test]
+async fn resign_invalidates_every_clone_at_once() {
+    let network = MemoryNetwork::new(1);
+    let electors = members_with(&network, 1, |_, builder| builder.on_current_runtime()).await;
+    let lead = patiently(electors[0].campaign()).await.expect("it leads");
+    let other = patiently(electors[0].campaign()).await.expect("calls share a leadership");
+    lead.resign();
+    for lead in [lead, other] {
+        assert!(!lead.is_valid() && !lead.is_exclusive() && lead.token().is_cancelled());
+        assert_eq!((lead.valid_until(), lead.lost().await), (Time::ZERO, LossCause::Resigning));
+    }
+    assert!(electors[0].leadership().is_none());
+}
+
+#[tokio::test]
+async fn a_transfer_that_was_ordered_before_a_resignation_comes_first() {
+    let (network, (told, mut successors)) =
+        (MemoryNetwork::new(1), tokio::sync::mpsc::unbounded_channel());
+    let electors = members_with(&network, 3, |_, builder| {
+        let told = told.clone();
+        builder.timing(steady()).on_current_runtime().observer(move |event: &Event| {
+            if let EventKind::TransferStarted { to, .. } = &event.kind {
+                let _ = told.send(to.clone());
+            }
+        })
+    })
+    .await;
+    let lead = patiently(electors[0].campaign()).await.expect("it leads");
+    until("all take part", || electors.iter().all(|member| member.readiness().is_ready())).await;
+    drop(lead.transfer_to(Some(node(2))));
+    lead.resign();
+    drop(lead);
+    while patiently(successors.recv()).await != Some(node(2)) {}
+}
+
+#[tokio::test]
+async fn work_that_gives_up_leadership_and_returns_has_not_finished() {
+    let run = async |way: u8| {
+        let network = MemoryNetwork::new(1);
+        let electors = members_with(&network, 3, |_, builder| builder.on_current_runtime()).await;
+        let (elector, mut runs) = (&electors[0], 0);
+        let work = |lead: Leadership| {
+            runs += 1;
+            let way = (runs == 1).then_some(way);
+            async move {
+                match way {
+                    Some(0) => lead.resign(),
+                    Some(1) => drop(elector.resign().await),
+                    Some(2) => abandon(elector.resign()).await,
+                    Some(3) => drop(lead.transfer_to(None)),
+                    Some(4) => drop(lead.transfer_to(None).await),
+                    Some(5) => drop(elector.transfer_to(None).await),
+                    Some(_) => abandon(elector.transfer_to(None)).await,
+                    None => {}
+                }
+                Ok(())
+            }
+        };
+        patiently(elector.while_leader_until(pending::<()>(), work)).await.expect("it finishes");
+        assert_eq!(runs, 2, "way {way}");
+    };
+    tokio::join!(run(0), run(1), run(2), run(3), run(4), run(5), run(6));
+}
+
+#[tokio::test]
+async fn work_can_finish_after_it_saw_its_transfer_refused() {
+    let elector = alone().await;
+    let work = async |lead: Leadership| {
+        lead.transfer_to(None).await.expect_err("there is no successor");
+        elector.transfer_to(None).await.expect_err("there is no successor");
+        Ok(())
+    };
+    patiently(elector.while_leader(work)).await.expect("it finishes");
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("cannot migrate: {0}")]
+struct Context(#[source] GiveUp);
+
+#[tokio::test]
+async fn giving_up_counts_after_the_loss_after_the_signal_and_as_a_cause() {
+    for (signals, wraps) in [(false, false), (true, false), (false, true)] {
+        let (elector, signal) = (alone().await, Notify::new());
+        let work = async |lead: Leadership| -> Result<(), BoxError> {
+            if signals {
+                signal.notify_one()
+            } else {
+                lead.resign()
+            }
+            lead.lost().await;
+            let error = GiveUp::new("corrupt");
+            Err(if wraps { Context(error).into() } else { error.into() })
+        };
+        let ended = patiently(elector.while_leader_until(signal.notified(), work)).await;
+        let Err(LeadError::Work(error)) = ended else { panic!("{signals} {wraps}: {ended:?}") };
+        assert!(error.to_string().ends_with("corrupt") && !error.is::<GiveUp>(), "{error}");
+        assert_eq!(elector.health(), Health::Stopped);
+    }
+}
+
+/// In the closure, in its future, and while it drains.
+#[tokio::test]
+async fn a_member_whose_work_panics_has_left_when_the_panic_arrives() {
+    for way in 0..3 {
+        let elector = alone().await;
+        let member = elector.clone();
+        let task = tokio::spawn(async move {
+            let signal = &Notify::new();
+            let work = |lead: Leadership| {
+                assert_ne!(way, 0, "on purpose");
+                async move {
+                    if way == 2 {
+                        signal.notify_one();
+                        lead.lost().await;
+                    }
+                    panic!("on purpose")
+                }
+            };
+            member.while_leader_until(signal.notified(), work).await
+        });
+        assert!(patiently(task).await.expect_err("it panics").is_panic());
+        assert_eq!(elector.health(), Health::Stopped, "way {way}");
+    }
+}
+
+#[tokio::test]
+async fn the_signal_ends_the_pause_after_a_failure() {
+    let (elector, signal, mut runs) = (alone().await, Notify::new(), 0);
+    let mut failed_at = std::time::Instant::now();
+    let work = |_: Leadership| {
+        runs += 1;
+        if runs == 6 {
+            failed_at = std::time::Instant::now();
+            signal.notify_one();
+        }
+        async { Err("the database is away".into()) }
+    };
+    patiently(elector.while_leader_until(signal.notified(), work)).await.expect("a clean end");
+    assert!(failed_at.elapsed() < Duration::from_millis(3200), "it waited for the sixth pause");
+}
+
+#[test]
+fn leaving_for_finished_work_says_what_remains_of_the_quorum() {
+    if process::passed_in_child() {
+        return;
+    }
+    log::start();
+    tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
+        let (elector, signal) = (alone().await, Notify::new());
+        let work = async |lead: Leadership| {
+            signal.notify_one();
+            lead.lost().await;
+            Ok(())
+        };
+        patiently(elector.while_leader_until(signal.notified(), work)).await.expect("a clean end");
+        assert!(!log::all().contains("returned Ok"), "{}", log::all());
+
+        let electors = members(&MemoryNetwork::new(1), 3).await;
+        let finishes = electors[0].while_leader_until(pending::<()>(), async |_| Ok(()));
+        patiently(finishes).await.expect("it finishes");
+        let words = "2 of 3 voters remain, and a quorum needs 2: if one more stops";
+        assert!(log::all().contains(words), "{}", log::all());
+    });
+}
