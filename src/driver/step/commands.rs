@@ -21,6 +21,7 @@ impl GroupMut<'_> {
         }
         match command {
             Command::Lead { when, caller } => {
+                self.io.inbox.condition().set_panicked(self.group.index, false);
                 self.group.wait(Waiter::Lead { when, caller });
                 self.drive_willingness()?;
                 self.drive_work()
@@ -43,6 +44,10 @@ impl GroupMut<'_> {
             Command::Campaign { context } => self.campaign(context),
             Command::Shutdown => self.shut_down(),
             Command::WorkEnded { term } => self.end_work(term),
+            Command::WorkPanicked => {
+                self.note_panic();
+                Ok(())
+            }
             Command::Unclaimed { guard } => self.offer_again(guard),
             Command::WaiterGone => self.drive_willingness(),
             Command::SetFit { fit, why } => {
@@ -183,6 +188,18 @@ impl GroupMut<'_> {
             lease.revoke(LossCause::WorkEnded);
         }
         self.give_up_work()
+    }
+
+    /// The member is not ready until a call waits for leadership again.
+    fn note_panic(&mut self) {
+        if self.group.is_wanted() {
+            return;
+        }
+        self.io.inbox.condition().set_panicked(self.group.index, true);
+        let group = self.group.id.clone();
+        self.io.observers.log(move || {
+            tracing::error!(target: "hustings::election", %group, "the work panicked: this member is not ready until its work is started again");
+        });
     }
 
     /// Whoever was to get this guard has gone. The next one who waits gets it; if nobody does,
