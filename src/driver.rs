@@ -24,10 +24,12 @@
 //! hear of it (E5). No code of a user and no log line runs on the loop, but for the calls of a
 //! transport.
 
+mod addresses;
 mod advertisement;
 mod applicants;
 #[cfg(feature = "_internals")]
 pub(crate) mod bench;
+mod bootstrap;
 mod by_node;
 mod calls;
 mod command;
@@ -65,6 +67,7 @@ use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use applicants::Applicant;
+use command::AddressCheck;
 pub(crate) use command::{Command, MemberChange, Transfer};
 pub use command::{OnStall, StartWhen, TransferDone};
 pub use error::{
@@ -85,7 +88,7 @@ use crate::observer::{Condition, Gauges, Observer, Propagator};
 use crate::record::Member;
 use crate::storage::Storage;
 use crate::transport;
-use crate::transport::{AnyTransport, Health, HealthWatch, Inbox};
+use crate::transport::{AddressRule, AnyTransport, Health, HealthWatch, Inbox};
 use crate::types::NodeId;
 
 /// Everything that a driver is made of.
@@ -104,6 +107,8 @@ pub(crate) struct Setup {
     pub(crate) advertised: Option<Arc<str>>,
     /// The addresses of the members, as far as this node was given them.
     pub(crate) addresses: BTreeMap<NodeId, Arc<str>>,
+    /// Where nodes are that may join by themselves.
+    pub(crate) rule: Option<AddressRule>,
     pub(crate) clock: Clock,
     /// Run as a task of the caller's runtime, and not on a thread of its own.
     pub(crate) on_current_runtime: bool,
@@ -147,8 +152,9 @@ impl Handle {
         node: NodeId,
         address: Option<String>,
     ) -> Result<(), MembershipError> {
+        let (address, check) = (address.map(|text| text.trim().to_owned()), AddressCheck::Open);
         let question =
-            |caller| Command::ChangeMembers(MemberChange { change, node, address, caller });
+            |caller| Command::ChangeMembers(MemberChange { change, node, address, check, caller });
         self.ask(question).await.unwrap_or(Err(MembershipError::Stopped))
     }
 }

@@ -53,6 +53,7 @@ use crate::message::{RequestId, Willingness};
 use crate::record::HardState;
 use crate::types::{Term, Time};
 
+pub(crate) use bootstrap::Consent;
 pub use io::{Input, Output, Persist};
 pub use refused::{MembershipRefused, TransferRefused};
 
@@ -87,14 +88,24 @@ impl Node {
     /// must be random and new for each start: the number that tells this start from any other is
     /// drawn from it, too (D1).
     pub fn new(config: Config, state: HardState, seed: u64, now: Time, out: &mut Output) -> Node {
-        let common = Common::new(config, state, seed, now);
+        Node::begun(Common::new(config, state, seed, now), Bootstrap::new(), out)
+    }
+
+    /// Like [`Node::new`], but it takes no part in a bootstrap before [`Node::set_consent`].
+    pub(crate) fn held(
+        config: Config,
+        state: HardState,
+        seed: u64,
+        now: Time,
+        out: &mut Output,
+    ) -> Node {
+        Node::begun(Common::new(config, state, seed, now), Bootstrap::held(), out)
+    }
+
+    fn begun(common: Common, bootstrap: Bootstrap, out: &mut Output) -> Node {
         let idle = Follower::waiting(&common, Wait::for_a_leader(Trigger::Startup));
-        let mut node = Node {
-            role: Role::Follower(idle),
-            common,
-            bootstrap: Bootstrap::new(),
-            claims: Claims::default(),
-        };
+        let mut node =
+            Node { role: Role::Follower(idle), common, bootstrap, claims: Claims::default() };
         std::mem::swap(&mut node.common.out, out);
         node.begin();
         node.common.write_changes();

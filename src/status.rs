@@ -64,6 +64,9 @@ pub struct Status {
     pub members: Vec<MemberStatus>,
     /// What lasts and should not.
     pub conditions: Vec<ConditionStatus>,
+    /// The addresses of nodes that belong to another cluster with the same name.
+    #[serde(default)]
+    pub other_clusters: Vec<String>,
     /// The last elections that it has seen, the oldest first.
     pub elections: Vec<ElectionStatus>,
 }
@@ -138,6 +141,9 @@ impl Status {
 }
 
 /// What an operator may have a member do.
+///
+/// Where a member runs several groups and the order names none, it goes to the first group. A change
+/// of members goes to all groups instead, and is refused unless that member leads them all.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -151,7 +157,7 @@ pub enum Order {
     Resign,
     /// Campaign at once: [`Elector::campaign_now`](crate::Elector::campaign_now).
     Campaign,
-    /// Add a member: [`Elector::add_member`](crate::Elector::add_member).
+    /// Add a member, or change its address: [`Elector::add_member`](crate::Elector::add_member).
     AddMember {
         /// Its name.
         node: NodeId,

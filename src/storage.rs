@@ -70,6 +70,25 @@ pub trait Storage: Send + 'static {
         Err(StorageError::Other("this storage cannot start over: restart the node".to_owned()))
     }
 
+    /// The text that [`Storage::save_addresses`] saved last; `None` if there is none.
+    ///
+    /// # Errors
+    /// [`StorageError`]; the member does not start.
+    fn load_addresses(&mut self) -> Result<Option<String>, StorageError> {
+        Ok(None)
+    }
+
+    /// Durably replaces a text with the addresses of added and moved members, a few kilobytes. A
+    /// member whose storage keeps the default learns them again from its peers after a restart, so
+    /// that after a restart of all members its list of peers must be up to date.
+    ///
+    /// # Errors
+    /// [`StorageError`]; it is logged, and tried again. The member goes on voting.
+    fn save_addresses(&mut self, text: &str) -> Result<(), StorageError> {
+        let _ = text;
+        Err(StorageError::Other("this storage does not implement save_addresses".to_owned()))
+    }
+
     /// Whether it forgets at a restart.
     fn is_volatile(&self) -> bool {
         false

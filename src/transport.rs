@@ -19,7 +19,7 @@ mod inbox;
 pub mod memory;
 mod readiness;
 
-pub(crate) use addresses::AddressRule;
+pub(crate) use addresses::{ADDRESSES_LEN_MAX, AddressRule};
 pub(crate) use health::Condition;
 pub use health::{Health, HealthWatch};
 pub(crate) use heartbeat::HeartbeatSender;
@@ -64,8 +64,8 @@ pub trait Transport: Send + Sync + 'static {
     /// Closes the listener and every connection.
     fn stop(&self) -> impl Future<Output = ()> + Send;
 
-    /// Learns the address of a node that is being added and is on no list. A transport that needs
-    /// no addresses ignores it.
+    /// Uses this address for a node from now on, whatever it was configured with: the node is being
+    /// added, or has moved. A transport that needs no addresses ignores it.
     ///
     /// # Errors
     /// [`TransportError`]: that is no address to connect to. Nothing was changed.
@@ -74,9 +74,22 @@ pub trait Transport: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Forgets a node that was learned by [`Transport::reach`] and is no member any more.
+    /// Forgets what [`Transport::reach`] said of a node that is no member any more.
     fn forget(&self, node: &NodeId) {
         let _ = node;
+    }
+
+    /// Sends one request to that address, and changes nothing: a member's address is changed only
+    /// after the member has answered at the new one. A transport that cannot do that keeps the
+    /// default, `None`. Its members move by being removed and added again.
+    fn call_at(
+        &self,
+        address: &str,
+        request: Request,
+        deadline: Duration,
+    ) -> impl Future<Output = Option<Result<Reply, CallError>>> + Send {
+        let _ = (address, request, deadline);
+        std::future::ready(None)
     }
 }
 
@@ -95,6 +108,12 @@ pub(crate) trait AnyTransport: Send + Sync + 'static {
     fn stop(&self) -> Boxed<'_, ()>;
     fn reach(&self, node: &NodeId, address: &str) -> Result<(), TransportError>;
     fn forget(&self, node: &NodeId);
+    fn call_at<'a>(
+        &'a self,
+        address: &'a str,
+        request: Request,
+        deadline: Duration,
+    ) -> Boxed<'a, Option<Result<Reply, CallError>>>;
 }
 
 impl<T: Transport> AnyTransport for T {
@@ -120,6 +139,14 @@ impl<T: Transport> AnyTransport for T {
     }
     fn forget(&self, node: &NodeId) {
         Transport::forget(self, node);
+    }
+    fn call_at<'a>(
+        &'a self,
+        address: &'a str,
+        request: Request,
+        deadline: Duration,
+    ) -> Boxed<'a, Option<Result<Reply, CallError>>> {
+        Box::pin(Transport::call_at(self, address, request, deadline))
     }
 }
 

@@ -14,8 +14,9 @@ use super::observers::{Awaited, context_max};
 use crate::clock::Clock;
 use crate::config::Timing;
 use crate::event::Ballot;
-use crate::message::{CallError, Identity, Reply, Request, RequestBody};
+use crate::message::{CallError, Identity, Reason, Reply, Request, RequestBody, Verdict};
 use crate::node::Input;
+use crate::observer::condition::NO_SUCH_GROUP;
 use crate::observer::{Gauges, PeerCause};
 use crate::transport::{AnyTransport, HeartbeatSender, PendingHeartbeat};
 use crate::types::{NodeId, Time, TraceContext};
@@ -204,6 +205,20 @@ impl Calls {
         }
     }
 
+    /// Asks at that address; `None` if the transport cannot.
+    pub(super) fn call_at(
+        &self,
+        address: String,
+        request: Request,
+        deadline: Duration,
+    ) -> impl Future<Output = Option<Result<Reply, CallError>>> + Send + use<> {
+        let (transport, clock) = (self.transport.clone(), self.clock.clone());
+        async move {
+            let call = transport.call_at(&address, request, deadline);
+            clock.timeout(deadline + GRACE, call).await.unwrap_or(Some(Err(CallError::Timeout)))
+        }
+    }
+
     /// Has the transport forget a node. Returns `false` if it panicked.
     pub(super) fn forget(&self, node: &NodeId) -> bool {
         catch_unwind(AssertUnwindSafe(|| self.transport.forget(node))).is_ok()
@@ -289,6 +304,13 @@ impl HeartbeatSender for Asker {
                 let error = CallError::Unreachable(stray(me, &reply.from));
                 self.mail.send(Mail::Stray { group, asked: to.clone(), who: reply.from });
                 error
+            }
+            // Another group answers for one that is not there.
+            Ok(reply)
+                if reply.from.group != me.group
+                    && reply.verdict != Verdict::Refused(Reason::Overloaded) =>
+            {
+                CallError::Unreachable(NO_SUCH_GROUP.to_owned())
             }
             Ok(reply) => {
                 self.mail.send(Mail::Input(group, Input::Reply(reply)));

@@ -105,7 +105,17 @@ pub(crate) struct Transfer {
 pub(crate) struct MemberChange {
     pub(crate) change: Change,
     pub(crate) node: NodeId,
-    /// Where a new member is reached.
+    /// Where the member is reached.
     pub(crate) address: Option<String>,
+    pub(crate) check: AddressCheck,
     pub(crate) caller: Caller<Result<(), MembershipError>>,
+}
+
+/// Whether a member was looked for at its new address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AddressCheck {
+    Open,
+    Passed,
+    /// The transport cannot do it.
+    Impossible,
 }

@@ -4,6 +4,7 @@
 mod anomalies;
 mod conditions;
 mod contacts;
+mod outsiders;
 mod readiness;
 mod symptoms;
 #[cfg(test)]
@@ -23,10 +24,11 @@ use crate::observer::condition::{
     Condition, ConditionKind, ConditionNews, PeerCause, PeerState, same_founding,
 };
 use crate::transport::Unready;
-use crate::types::{NodeId, Time};
+use crate::types::{ClusterHash, NodeId, Time};
 use anomalies::Anomalies;
 use conditions::Conditions;
 use contacts::Contacts;
+use outsiders::Outsiders;
 use readiness::Readiness;
 use symptoms::Symptoms;
 
@@ -38,6 +40,7 @@ const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(50);
 pub(super) struct Diagnosis {
     contacts: Contacts,
     anomalies: Anomalies,
+    outsiders: Outsiders,
     symptoms: Symptoms,
     readiness: Readiness,
     conditions: Conditions,
@@ -52,6 +55,7 @@ impl Diagnosis {
         Diagnosis {
             contacts: Contacts::new(addresses),
             anomalies: Anomalies::default(),
+            outsiders: Outsiders::default(),
             symptoms: Symptoms::default(),
             readiness: Readiness::default(),
             conditions: Conditions::new(),
@@ -60,18 +64,29 @@ impl Diagnosis {
         }
     }
 
+    /// `is_new`: the disk holds records of other groups, and none of this one.
+    pub(super) fn of_new_group(mut self, is_new: bool) -> Diagnosis {
+        self.readiness.is_new = is_new;
+        self
+    }
+
     pub(super) fn conditions(&self) -> watch::Receiver<Vec<Condition>> {
         self.conditions.subscribe()
     }
 
     /// When it must be asked again though nothing happens.
     pub(super) fn next_at(&self, node: &Node) -> Time {
-        self.next_at.min(self.readiness.next_probe_at(node))
+        let probe_at = self.outsiders.next_probe_at(node, &self.contacts);
+        self.next_at.min(self.readiness.next_probe_at(node)).min(probe_at)
     }
 
-    /// Sets the address of a member that was added.
-    pub(super) fn set_address(&mut self, node: &NodeId, address: &str) {
-        self.contacts.set_address(node, address);
+    pub(super) fn set_addresses(&mut self, addresses: &Arc<BTreeMap<NodeId, Arc<str>>>) {
+        self.contacts.set_addresses(addresses);
+    }
+
+    /// Whether another node has shown a record while this one has none.
+    pub(super) fn knows_record_holder(&self) -> bool {
+        !self.outsiders.holders().is_empty()
     }
 
     /// The address of a node, and the outcome of the newest attempt to speak with it.
@@ -81,7 +96,9 @@ impl Diagnosis {
 
     /// Before a step: what its input says of others. Costs a heartbeat some comparisons.
     pub(super) fn record_input(&mut self, now: Time, node: &Node, input: &Input) {
+        self.is_stale |= self.outsiders.record_input(node, input);
         match input {
+            Input::Reply(reply) if node.is_outdated_refusal(reply) => {}
             Input::Reply(reply) => self.record_reply(now, node, reply),
             // A request is no contact: anybody can send one in any name.
             Input::Request { request, .. } => {
@@ -92,6 +109,14 @@ impl Diagnosis {
                 self.record_attempt(peer, PeerCause::Refused);
             }
             _ => {}
+        }
+    }
+
+    pub(super) fn record_probe_reply(&mut self, now: Time, node: &Node, reply: &Reply) {
+        self.is_stale |= self.outsiders.record_reply(node, &reply.from, &reply.verdict);
+        // It was asked before this node had a record, and said nothing about its cluster.
+        if reply.from.cluster_hash != ClusterHash::WITHHELD {
+            self.record_reply(now, node, reply);
         }
     }
 
@@ -181,6 +206,9 @@ impl Diagnosis {
 
     fn record_event(&mut self, event: &Event) {
         self.symptoms.record_event(event);
+        if let EventKind::MembersChanged { voters, non_voters, .. } = &event.kind {
+            self.anomalies.admit(|node| voters.contains(node) || non_voters.contains(node));
+        }
         if let EventKind::RoundEnded { unanswered, .. } = &event.kind {
             for node in unanswered {
                 let cause = self.contacts.cause_of(node);
@@ -206,12 +234,22 @@ impl Diagnosis {
     pub(super) fn unready(&mut self, node: &Node) -> Option<Unready> {
         let other_timing = node.config().volatile && self.anomalies.has(ConditionKind::OtherTiming);
         let is_disowned = self.symptoms.is_disowned();
-        self.readiness.update(node, &self.contacts, is_disowned, other_timing)
+        let lacks = self.readiness.update(node, &self.contacts, is_disowned, other_timing);
+        let exists = self.knows_record_holder();
+        self.readiness.update_rollout(node, &self.contacts, is_disowned, exists);
+        lacks
     }
 
-    /// The voters to ask now whether this node reaches them.
+    /// Whether the group cannot be ready before a rollout has reached other members.
+    pub(super) fn awaits_rollout(&self) -> bool {
+        self.readiness.awaits_rollout()
+    }
+
+    /// The nodes to ask now: whether this node reaches them, or what they hold.
     pub(super) fn probes(&mut self, now: Time, node: &Node) -> Vec<NodeId> {
-        self.readiness.probes(now, node, &self.contacts)
+        let mut probes = self.readiness.probes(now, node, &self.contacts);
+        probes.extend(self.outsiders.probes(now, node, &self.contacts));
+        probes
     }
 
     /// The conditions to report: what began, what lasts long enough to be reported again, and what
@@ -224,7 +262,8 @@ impl Diagnosis {
         self.anomalies.expire(now);
         self.contacts.expire(now);
         self.symptoms.record_idleness(now, leads_idly);
-        let findings = self.symptoms.findings(node, &self.contacts, &self.anomalies);
+        let findings =
+            self.symptoms.findings(node, &self.contacts, &self.anomalies, self.outsiders.holders());
         let reports = self.conditions.update(now, node.identity(), findings);
         let expires_at = self.anomalies.expires_at().min(self.contacts.expires_at());
         self.next_at = self.conditions.next_at().min(expires_at);

@@ -399,10 +399,14 @@ pub enum MembershipError {
         leader: Option<NodeId>,
     },
     /// Leadership ended. A later leader may still commit the change: ask it for its members.
-    #[error("leadership ended before the change was committed")]
+    #[error(
+        "leadership ended before the change was committed, so its outcome is unknown: ask the next leader for its members"
+    )]
     LeadershipEnded,
     /// The elector has stopped. The change may still be committed by a later leader.
-    #[error("the elector has stopped")]
+    #[error(
+        "the elector has stopped, so that the outcome is unknown: ask the next leader for its members"
+    )]
     Stopped,
 }
 

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 
 use super::advertisement::Advertisement;
 use super::applicants::Applicants;
+use super::bootstrap::Bootstrap;
 use super::calls::Asker;
 use super::command::StartWhen;
 use super::diagnosis::Diagnosis;
@@ -203,6 +204,13 @@ impl Group {
             deadline = deadline.min(lease.begin());
         }
         deadline
+    }
+
+    /// Tells a core without a record whether it takes part in a bootstrap.
+    pub(super) fn update_consent(&mut self, now: Time, bootstrap: &Bootstrap) {
+        if self.node.hard_state().record.is_none() {
+            self.node.set_consent(now, bootstrap.consent(now, self));
+        }
     }
 
     /// When the core wants its next tick. After a pause a follower listens first.

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::addresses::{AddressStore, Addresses, Update};
+use super::bootstrap::Bootstrap;
 use super::calls::Calls;
 use super::deadlines::Deadlines;
 use super::mailbox::MailSender;
@@ -13,7 +15,7 @@ use crate::event::CallId;
 use crate::node::Output;
 use crate::observer::DriverGauges;
 use crate::transport::{Health, Inbox, Responder};
-use crate::types::Time;
+use crate::types::{NodeId, Time};
 
 pub(super) struct Io {
     pub(super) clock: Clock,
@@ -24,6 +26,11 @@ pub(super) struct Io {
     pub(super) observers: Observers,
     pub(super) gauges: Arc<DriverGauges>,
     pub(super) deadlines: Deadlines,
+    pub(super) bootstrap: Bootstrap,
+    pub(super) addresses: Addresses,
+    address_store: AddressStore,
+    /// The groups have not been told the newest addresses.
+    pub(super) addresses_are_new: bool,
     /// Requests that wait for this node's reply.
     pub(super) open_requests: BTreeMap<CallId, OpenRequest>,
     next_call: CallId,
@@ -51,6 +58,8 @@ impl Io {
         groups: usize,
         (clock, mail, inbox): (Clock, MailSender, Inbox),
         (writer, calls, observers): (Writer, Calls, Observers),
+        (addresses, address_store): (Addresses, AddressStore),
+        bootstrap: Bootstrap,
     ) -> Io {
         Io {
             gauges: inbox.driver_gauges().clone(),
@@ -61,6 +70,10 @@ impl Io {
             calls,
             observers,
             deadlines: Deadlines::of(groups),
+            bootstrap,
+            addresses,
+            address_store,
+            addresses_are_new: false,
             open_requests: BTreeMap::new(),
             next_call: CallId(0),
             staying: (0..groups).collect(),
@@ -105,5 +118,70 @@ impl Io {
         self.open_requests.retain(|_, request| request.group != group);
         self.storage_failed.remove(&group);
         self.note_leaving(group);
+        self.inbox.condition().leave(group);
+    }
+
+    /// Has the transport use a newer address. If it refuses, nothing is changed.
+    pub(super) fn update_address(&mut self, update: Update) -> Result<(), String> {
+        self.calls.reach(&update.node, &update.address)?;
+        self.addresses.apply(update);
+        Ok(())
+    }
+
+    /// Takes the addresses that a member's request carries: only those of members, or any member
+    /// could have this node connect anywhere.
+    pub(super) fn hear_addresses(&mut self, from: &NodeId, told: &Arc<str>) {
+        let mut has_changed = false;
+        for update in self.addresses.hear(from, told) {
+            let node = update.node.clone();
+            if !self.inbox.admission().lists(&node) {
+                continue;
+            }
+            match self.update_address(update) {
+                Ok(()) => has_changed = true,
+                Err(error) => self.warn_of_address(node, error),
+            }
+        }
+        if has_changed {
+            self.publish_addresses();
+        }
+    }
+
+    /// Gives the transport the stored addresses.
+    pub(super) fn restore_addresses(&mut self) {
+        for node in self.addresses.learned() {
+            let Some(address) = self.addresses.of(&node) else { continue };
+            if let Err(error) = self.calls.reach(&node, &address) {
+                self.addresses.forget(&node);
+                self.warn_of_address(node, error);
+            }
+        }
+    }
+
+    fn warn_of_address(&mut self, node: NodeId, error: String) {
+        self.observers.log(move || {
+            tracing::warn!(target: "hustings::election", %node, error, "the address that was set for a member cannot be used here");
+        });
+    }
+
+    /// Stores the addresses, and passes them on.
+    pub(super) fn publish_addresses(&mut self) {
+        self.address_store.save(&self.addresses);
+        self.writer.verify_now();
+        self.addresses_are_new = true;
+        self.tell_addresses();
+    }
+
+    pub(super) fn tell_addresses(&mut self) {
+        let (text, left_out) = self.addresses.to_tell(|node| self.inbox.admission().lists(node));
+        self.inbox.tell_addresses(text);
+        if !left_out.is_empty() {
+            self.observers.log(move || {
+                tracing::warn!(
+                    target: "hustings::election", ?left_out,
+                    "the addresses of all members are too long to be passed on: list these among the peers of every member"
+                );
+            });
+        }
     }
 }

@@ -182,7 +182,7 @@ mod tests {
             newer_start: None,
         };
         let (reply, _) = Responder::alone();
-        InboundRequest { request, context: TraceContext::NONE, peer: None, reply }
+        InboundRequest { request, context: TraceContext::NONE, peer: None, addresses: None, reply }
     }
 
     /// What a lease waits for is taken first, however much waits elsewhere; and each lane that

@@ -7,7 +7,9 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
+use super::addresses::{AddressStore, Addresses};
 use super::advertisement::Advertisement;
+use super::bootstrap::Bootstrap;
 use super::calls::{Asker, Calls};
 use super::diagnosis::Diagnosis;
 use super::error::StartError;
@@ -21,6 +23,7 @@ use super::step::{GroupMut, HasLeft};
 use super::writer::Writer;
 use super::{Handle, Setup, Started, Stopped};
 use crate::clock::{Clock, Timer};
+use crate::message::Identity;
 use crate::node::{Input, Node};
 use crate::observer::Gauges;
 use crate::transport::{AnyTransport, InboundRequest, Inbox};
@@ -91,6 +94,9 @@ impl Driver {
         let gauges = inbox.driver_gauges();
         let observers = Observers::start(setup.observers, setup.propagator, names, gauges, &clock)
             .map_err(|error| StartError::of_thread(&error))?;
+        let has_rule = setup.rule.is_some();
+        let mut addresses = Addresses::new(configs[0].node.clone(), setup.addresses, setup.rule);
+        let (store, storage) = AddressStore::open(storage, &mut addresses)?;
         let (writer, states) =
             Writer::start(storage, configs.clone(), mail.clone(), clock.clone()).await?;
         if let Err(error) = transport.start(inbox.clone()).await {
@@ -102,7 +108,13 @@ impl Driver {
             mailbox,
             timer: clock.timer(),
             transport,
-            io: Io::new(configs.len(), (clock.clone(), mail, inbox), (writer, calls, observers)),
+            io: Io::new(
+                configs.len(),
+                (clock.clone(), mail, inbox),
+                (writer, calls, observers),
+                (addresses, store),
+                Bootstrap::new(clock.now(), &configs[0].timing, has_rule),
+            ),
             groups: Vec::with_capacity(configs.len()),
             ended: Vec::new(),
             by_name: HashMap::new(),
@@ -110,20 +122,23 @@ impl Driver {
             due: Vec::new(),
             refusals_logged: (0, None),
         };
-        let addresses = Arc::new(setup.addresses);
+        driver.io.restore_addresses();
+        let addresses = Arc::new(driver.io.addresses.all());
+        let has_records = states.iter().any(|state| state.record.is_some());
         for (index, (config, state)) in configs.into_iter().zip(states).enumerate() {
             let now = clock.now();
             let io = &mut driver.io;
             io.inbox.condition().allow(config.timing.election_timeout_max);
             driver.by_name.insert(config.group.clone(), index);
-            let node = Node::new(config, state, clock.random(), now, &mut io.out);
+            let is_new = has_records && state.record.is_none();
+            let node = Node::held(config, state, clock.random(), now, &mut io.out);
             let gauges = Arc::new(Gauges::new(node.identity().clone(), io.gauges.clone()));
             gauges.set_leader_contact(now);
             io.observers.attach(&gauges);
             io.inbox.admission().serve(node.identity());
             let asker = Asker { mail: io.mail.clone(), group: index, gauges: gauges.clone() };
             let heartbeats = HeartbeatSampler::new(gauges, setup.sample_every);
-            let diagnosis = Diagnosis::new(addresses.clone());
+            let diagnosis = Diagnosis::new(addresses.clone()).of_new_group(is_new);
             let advertisement = Advertisement::new(setup.advertised.clone());
             let group = Group::new(
                 asker,
@@ -139,6 +154,9 @@ impl Driver {
                 group.list_members();
                 group.drive_willingness()
             });
+        }
+        for node in driver.io.addresses.learned() {
+            driver.forget(&node);
         }
         Ok(driver)
     }
@@ -184,6 +202,7 @@ impl Driver {
             if self.reconnect.deadline() <= woke {
                 self.receive_held();
             }
+            self.review_bootstrap();
             self.drive_deadlines();
             self.io.gauges.count_busy(self.io.clock.now().since(woke));
         }
@@ -210,6 +229,16 @@ impl Driver {
     }
 
     fn receive(&mut self, mail: Mail) {
+        self.dispatch(mail);
+        if std::mem::take(&mut self.io.addresses_are_new) {
+            let addresses = Arc::new(self.io.addresses.all());
+            for group in self.groups.iter_mut().flatten() {
+                group.diagnosis.set_addresses(&addresses);
+            }
+        }
+    }
+
+    fn dispatch(&mut self, mail: Mail) {
         match mail {
             Mail::Input(at, input) => self.with_group(at, |group| group.receive(input)),
             Mail::Command(at, command) => {
@@ -235,13 +264,19 @@ impl Driver {
             Mail::Forget(node) => self.forget(&node),
             Mail::Connection(input) => {
                 for at in 0..self.groups.len() {
-                    self.with_group(at, |group| group.receive(input.clone()));
+                    self.with_group(at, |group| {
+                        if let Input::PeerConnected(peer) = &input {
+                            group.greet(peer);
+                        }
+                        group.receive(input.clone())
+                    });
                 }
                 self.reconnect.record_input(self.io.clock.now(), &input);
                 self.receive_held();
             }
             Mail::MemberRequest(request) => self.receive_member_request(request),
             Mail::StrangerRequest(request) => {
+                let request = InboundRequest { addresses: None, ..request };
                 self.receive_request(self.group_of(&request), request);
                 self.log_refusals();
             }
@@ -250,7 +285,8 @@ impl Driver {
 
     /// A group that is not here is refused, with a reason, by one that is.
     fn group_of(&self, inbound: &InboundRequest) -> usize {
-        self.by_name.get(&inbound.request.from.group).copied().unwrap_or(0)
+        let named = self.by_name.get(&inbound.request.from.group).copied();
+        named.or_else(|| self.groups.iter().position(Option::is_some)).unwrap_or(0)
     }
 
     fn receive_member_request(&mut self, inbound: InboundRequest) {
@@ -273,8 +309,13 @@ impl Driver {
     }
 
     fn receive_request(&mut self, at: usize, inbound: InboundRequest) {
-        let InboundRequest { request, context, peer, reply } = inbound;
+        let InboundRequest { request, context, peer, addresses, reply } = inbound;
         self.with_group(at, |group| {
+            if let Some(told) = &addresses
+                && is_of_this_cluster(&group.group.node, &request.from)
+            {
+                group.io.hear_addresses(&request.from.node, told);
+            }
             let (group_index, is_traced) = (group.group.index, context.is_valid());
             let call = group.io.open_request(OpenRequest { group: group_index, reply, is_traced });
             group.receive(Input::Request { call, request, context, peer })
@@ -291,6 +332,7 @@ impl Driver {
         let Some(group) = place else { return };
         if let Err(HasLeft) = happens(&mut GroupMut { group, io: &mut self.io }) {
             self.by_name.remove(&group.id);
+            self.io.inbox.admission().leave(&group.id);
             self.io.remove(at);
             *place = None;
             if self.groups.iter().any(Option::is_some)
@@ -326,12 +368,36 @@ impl Driver {
         let lists = |group: &Group| {
             let record = group.node.hard_state().record.as_ref();
             record.is_none_or(|record| record.member(node).is_some())
+                || group.node.changing_member() == Some(node)
         };
-        if !self.groups.iter().flatten().any(lists) && !self.io.calls.forget(node) {
+        if self.groups.iter().flatten().any(lists) {
+            return;
+        }
+        if self.io.addresses.forget(node) {
+            self.io.publish_addresses();
+        }
+        if !self.io.calls.forget(node) {
             let node = node.clone();
             self.io.observers.log(move || {
                 tracing::error!(target: "hustings::driver", %node, "the transport panicked when it was to forget a node");
             });
+        }
+    }
+
+    /// While a group has no record, finds out which members it would get.
+    fn review_bootstrap(&mut self) {
+        let bootstrap = &mut self.io.bootstrap;
+        if !bootstrap.is_open || !bootstrap.is_stale {
+            return;
+        }
+        bootstrap.review(self.groups.iter().flatten());
+        if !bootstrap.is_open
+            && let Some(group) = self.groups.iter().flatten().next()
+        {
+            // They were asked before the bootstrap, and may not exist.
+            let mut unlisted = self.io.addresses.all();
+            unlisted.retain(|node, _| !group.node.config().members.contains(node));
+            unlisted.keys().for_each(|node| self.forget(node));
         }
     }
 
@@ -407,6 +473,13 @@ impl Driver {
         writer.finish().await;
         observers.finish().await;
     }
+}
+
+/// Whether the sender is a member by this node's record, and knows the cluster's hash.
+fn is_of_this_cluster(node: &Node, from: &Identity) -> bool {
+    let (me, record) = (node.identity(), node.hard_state().record.as_ref());
+    (&from.cluster, &from.group, from.cluster_hash) == (&me.cluster, &me.group, me.cluster_hash)
+        && record.is_some_and(|record| record.member(&from.node).is_some())
 }
 
 /// Stops the transport in a task of its own, since it may be a user's, and may panic.

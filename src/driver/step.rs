@@ -2,6 +2,7 @@
 
 mod commands;
 mod duties;
+mod membership;
 
 use super::advertisement::Advertisement;
 use super::group::Group;
@@ -70,6 +71,7 @@ impl GroupMut<'_> {
             group.advertisement.record_reply(reply);
         }
         let said = Advertisement::said(&input);
+        group.update_consent(now, &io.bootstrap);
         // A command that waited during a pause asks for its tick before the pause is noticed.
         if !(matches!(input, Input::Tick) && group.is_listening(now)) {
             group.node.step(now, input, &mut io.out);
@@ -84,6 +86,8 @@ impl GroupMut<'_> {
         // E5: before anything leaves from which others could learn that this node leads no more.
         self.group.publish(&out.events);
         self.write(out.persist.take());
+        self.io.bootstrap.is_stale |=
+            !out.events.is_empty() || self.group.node.hard_state().record.is_none();
         self.publish_health(&out.events);
         self.io.observers.show_output(now, self.group, &out);
         self.group.diagnosis.record_output(now, &self.group.node, &out);
@@ -180,13 +184,16 @@ impl GroupMut<'_> {
 
     pub(super) fn list_members(&mut self) {
         let members = members(&self.group.node).map(|(name, _)| name);
-        self.io.inbox.admission().list(&self.group.id, members);
+        if self.io.inbox.admission().list(&self.group.id, members) {
+            self.io.addresses.hear_again();
+            self.io.tell_addresses();
+        }
     }
 
     /// Has the loop come back when this group has something to do next.
     fn schedule(&mut self, now: Time) {
         let GroupMut { group, io } = self;
-        let deadline = group.deadline(now);
+        let deadline = group.deadline(now).min(io.bootstrap.deadline(now, &group.node));
         // Caught up: the next lateness is another pause.
         group.pause_told &= deadline <= now;
         let before = io.deadlines.get(group.index);

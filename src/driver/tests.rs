@@ -44,6 +44,7 @@ async fn start(
         propagator: None,
         advertised: None,
         addresses: std::collections::BTreeMap::new(),
+        rule: None,
         drain_limit: Duration::from_secs(1),
         sample_every: 100,
         clock: crate::clock::Clock::default(),

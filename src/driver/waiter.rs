@@ -68,6 +68,12 @@ pub(super) enum Waiter {
         node: NodeId,
         caller: Caller<Result<(), MembershipError>>,
     },
+    /// A new address of a member waits for a record that is committed after it.
+    Move {
+        lease: Arc<LeaseCell>,
+        index: Option<u64>,
+        caller: Caller<Result<(), MembershipError>>,
+    },
     Proclaim {
         lease: Arc<LeaseCell>,
         /// The record that carries the value, once it was appended.
@@ -89,7 +95,7 @@ impl Waiter {
             Waiter::Verify { caller, .. } => caller.is_gone(),
             Waiter::Resign { caller, .. } => caller.is_gone(),
             Waiter::Transfer { caller, .. } => caller.is_gone(),
-            Waiter::Change { caller, .. } => caller.is_gone(),
+            Waiter::Change { caller, .. } | Waiter::Move { caller, .. } => caller.is_gone(),
             Waiter::Proclaim { caller, .. } => caller.is_gone(),
         }
     }
@@ -110,6 +116,13 @@ impl Waiter {
             }
             Waiter::Change { lease, change, node, caller } => {
                 caller.answer_if_decided(changed(group, lease.as_ref(), (*change, node), events))
+            }
+            Waiter::Move { lease, index, caller } => {
+                *index = index.or_else(|| proclaimed_at(events));
+                let ended = |_| MembershipError::LeadershipEnded;
+                caller.answer_if_decided(
+                    proclaimed(group, lease, *index).map(|done| done.map_err(ended)),
+                )
             }
             Waiter::Proclaim { lease, index, caller } => {
                 *index = index.or_else(|| proclaimed_at(events));
@@ -178,6 +191,9 @@ fn changed(
     });
     match ended {
         Some(ChangeOutcome::Completed) => Some(Ok(())),
+        Some(ChangeOutcome::TimedOut) if wanted == Change::Remove => {
+            Some(Err(MembershipError::Refused(MembershipRefused::WouldLoseQuorum)))
+        }
         Some(ChangeOutcome::TimedOut) => {
             Some(Err(MembershipError::TimedOut(group.diagnosis.state_of(about))))
         }

@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::mailbox::{Mail, MailSender};
 use super::watchdog::{self, Watched};
@@ -93,8 +93,15 @@ impl Drop for Ticket {
 #[derive(Debug)]
 pub(super) struct Writer {
     jobs: mpsc::UnboundedSender<Queued>,
+    wake: Arc<Notify>,
     ended: oneshot::Receiver<()>,
     clock: Clock,
+}
+
+/// The thread's end of a [`Writer`].
+struct Queue {
+    waiting: mpsc::UnboundedReceiver<Queued>,
+    wake: Arc<Notify>,
 }
 
 impl Writer {
@@ -105,7 +112,9 @@ impl Writer {
         mail: MailSender,
         clock: Clock,
     ) -> Result<(Writer, Vec<HardState>), StorageError> {
-        let (jobs, queue) = mpsc::unbounded_channel();
+        let (jobs, waiting) = mpsc::unbounded_channel();
+        let wake = Arc::new(Notify::new());
+        let queue = Queue { waiting, wake: wake.clone() };
         let (recovered, states) = oneshot::channel();
         let (end, ended) = oneshot::channel();
         let on = clock.clone();
@@ -121,7 +130,7 @@ impl Writer {
         let states = states
             .await
             .map_err(|_| StorageError::Other("the storage panicked in recovery".into()))??;
-        Ok((Writer { jobs, ended, clock }, states))
+        Ok((Writer { jobs, wake, ended, clock }, states))
     }
 
     /// Queues a state. The answer comes as [`Input::Persisted`] or [`Input::PersistFailed`].
@@ -130,6 +139,11 @@ impl Writer {
         let ticket = Ticket { group, write, mail: mail.clone(), answered: false };
         // A job that cannot be queued is dropped, and its ticket answers.
         let _ = self.jobs.send(Queued { id, state, afresh, ticket });
+    }
+
+    /// Has [`Storage::verify`] called as soon as nothing waits to be written.
+    pub(super) fn verify_now(&self) {
+        self.wake.notify_one();
     }
 
     /// Waits until the queue is empty and the storage released, at most for [`FINISH_MAX`]. Returns
@@ -153,7 +167,7 @@ async fn serve(
     mut storage: Box<dyn Storage>,
     configs: &[Config],
     recovered: oneshot::Sender<Result<Vec<HardState>, StorageError>>,
-    mut queue: mpsc::UnboundedReceiver<Queued>,
+    mut queue: Queue,
     mail: &MailSender,
     clock: &Clock,
 ) {
@@ -170,7 +184,7 @@ async fn serve(
     let mut waiting = next(&mut *storage, &mut queue, &newest, mail, clock).await;
     let mut unsettled = 0;
     while let Some(first) = waiting {
-        let others = std::iter::from_fn(|| queue.try_recv().ok());
+        let others = std::iter::from_fn(|| queue.waiting.try_recv().ok());
         let begun = clock.now();
         let saved = save(&mut *storage, std::iter::once(first).chain(others), clock).await;
         let took = clock.now().since(begun);
@@ -180,10 +194,10 @@ async fn serve(
             clock.timeout_on_thread(GATHERING.saturating_sub(took), pending::<()>()).await;
         }
         unsettled += 1;
-        waiting = queue.try_recv().ok();
+        waiting = queue.waiting.try_recv().ok();
         if waiting.is_none() {
             let delay = took.max(COPY_DELAY_MIN);
-            waiting = clock.timeout_on_thread(delay, queue.recv()).await.flatten();
+            waiting = clock.timeout_on_thread(delay, queue.waiting.recv()).await.flatten();
         }
         if waiting.is_none() || unsettled >= UNSETTLED_MAX {
             newest.check(|| storage.settle(), SETTLE, mail, clock).await;
@@ -200,13 +214,20 @@ async fn serve(
 /// Waits for something to write, and verifies the storage meanwhile.
 async fn next(
     storage: &mut dyn Storage,
-    queue: &mut mpsc::UnboundedReceiver<Queued>,
+    queue: &mut Queue,
     newest: &Newest,
     mail: &MailSender,
     clock: &Clock,
 ) -> Option<Queued> {
     loop {
-        match clock.timeout_on_thread(IDLE_MAX, queue.recv()).await {
+        let job = async {
+            tokio::select! {
+                biased;
+                () = queue.wake.notified(), if queue.waiting.is_empty() => None,
+                waiting = queue.waiting.recv() => Some(waiting),
+            }
+        };
+        match clock.timeout_on_thread(IDLE_MAX, job).await.flatten() {
             Some(waiting) => return waiting,
             None => newest.check(|| storage.verify(), VERIFY, mail, clock).await,
         }

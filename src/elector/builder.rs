@@ -575,7 +575,7 @@ impl ElectorBuilder {
         }
         let recent = Recent::new(self.explained);
         self.observers.insert(0, Box::new(recent.clone()));
-        let addresses = self.addresses();
+        let (addresses, rule) = (self.addresses(), self.rule());
         let names: Vec<GroupId> = configs.iter().map(|config| config.group.clone()).collect();
         let clock = self.clock.clone();
         let setup = Setup {
@@ -586,6 +586,7 @@ impl ElectorBuilder {
             propagator: self.propagator,
             advertised: advertised.map(Into::into),
             addresses,
+            rule,
             drain_limit: self.drain_limit,
             clock: self.clock,
             on_current_runtime: self.on_current_runtime,
@@ -669,8 +670,7 @@ impl ElectorBuilder {
             // campaigns.
             backoff_max: config.timing.election_timeout_min * 2 / 5,
         };
-        let rule = self.statefulset.as_ref().map(StatefulSet::rule).or(self.admitted.clone());
-        Ok(Arc::new(GrpcTransport::on(self.net.clone(), grpc).with_rule(rule)))
+        Ok(Arc::new(GrpcTransport::on(self.net.clone(), grpc).with_rule(self.rule())))
     }
 
     #[cfg(feature = "grpc")]

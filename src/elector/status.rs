@@ -1,11 +1,11 @@
-//! What this member tells whoever asks, and what operators may have it do.
+//! What this member tells whoever asks.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::sync::Mutex;
 
-use super::{Elector, MemberState, Shared};
+use super::{ConditionKind, Elector, MemberState, Shared, orders};
 use crate::observer::explain::ElectionSummary;
 use crate::observer::{Condition, DiskState};
 use crate::status::{ConditionStatus, ElectionStatus, MemberStatus, Order, Status};
@@ -29,7 +29,7 @@ impl Elector {
         let known = clock.timeout(PATIENCE, self.collective_state()).await.flatten();
         let (view, readiness, now) = (self.view(), self.readiness(), clock.now());
         let since = |at: Time| millis(now.since(at));
-        let elections = recent.elections(group);
+        let (elections, conditions) = (recent.elections(group), self.conditions());
         Status {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster: handle.gauges.who().cluster.clone(),
@@ -48,38 +48,17 @@ impl Elector {
             unready: readiness.message.map(str::to_owned),
             working: readiness.working.to_owned(),
             members: known.iter().flat_map(|known| &known.members).map(member).collect(),
-            conditions: self.conditions().iter().map(|found| condition(found, now)).collect(),
+            other_clusters: other_clusters(&conditions),
+            conditions: conditions.iter().map(|found| condition(found, now)).collect(),
             elections: elections.iter().map(|election| election_status(election, now)).collect(),
         }
     }
+}
 
-    /// Carries out what an operator wants. Says what has come of it.
-    async fn carry_out(&self, order: Order) -> Result<String, String> {
-        match order {
-            Order::Transfer { to } => {
-                let done = self.transfer_to(to).await.map_err(|error| error.to_string())?;
-                Ok(format!("{} leads", done.to))
-            }
-            Order::Resign => {
-                self.resign().await.map_err(|error| error.to_string())?;
-                Ok(format!("{} has resigned", self.shared.handle.node))
-            }
-            Order::Campaign => {
-                self.campaign_now().map_err(|error| error.to_string())?;
-                Ok(format!("{} campaigns", self.shared.handle.node))
-            }
-            Order::AddMember { node, address } => {
-                let added = self.add_member(node.clone(), address).await;
-                added.map_err(|error| error.to_string())?;
-                Ok(format!("{node} votes"))
-            }
-            Order::RemoveMember { node } => {
-                let removed = self.remove_member(node.clone()).await;
-                removed.map_err(|error| error.to_string())?;
-                Ok(format!("{node} is no member any more"))
-            }
-        }
-    }
+fn other_clusters(conditions: &[Condition]) -> Vec<String> {
+    let apart = conditions.iter().filter(|found| found.kind == ConditionKind::OtherBootstrap);
+    let peers = apart.flat_map(|found| &found.peers);
+    peers.filter_map(|peer| peer.address.as_deref().map(str::to_owned)).collect()
 }
 
 fn millis(duration: Duration) -> u64 {
@@ -148,13 +127,27 @@ impl Desk {
     }
 
     fn served(&self, group: Option<&str>) -> Option<&Served> {
-        self.groups.iter().find(|served| group.is_none_or(|name| served.group.as_str() == name))
+        match group {
+            Some(name) => self.groups.iter().find(|served| served.group.as_str() == name),
+            None => {
+                self.groups.iter().find(|served| served.running().is_some()).or(self.groups.first())
+            }
+        }
+    }
+
+    /// The groups that have not left.
+    fn running(&self) -> Vec<Elector> {
+        self.groups.iter().filter_map(Served::running).collect()
     }
 }
 
 impl Served {
     fn elector(&self) -> Option<Elector> {
         self.shared.upgrade().map(|shared| Elector { shared })
+    }
+
+    fn running(&self) -> Option<Elector> {
+        self.elector().filter(|elector| !elector.shared.handle.ended.is_cancelled())
     }
 }
 
@@ -178,7 +171,10 @@ impl Reception for Desk {
                 return Some(answer.text.clone());
             }
             let mut status = elector.status().await;
-            status.groups = self.groups.iter().map(|served| served.group.clone()).collect();
+            let is_here =
+                |other: &&Served| other.group == served.group || other.running().is_some();
+            status.groups =
+                self.groups.iter().filter(is_here).map(|other| other.group.clone()).collect();
             let text: Arc<str> = status.to_json().into();
             let at = elector.shared.clock.now();
             let (leader, term) = (view.leader, view.term);
@@ -194,7 +190,7 @@ impl Reception for Desk {
     ) -> Boxed<'_, Option<Result<String, String>>> {
         Box::pin(async move {
             let elector = self.served(group.as_deref())?.elector()?;
-            Some(elector.carry_out(order).await)
+            Some(orders::carry_out(&elector, group.is_some(), &self.running(), order).await)
         })
     }
 }

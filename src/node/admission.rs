@@ -64,6 +64,13 @@ impl Node {
         }
         let unverified = match self.claims.check(common, request) {
             Ok(()) => None,
+            // Without a record this node cannot tell a member of a cluster that it was removed.
+            Err(Doubt::Stranger)
+                if common.hard.cluster_hash != from.cluster_hash
+                    && common.hard.record.is_none() =>
+            {
+                return Err((Reason::Unverified, Some(Alarm::UnknownNode)));
+            }
             Err(Doubt::Stranger) => return Err((Reason::NotAMember, Some(Alarm::UnknownNode))),
             Err(Doubt::Unverified(claim)) => Some(claim),
         };

@@ -3,10 +3,14 @@
 //! A node without a record asks everybody on its list what they hold. Either it learns the record
 //! of a cluster that exists, or it hears from every member that it has none either: then each of
 //! them forms the same first record from their disks.
+//!
+//! The list may be outdated, and nodes that are not on it may hold a record. Only the driver can find
+//! those, so that it decides when a node consents to a bootstrap.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::Node;
 use super::common::Common;
 use crate::event::{Alarm, EventKind, PersistCause};
 use crate::message::{Identity, Reason, Reply, ReplyBody, RequestBody, RequestId, Verdict};
@@ -16,9 +20,25 @@ use crate::types::{ClusterHash, DiskId, NodeId, Term, Time};
 /// How many rounds back an answer may come from: two election timeouts.
 const ROUNDS: usize = 8;
 
+/// Whether a node without a record takes part in a bootstrap.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Consent {
+    /// It only asks for the record of a cluster that exists.
+    Withheld,
+    /// With the configured list, unless it only joins.
+    Given {
+        /// Nodes beyond the list may have joined a former cluster, whose leader may still count on
+        /// promises of lost disks.
+        keeps_quarantine: bool,
+    },
+    /// With these members instead of the list, also if it only joins.
+    With(Vec<NodeId>),
+}
+
 /// What a node without a record knows of the others on its list.
 #[derive(Debug)]
 pub(super) struct Bootstrap {
+    consent: Consent,
     /// Members that said lately that they hold no record either, and from which disk.
     blank: Vec<(NodeId, DiskId, Time)>,
     /// Members that were asked back since the last round: once, or two would ask each other for
@@ -36,6 +56,7 @@ pub(super) struct Bootstrap {
 impl Bootstrap {
     pub(super) fn new() -> Bootstrap {
         Bootstrap {
+            consent: Consent::Given { keeps_quarantine: false },
             blank: Vec::new(),
             asked_back: Vec::new(),
             next_round: Time::NEVER,
@@ -43,6 +64,14 @@ impl Bootstrap {
             rounds: [RequestId(0); ROUNDS],
             missing: Vec::new(),
         }
+    }
+
+    pub(super) fn held() -> Bootstrap {
+        Bootstrap { consent: Consent::Withheld, ..Bootstrap::new() }
+    }
+
+    pub(super) fn is_held(&self, common: &Common) -> bool {
+        self.consent == Consent::Withheld && common.hard.record.is_none()
     }
 
     pub(super) fn begin(&mut self, common: &mut Common) {
@@ -63,7 +92,7 @@ impl Bootstrap {
 
     pub(super) fn tick(&mut self, common: &mut Common) {
         if common.now >= self.deadline(common) {
-            if !common.config.join_existing {
+            if !common.config.join_existing && !self.is_held(common) {
                 self.announce_missing(common);
             }
             self.ask_everybody(common);
@@ -105,6 +134,12 @@ impl Bootstrap {
         common.hard.record.is_some() && reply.id < self.first_request
     }
 
+    /// Whether a member withheld the cluster's hash from this node before it had joined. That is no
+    /// sign of another cluster.
+    pub(super) fn is_outdated_refusal(&self, common: &Common, reply: &Reply) -> bool {
+        reply.from.cluster_hash == ClusterHash::WITHHELD && self.is_over_for(common, reply)
+    }
+
     /// A member answers what it holds.
     pub(super) fn receive_reply(&mut self, common: &mut Common, reply: &Reply) {
         if reply.id < self.first_request.max(self.rounds[0]) {
@@ -117,6 +152,14 @@ impl Bootstrap {
             // A1: a node with a leader learns nothing from others: the leader sends its record.
             ReplyBody::Vote { record: Some(record), .. } if common.leader.is_none() => {
                 self.learn_record(common, record, reply.term, &reply.from);
+            }
+            // It does not list this node, does not consent yet, or has not read the question.
+            _ if !matches!(
+                reply.verdict,
+                Verdict::Refused(Reason::Amnesiac | Reason::StorageError)
+            ) =>
+            {
+                self.blank.retain(|(node, ..)| *node != reply.from.node);
             }
             _ if may_form_cluster_with(common, &reply.from) => {
                 let from = &reply.from;
@@ -155,7 +198,7 @@ impl Bootstrap {
 
     /// Forms the first record once every member on the list has said that it holds none.
     fn form_cluster_if_all_are_blank(&mut self, common: &mut Common) {
-        if common.config.join_existing {
+        if common.config.join_existing || self.is_held(common) {
             return;
         }
         let lately = common.now.before(common.probe_interval() * 2);
@@ -193,7 +236,9 @@ impl Bootstrap {
         common.join_cluster(cluster_hash);
         if record.has_voter(&common.config.node, common.identity.disk) {
             common.hard.votes_above = Some(Term(0));
-            if !common.config.volatile {
+            if !common.config.volatile
+                && self.consent == (Consent::Given { keeps_quarantine: false })
+            {
                 // E3: there was no leader to whom a promise could be owed.
                 common.promises.clear_quarantine();
             }
@@ -210,6 +255,28 @@ impl Bootstrap {
         common.storage.changed(PersistCause::Bootstrap);
         common.emit(EventKind::Bootstrapped { cluster_hash, members });
         common.warn_if_not_voting();
+    }
+}
+
+impl Node {
+    /// Decides whether a node without a record takes part in a bootstrap. It acts on that at its next
+    /// tick, which is due at once.
+    pub(crate) fn set_consent(&mut self, now: Time, consent: Consent) {
+        if self.common.hard.record.is_some() || self.bootstrap.consent == consent {
+            return;
+        }
+        if let Consent::With(members) = &consent {
+            self.common.config.members.clone_from(members);
+            self.common.config.join_existing = false;
+        }
+        self.bootstrap.consent = consent;
+        self.bootstrap.blank.clear();
+        self.bootstrap.next_round = now;
+    }
+
+    /// Whether the core ignores this reply as a refusal from before it had joined.
+    pub(crate) fn is_outdated_refusal(&self, reply: &Reply) -> bool {
+        self.bootstrap.is_outdated_refusal(&self.common, reply)
     }
 }
 

@@ -337,5 +337,5 @@ fn promise(common: &mut Common, leader: &Instance, asked: Duration) -> Duration 
     let remembered = common.storage.promise_max().min(common.hard.promise_max);
     let length = asked.min(remembered).min(common.timing.promise_max);
     let given = common.promises.give(common.now, leader, common.hard.term, length);
-    if given { length } else { Duration::ZERO }
+    if given { common.promise_to_report(length) } else { Duration::ZERO }
 }

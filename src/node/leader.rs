@@ -362,6 +362,11 @@ impl Leader {
         self.send_heartbeats(common);
     }
 
+    /// The value that waits for the record in flight.
+    pub(super) fn queued_proposal(&self) -> Option<&Bytes> {
+        self.queued_proposal.as_ref()
+    }
+
     /// When the newest round of heartbeats was sent.
     pub(super) fn heartbeats_sent_at(&self) -> Time {
         self.rounds.newest().1

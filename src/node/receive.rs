@@ -42,6 +42,10 @@ impl Node {
             self.common.question_newer_start(&request.from.node, newer_start);
         }
         match request.body {
+            // The asker would take the usual answer for consent to bootstrap.
+            RequestBody::PreVote { last: None } if self.bootstrap.is_held(&self.common) => {
+                self.common.refuse(&open, Reason::Unverified);
+            }
             RequestBody::PreVote { last } => {
                 self.bootstrap.ask_back(&mut self.common, &request.from);
                 self.receive_pre_vote(&open, last);
@@ -164,6 +168,9 @@ impl Node {
         // S3: a reply to an earlier start of this node, or to no request at all, counts for
         // nothing.
         if !reply.to.is(&common.instance()) || reply.id >= common.next_request {
+            return;
+        }
+        if self.bootstrap.is_outdated_refusal(common, reply) {
             return;
         }
         if let Err(alarm) = common.admit_reply(reply) {

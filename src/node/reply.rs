@@ -85,7 +85,9 @@ impl Common {
     /// timing it could speak as if it were a member.
     fn identity_for(&self, request: &OpenRequest) -> Arc<Identity> {
         let own = &self.identity;
-        let knows_hash = request.from.cluster_hash == own.cluster_hash;
+        // A node without a record has no hash to hide, and must not look like another cluster.
+        let knows_hash =
+            request.from.cluster_hash == own.cluster_hash || own.cluster_hash == ClusterHash(0);
         let knows_timing = request.from.timing == own.timing;
         if request.from_member || (knows_hash && knows_timing) {
             return own.clone();

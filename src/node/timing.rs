@@ -28,6 +28,16 @@ impl Common {
         true
     }
 
+    /// The leader turns a promise into a lease with its own bound on drift. A node that knows a
+    /// larger bound reports a shorter promise, so that the lease is what that bound permits.
+    #[inline]
+    pub(super) fn promise_to_report(&self, given: Duration) -> Duration {
+        if self.drift_ppm <= self.timing.drift_ppm {
+            return given;
+        }
+        self.timing.outlasting(self.own_timing().lease_of(given)).min(given)
+    }
+
     /// What this node leads by.
     pub(super) fn own_timing(&self) -> Timing {
         Timing { drift_ppm: self.drift_ppm, ..self.config.timing.clone() }

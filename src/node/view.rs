@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::role::Role;
 use super::{MembershipRefused, Node, TransferRefused};
 use crate::config::{Config, Timing};
@@ -206,6 +208,17 @@ impl Node {
     /// Whether a change of the members is under way.
     #[must_use]
     pub(crate) fn is_changing_members(&self) -> bool {
-        self.leading().is_some_and(Leader::is_changing_members)
+        self.changing_member().is_some()
+    }
+
+    /// The node that is being added or removed.
+    pub(crate) fn changing_member(&self) -> Option<&NodeId> {
+        self.leading()?.changing_member()
+    }
+
+    /// The value that was proclaimed last, committed or not.
+    pub(crate) fn newest_proposal(&self) -> Option<&Bytes> {
+        let recorded = self.common.hard.record.as_ref().map(|record| &record.proclaimed);
+        self.leading()?.queued_proposal().or(recorded)
     }
 }

@@ -82,6 +82,8 @@ kinds! {
     AbsurdTerm "absurd_term" "messages with terms out of all proportion come",
     /// The terms are used up.
     TermExhausted "term_exhausted" "the terms are used up: the cluster must be bootstrapped anew",
+    /// This node has no state, and another node holds the record of a cluster with this name.
+    ClusterExists "cluster_exists" "this node has no state and does not bootstrap a cluster, because one exists",
 }
 
 impl ConditionKind {
@@ -197,6 +199,10 @@ pub enum PeerCause {
     AbsurdTerm,
     /// It answers, and refuses what it is asked.
     Refuses(Reason),
+    /// It runs, but not this group.
+    NoSuchGroup,
+    /// It holds the record of a cluster, and this node holds none.
+    HoldsRecord,
 }
 
 /// What is known of the timing of another member: its fingerprint, and the heartbeat interval where
@@ -239,6 +245,9 @@ impl fmt::Display for TimingSeen {
     }
 }
 
+/// The error of a call to a member that does not run the group.
+pub(crate) const NO_SUCH_GROUP: &str = "it does not run this group";
+
 impl PeerCause {
     /// What a failed call says.
     pub(crate) fn of(error: &CallError) -> PeerCause {
@@ -255,6 +264,7 @@ impl PeerCause {
             CallError::Unreachable(text) if says(text, &["does not resolve", "lookup address"]) => {
                 PeerCause::Unresolved
             }
+            CallError::Unreachable(text) if text == NO_SUCH_GROUP => PeerCause::NoSuchGroup,
             CallError::Unreachable(text) if says(text, &["no address of"]) => PeerCause::NoAddress,
             CallError::Unreachable(text)
                 if says(text, &["no route", "No route", "etwork is unreachable"]) =>
@@ -277,7 +287,8 @@ impl PeerCause {
         if who.node != *asked {
             return Some(PeerCause::AnsweredBy(who.node.clone()));
         }
-        (!same_founding(me, who)).then_some(PeerCause::OtherBootstrap)
+        // Each group has a hash of its own.
+        (who.group == me.group && !same_founding(me, who)).then_some(PeerCause::OtherBootstrap)
     }
 
     /// A stable name for programs.
@@ -305,6 +316,8 @@ impl PeerCause {
             PeerCause::NotListed => "not_listed",
             PeerCause::AbsurdTerm => "absurd_term",
             PeerCause::Refuses(reason) => reason.code(),
+            PeerCause::NoSuchGroup => "no_such_group",
+            PeerCause::HoldsRecord => "holds_record",
         }
     }
 }
@@ -353,6 +366,8 @@ impl fmt::Display for PeerCause {
             PeerCause::NotListed => f.write_str("calls here and is no member"),
             PeerCause::AbsurdTerm => f.write_str("names a term out of all proportion"),
             PeerCause::Refuses(reason) => write!(f, "answers: {}", reason.words()),
+            PeerCause::NoSuchGroup => f.write_str(NO_SUCH_GROUP),
+            PeerCause::HoldsRecord => f.write_str("holds its record"),
         }
     }
 }

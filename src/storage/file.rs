@@ -32,6 +32,12 @@
 //! milliseconds. Windows locks by refusing to share the lock file, and gives no way to sync a
 //! directory. Where there is neither, nothing is locked.
 //!
+//! # Addresses
+//!
+//! Once a member was added or moved, `addresses.json` holds the addresses that were given:
+//! `{"version": 1, "members": {NAME: {"address", "version", "supersedes"}}}`. It holds no votes. A
+//! member that has lost it learns them again from its peers.
+//!
 //! # Many groups
 //!
 //! A member with up to eight groups has a file `group-NAME.state` for each. Groups that are new in
@@ -59,6 +65,7 @@ use crate::types::{ClusterId, GroupId, NodeId};
 
 pub(crate) use self::directory::leads_to;
 
+mod addresses;
 mod directory;
 mod log;
 mod probe;
@@ -83,6 +90,7 @@ mod tests;
 #[derive(Debug)]
 pub struct FileStorage {
     store: Store<OsDirectory>,
+    path: PathBuf,
 }
 
 impl FileStorage {
@@ -104,7 +112,8 @@ impl FileStorage {
                 "the votes of this node are kept where the system deletes what is old: choose another directory"
             );
         }
-        Ok(FileStorage { store: Store::open(directory, cluster.clone(), node.clone())? })
+        let path = directory.path().to_owned();
+        Ok(FileStorage { store: Store::open(directory, cluster.clone(), node.clone())?, path })
     }
 }
 
@@ -130,5 +139,13 @@ impl Storage for FileStorage {
 
     fn start_over(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
         self.store.start_over(states)
+    }
+
+    fn load_addresses(&mut self) -> Result<Option<String>, StorageError> {
+        addresses::load(&self.path)
+    }
+
+    fn save_addresses(&mut self, text: &str) -> Result<(), StorageError> {
+        addresses::save(&self.path, text)
     }
 }

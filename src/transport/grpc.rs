@@ -60,7 +60,7 @@ pub use tls::Tls;
 
 /// The metadata key of the trace context.
 const TRACEPARENT: &str = "traceparent";
-/// The metadata key of the addresses of members that were added while this node ran.
+/// The metadata key of the addresses of members that were added or moved.
 const ADDED_PEERS: &str = "hustings-peers";
 
 /// Where this node listens and where its peers are.
@@ -231,5 +231,16 @@ impl Transport for GrpcTransport {
         if let Some(running) = self.running().as_ref() {
             running.peers.forget(node);
         }
+    }
+
+    async fn call_at(
+        &self,
+        address: &str,
+        request: Request,
+        deadline: Duration,
+    ) -> Option<Result<Reply, CallError>> {
+        let peers = self.running().as_ref()?.peers.clone();
+        let answer = tokio::time::timeout(deadline, peers.call_at(address, request)).await;
+        Some(answer.unwrap_or(Err(CallError::Timeout)))
     }
 }

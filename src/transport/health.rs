@@ -86,6 +86,10 @@ struct Said {
     lacks: BTreeMap<usize, Unready>,
     /// Groups whose work panicked, and was not started again.
     panicked: BTreeSet<usize>,
+    /// The groups that lack nothing.
+    ready: BTreeSet<usize>,
+    /// Groups that wait for a rollout. They do not count once another group is ready.
+    waived: BTreeSet<usize>,
     /// Whether any group has spoken: before that nothing is known.
     known: bool,
 }
@@ -97,6 +101,8 @@ impl Default for Condition {
                 health: Health::Serving,
                 lacks: BTreeMap::new(),
                 panicked: BTreeSet::new(),
+                ready: BTreeSet::new(),
+                waived: BTreeSet::new(),
                 known: false,
             }),
             due: AtomicU64::new(Time::NEVER.0),
@@ -138,15 +144,26 @@ impl Condition {
                 Some(what) => said.lacks.insert(group, what),
                 None => said.lacks.remove(&group),
             };
+            mark(&mut said.ready, group, what.is_none());
             before != what || !known
         });
     }
 
     /// Sets whether a panic has left a group without work.
     pub(crate) fn set_panicked(&self, group: usize, panicked: bool) {
-        self.said.send_if_modified(|said| match panicked {
-            true => said.panicked.insert(group),
-            false => said.panicked.remove(&group),
+        self.said.send_if_modified(|said| mark(&mut said.panicked, group, panicked));
+    }
+
+    /// Sets whether a group waits for a rollout, which in turn waits for this member to be ready.
+    pub(crate) fn waive(&self, group: usize, is_waived: bool) {
+        self.said.send_if_modified(|said| mark(&mut said.waived, group, is_waived));
+    }
+
+    /// A group has left, and counts no longer.
+    pub(crate) fn leave(&self, group: usize) {
+        self.said.send_modify(|said| {
+            said.lacks.remove(&group);
+            said.ready.remove(&group);
         });
     }
 
@@ -177,10 +194,17 @@ impl Condition {
                 let said = self.said.borrow();
                 let unknown = (!said.known).then_some(Unready::NoLeaderHeard);
                 let panicked = (!said.panicked.is_empty()).then_some(Unready::WorkPanicked);
-                said.lacks.values().min().copied().or(unknown).or(panicked)
+                let counts = |group: &usize| said.ready.is_empty() || !said.waived.contains(group);
+                let lacks = said.lacks.iter().filter(|(group, _)| counts(group));
+                lacks.map(|(_, lacks)| *lacks).min().or(unknown).or(panicked)
             }
         }
     }
+}
+
+/// Returns whether the set has changed.
+fn mark(set: &mut BTreeSet<usize>, group: usize, is_in: bool) -> bool {
+    if is_in { set.insert(group) } else { set.remove(&group) }
 }
 
 /// Watches the [`Health`] of a member.

@@ -5,8 +5,9 @@
 //! member's part of the lane: at most [`OF_ONE_MAX`] requests under one name may wait.
 
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
+use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use super::{Condition, HandleError, HealthWatch, Reception};
@@ -45,6 +46,8 @@ pub struct Inbox {
     admission: Arc<Admission>,
     condition: Arc<Condition>,
     desk: Arc<Desk>,
+    /// The addresses that this member's requests carry.
+    addresses: Arc<Mutex<Bytes>>,
 }
 
 /// Where outsiders ask, once somebody answers there.
@@ -65,6 +68,8 @@ pub(crate) struct InboundRequest {
     pub(crate) context: TraceContext,
     /// The sender, if the transport has authenticated it.
     pub(crate) peer: Option<NodeId>,
+    /// The addresses that the request carried.
+    pub(crate) addresses: Option<Arc<str>>,
     pub(crate) reply: Responder,
 }
 
@@ -86,8 +91,8 @@ impl Inbox {
         let condition = Arc::new(Condition::with_clock(clock));
         let arrivals =
             Arrivals { members: from_members, strangers: from_strangers, connections: changes };
-        let desk = Arc::default();
-        (Inbox { members, strangers, connections, admission, condition, desk }, arrivals)
+        let (desk, addresses) = (Arc::default(), Arc::default());
+        (Inbox { members, strangers, connections, admission, condition, desk, addresses }, arrivals)
     }
 
     /// An inbox without a driver. Members and strangers share a lane.
@@ -102,6 +107,7 @@ impl Inbox {
             admission: Arc::default(),
             condition: Arc::default(),
             desk: Arc::default(),
+            addresses: Arc::default(),
         };
         (inbox, arrived, changes)
     }
@@ -160,9 +166,32 @@ impl Inbox {
         context: TraceContext,
         peer: Option<NodeId>,
     ) -> Result<Reply, HandleError> {
+        self.handle_with(request, context, peer, None).await
+    }
+
+    /// The same for a request that carries addresses.
+    pub(super) async fn handle_with(
+        &self,
+        request: Request,
+        context: TraceContext,
+        peer: Option<NodeId>,
+        addresses: Option<Arc<str>>,
+    ) -> Result<Reply, HandleError> {
         let (reply, answer) = Responder::alone();
-        self.enqueue(request, context, peer, reply);
+        self.enqueue(request, context, peer, addresses, reply);
         answer.await
+    }
+
+    /// Sets the addresses that this member's requests carry.
+    pub(crate) fn tell_addresses(&self, text: String) {
+        *self.addresses.lock().unwrap_or_else(PoisonError::into_inner) = text.into();
+    }
+
+    /// Those addresses, if there are any.
+    #[cfg(feature = "grpc")]
+    pub(super) fn addresses(&self) -> Option<Bytes> {
+        let text = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
+        (!text.is_empty()).then(|| text.clone())
     }
 
     /// Hands over a request, and waits for nothing.
@@ -171,6 +200,7 @@ impl Inbox {
         request: Request,
         context: TraceContext,
         peer: Option<NodeId>,
+        addresses: Option<Arc<str>>,
         reply: Responder,
     ) {
         let lane = self.admission.lane(&request, peer.as_ref());
@@ -181,13 +211,16 @@ impl Inbox {
             },
             Lane::Unknown => &self.members,
             Lane::Stranger => &self.strangers,
+            Lane::NoSuchGroup(refusal) => return reply.send(Ok(Reply::clone(refusal))),
             Lane::Refused(refusal) => {
                 self.admission.driver_gauges().count_turned_away();
                 return reply.send(Ok(Reply::clone(refusal)));
             }
         };
         let error = match place.try_reserve() {
-            Ok(room) => return room.send(InboundRequest { request, context, peer, reply }),
+            Ok(room) => {
+                return room.send(InboundRequest { request, context, peer, addresses, reply });
+            }
             Err(mpsc::error::TrySendError::Full(())) => self.turn_away(HandleError::Overloaded),
             Err(mpsc::error::TrySendError::Closed(())) => HandleError::Stopped,
         };

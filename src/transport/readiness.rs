@@ -25,6 +25,9 @@ macro_rules! unready {
         ///
         /// Once heard and once reached is enough: a member that loses its leader stays ready, since
         /// to take it out of service, or to stop a rollout for good, would cure nothing.
+        ///
+        /// A member with several groups is ready when all of them are. A group that a rollout is
+        /// adding does not count until it has been ready once, since it needs the rest of the rollout.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
         #[serde(rename_all = "snake_case")]
         #[non_exhaustive]

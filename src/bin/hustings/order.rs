@@ -1,12 +1,16 @@
 //! What operators have members do.
 
+mod groups;
+
 use std::io::{self, Write};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use hustings::NodeId;
-use hustings::status::Order;
-use hustings::transport::grpc::{Security, status};
+use hustings::message::CallError;
+use hustings::status::{Order, Status};
+use hustings::transport::grpc::Security;
+use hustings::transport::grpc::status::{self, OrderError};
 use hustings::types::GroupId;
 
 use super::Verdict;
@@ -36,10 +40,13 @@ pub(crate) enum Command {
         #[command(flatten)]
         to: Target,
     },
-    /// Add a member, which runs with `join_existing` or soon will.
+    /// Add a member, which runs with `join_existing` or soon will; or change a member's address.
     AddMember {
         #[command(flatten)]
         to: Target,
+        /// Add it to every group that the member at ADDRESS runs.
+        #[arg(long, conflicts_with = "group")]
+        all_groups: bool,
         /// Its name.
         node: NodeId,
         /// Where the members reach it: host:port.
@@ -49,6 +56,10 @@ pub(crate) enum Command {
     RemoveMember {
         #[command(flatten)]
         to: Target,
+        /// Remove it from every group that the member at ADDRESS runs. Where it leads, it hands over
+        /// first.
+        #[arg(long, conflicts_with = "group")]
+        all_groups: bool,
         /// Its name.
         node: NodeId,
     },
@@ -67,18 +78,27 @@ pub(crate) struct Target {
 }
 
 pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> {
-    let (Target { address, group, reach }, order) = match command {
-        Command::Transfer { to, to_member } => (to, Order::Transfer { to: to_member }),
-        Command::Resign { to } => (to, Order::Resign),
-        Command::Campaign { to } => (to, Order::Campaign),
-        Command::AddMember { to, node, at } => (to, Order::AddMember { node, address: at }),
-        Command::RemoveMember { to, node } => (to, Order::RemoveMember { node }),
+    let (Target { address, group, reach }, order, all_groups) = match command {
+        Command::Transfer { to, to_member } => (to, Order::Transfer { to: to_member }, false),
+        Command::Resign { to } => (to, Order::Resign, false),
+        Command::Campaign { to } => (to, Order::Campaign, false),
+        Command::AddMember { to, all_groups, node, at } => {
+            (to, Order::AddMember { node, address: at }, all_groups)
+        }
+        Command::RemoveMember { to, all_groups, node } => {
+            (to, Order::RemoveMember { node }, all_groups)
+        }
     };
     let security = match reach.security() {
         Ok(security) => security,
         Err(reason) => return super::unusable(out, &reason),
     };
-    match give(&order, &address, group.as_ref(), &security, reach.limit()).await {
+    let via = Via { address: &address, security: &security, limit: reach.limit() };
+    let done = match all_groups {
+        true => groups::change_all(&via, &order, out).await?,
+        false => via.give(&order, group.as_ref()).await.map_err(|failure| failure.to_string()),
+    };
+    match done {
         Ok(done) => {
             writeln!(out, "{done}")?;
             Ok(Verdict::Held)
@@ -91,42 +111,81 @@ pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Ver
     }
 }
 
-/// Has it carried out by the member at that address, or by the leader that this one knows. Returns
-/// what was done.
-///
-/// # Errors
-/// Why it was not.
-pub(crate) async fn give(
-    order: &Order,
-    address: &str,
-    group: Option<&GroupId>,
-    security: &Security,
-    limit: Duration,
-) -> Result<String, String> {
-    let address = match order.is_for_leader() {
-        true => leader(address, group, security, limit).await?,
-        false => address.to_owned(),
-    };
-    let done = status::order(&address, group, security, order, limit + WORK_MAX).await;
-    done.map_err(|error| format!("{address}: {error}"))
+/// The member through which orders are given.
+pub(crate) struct Via<'a> {
+    pub(crate) address: &'a str,
+    pub(crate) security: &'a Security,
+    pub(crate) limit: Duration,
 }
 
-/// The address of the leader, as the member at `address` knows it.
-async fn leader(
-    address: &str,
-    group: Option<&GroupId>,
-    security: &Security,
-    limit: Duration,
-) -> Result<String, String> {
-    let asked = status::ask(address, group, security, limit).await;
-    let status = asked.map_err(|error| format!("{address}: {error}"))?;
-    let Some(leader) = &status.leader else {
-        return Err(format!("{} knows no leader: nobody could carry that out", status.node));
-    };
-    if *leader == status.node {
-        return Ok(address.to_owned());
+/// Why an order was not carried out, or may not have been.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Failure {
+    /// It was not sent.
+    #[error("{0}")]
+    NotSent(String),
+    #[error("{address}: {reason}")]
+    Refused { address: String, reason: String },
+    #[error(
+        "{address}: {error}. The outcome is unknown: see `hustings status` before you repeat it"
+    )]
+    Unanswered { address: String, error: CallError },
+}
+
+impl Via<'_> {
+    /// Has it carried out by this member, or by the leader that it knows. Returns what was done.
+    ///
+    /// # Errors
+    /// Why it was not.
+    pub(crate) async fn give(
+        &self,
+        order: &Order,
+        group: Option<&GroupId>,
+    ) -> Result<String, Failure> {
+        if !order.is_for_leader() {
+            return self.send(self.address, order, group).await;
+        }
+        let status = self.ask(group).await?;
+        // Named, since the leader may start its groups in another order.
+        self.send(&self.leader(&status)?, order, Some(&status.group)).await
     }
-    let known = status.member(leader).and_then(|member| member.address.clone());
-    known
-        .ok_or_else(|| format!("{} does not know the address of the leader, {leader}", status.node))
+
+    async fn ask(&self, group: Option<&GroupId>) -> Result<Status, Failure> {
+        let asked = status::ask(self.address, group, self.security, self.limit).await;
+        asked.map_err(|error| Failure::NotSent(format!("{}: {error}", self.address)))
+    }
+
+    async fn send(
+        &self,
+        address: &str,
+        order: &Order,
+        group: Option<&GroupId>,
+    ) -> Result<String, Failure> {
+        let done = status::order(address, group, self.security, order, self.limit + WORK_MAX).await;
+        let address = address.to_owned();
+        done.map_err(|error| match error {
+            OrderError::Call(error @ (CallError::Refused | CallError::Tls(_))) => {
+                Failure::NotSent(format!("{address}: {error}"))
+            }
+            OrderError::Call(error) => Failure::Unanswered { address, error },
+            refused => Failure::Refused { address, reason: refused.to_string() },
+        })
+    }
+
+    /// The address of the leader, by that status of this member.
+    fn leader(&self, status: &Status) -> Result<String, Failure> {
+        let me = &status.node;
+        let Some(leader) = &status.leader else {
+            return Err(Failure::NotSent(format!(
+                "{me} knows no leader: nobody could carry that out"
+            )));
+        };
+        if leader == me {
+            return Ok(self.address.to_owned());
+        }
+        let known = status.member(leader).and_then(|member| member.address.clone());
+        known.ok_or_else(|| {
+            Failure::NotSent(format!("{me} does not know the address of the leader, {leader}"))
+        })
+    }
 }

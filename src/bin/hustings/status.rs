@@ -126,6 +126,9 @@ pub(crate) fn last_change(group: &Group) -> Option<String> {
 }
 
 pub(crate) fn headline(group: &Group) -> String {
+    if let Some(several) = several_leaders(group) {
+        return several;
+    }
     let Some((leader, term)) = group.leader() else { return "nobody leads".to_owned() };
     let mut line = format!("{leader} leads term {term}");
     match group.answers.get(leader) {
@@ -143,6 +146,14 @@ pub(crate) fn headline(group: &Group) -> String {
     }
     let advertised = group.witness().and_then(|status| status.advertised.as_deref());
     line + &advertised.map(|text| format!(", at {text}")).unwrap_or_default()
+}
+
+/// `3 leaders: a (term 7), b (term 9), c (term 12)`, if more than one member says that it leads.
+fn several_leaders(group: &Group) -> Option<String> {
+    let leaders = group.leaders();
+    let each = leaders.iter().map(|status| format!("{} (term {})", status.node, status.term));
+    let each = each.collect::<Vec<_>>().join(", ");
+    (leaders.len() > 1).then(|| format!("{} leaders: {each}", leaders.len()))
 }
 
 const HEADER: [&str; 7] = ["member", "address", "role", "term", "ready", "disk", "says"];
@@ -192,10 +203,17 @@ fn table(rows: &[[String; 7]], out: &mut dyn Write) -> io::Result<()> {
 /// What is wrong, each with what to do.
 pub(crate) fn troubles(group: &Group) -> Vec<String> {
     let mut troubles = Vec::new();
-    let leader = group.leader();
+    let (leader, several) = (group.leader(), several_leaders(group));
+    if let Some(several) = &several {
+        troubles.push(format!(
+            "{several}\n  If leadership changed while they were asked, this is gone when you ask again. Otherwise these are separate \
+             clusters with one name: keep the one with the highest term; stop the others, empty their disks, and add them again."
+        ));
+    }
     for status in group.answers.values() {
         let node = &status.node;
-        if leader.is_some() && status.leader.as_ref().map(|named| (named, status.term)) != leader {
+        let follows_another = status.leader.as_ref().map(|named| (named, status.term)) != leader;
+        if leader.is_some() && several.is_none() && follows_another {
             troubles.push(format!("{node} {}", follows(status)));
         }
         if let Some(reason) = &status.unready {
@@ -271,6 +289,7 @@ pub(crate) fn facts(survey: &Survey) -> Facts {
     let mut facts = Facts::new();
     for (name, group) in &survey.groups {
         let leads = group.leader().map(|(leader, term)| format!("{leader} leads term {term}"));
+        let leads = several_leaders(group).or(leads);
         facts.insert(name.clone(), leads.unwrap_or_else(|| "nobody leads".to_owned()));
         for (node, status) in &group.answers {
             let ready = if status.ready { "ready" } else { "not ready" };

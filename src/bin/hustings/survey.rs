@@ -95,6 +95,8 @@ pub(crate) async fn survey(addresses: &[String], security: &Security, limit: Dur
                     let question = (member.address.clone()?, Some(status.group.clone()));
                     Some((question, Some((group.clone(), member.node.clone()))))
                 }));
+                let apart = status.other_clusters.iter().cloned();
+                next.extend(apart.map(|address| ((address, Some(status.group.clone())), None)));
                 let others = status.groups.iter().filter(|other| **other != status.group);
                 next.extend(others.map(|other| ((address.clone(), Some(other.clone())), None)));
                 let answers = &mut survey.groups.entry(group).or_default().answers;
@@ -126,6 +128,14 @@ impl Group {
         let named =
             self.answers.values().filter_map(|status| Some((status.leader.as_ref()?, status.term)));
         named.max_by_key(|(_, term)| *term)
+    }
+
+    /// Those that say that they lead.
+    pub(crate) fn leaders(&self) -> Vec<&Status> {
+        self.answers
+            .values()
+            .filter(|status| status.leader.as_ref() == Some(&status.node))
+            .collect()
     }
 
     /// What the leader says, if it answers; otherwise what somebody says who knows it.

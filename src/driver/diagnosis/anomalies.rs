@@ -113,6 +113,13 @@ impl Anomalies {
         self.seen.iter().filter(move |anomaly| anomaly.kind == kind)
     }
 
+    /// The members have changed. What these nodes sent before they were members is over.
+    pub(super) fn admit(&mut self, is_member: impl Fn(&NodeId) -> bool) {
+        let ends =
+            |kind| matches!(kind, ConditionKind::UnknownNode | ConditionKind::OtherBootstrap);
+        self.seen.retain(|anomaly| !(ends(anomaly.kind) && is_member(&anomaly.node)));
+    }
+
     /// Forgets what was seen too long ago.
     pub(super) fn expire(&mut self, now: Time) {
         self.seen.retain(|anomaly| now.since(anomaly.newest) < ANOMALY_LASTS);

@@ -13,7 +13,7 @@ use crate::types::{NodeId, Time};
 
 #[derive(Debug)]
 pub(super) struct Contacts {
-    /// Shared by all groups, until one adds a member.
+    /// Shared by all groups.
     addresses: Arc<BTreeMap<NodeId, Arc<str>>>,
     newest: ByNode<Contact>,
 }
@@ -51,10 +51,15 @@ impl Contacts {
         Contacts { addresses, newest: ByNode::new() }
     }
 
-    /// Sets the address of a member that was added. What was known belongs to the former address.
-    pub(super) fn set_address(&mut self, node: &NodeId, address: &str) {
-        Arc::make_mut(&mut self.addresses).insert(node.clone(), Arc::from(address));
-        self.newest.remove(node);
+    /// What was known of a node belongs to its former address.
+    pub(super) fn set_addresses(&mut self, addresses: &Arc<BTreeMap<NodeId, Arc<str>>>) {
+        let former = std::mem::replace(&mut self.addresses, addresses.clone());
+        self.newest.retain(|node| former.get(node) == addresses.get(node));
+    }
+
+    /// The nodes with a known address that are not on the list.
+    pub(super) fn unlisted<'a>(&'a self, node: &'a Node) -> impl Iterator<Item = &'a NodeId> {
+        self.addresses.keys().filter(|other| !node.config().members.contains(other))
     }
 
     /// Records the outcome of an attempt. Returns whether the node is new here, or has answered for

@@ -3,6 +3,7 @@
 use super::contacts::Contacts;
 use crate::event::Role;
 use crate::node::Node;
+use crate::observer::PeerCause;
 use crate::quorum::quorum;
 use crate::transport::Unready;
 use crate::types::{NodeId, Time};
@@ -14,6 +15,9 @@ pub(super) struct Readiness {
     /// A quorum was reached since the start.
     quorum_reached: bool,
     is_ready: bool,
+    /// The disk holds records of other groups, and held none of this one at the start.
+    pub(super) is_new: bool,
+    awaits_rollout: bool,
     /// When it asks next whom it reaches.
     probe_at: Time,
 }
@@ -43,6 +47,37 @@ impl Readiness {
         let lacks = self.lacks(node, is_disowned, other_timing && !self.leader_heard);
         self.is_ready = lacks.is_none();
         lacks
+    }
+
+    pub(super) fn awaits_rollout(&self) -> bool {
+        self.awaits_rollout
+    }
+
+    /// Finds out whether this group waits for members that do not run it yet. That lasts until it is
+    /// ready, so that the member does not turn unready while the group elects its first leader.
+    /// `exists`: another node has shown a record of it.
+    pub(super) fn update_rollout(
+        &mut self,
+        node: &Node,
+        contacts: &Contacts,
+        is_disowned: bool,
+        exists: bool,
+    ) {
+        let lacks_group = |name: &NodeId| contacts.cause_of(name) == PeerCause::NoSuchGroup;
+        let config = node.config();
+        self.awaits_rollout = match &node.hard_state().record {
+            _ if self.is_ready || is_disowned => false,
+            None => {
+                let is_new = self.is_new || config.members.iter().any(lacks_group);
+                self.awaits_rollout || (is_new && !exists)
+            }
+            Some(record) => {
+                let running =
+                    record.members.iter().filter(|one| one.voter && !lacks_group(&one.node));
+                let is_named = record.has_voter(&config.node, node.identity().disk);
+                running.count() < quorum(record.voters()) || (self.awaits_rollout && is_named)
+            }
+        };
     }
 
     fn lacks(&self, node: &Node, is_disowned: bool, other_timing: bool) -> Option<Unready> {

@@ -10,7 +10,7 @@ use crate::config::Timing;
 use crate::event::{Alarm, Event, EventKind, Outcome};
 use crate::node::Node;
 use crate::observer::condition::{ConditionKind, PeerCause, PeerState};
-use crate::types::Time;
+use crate::types::{NodeId, Time};
 
 #[derive(Debug, Default)]
 pub(super) struct Symptoms {
@@ -86,9 +86,10 @@ impl Symptoms {
         node: &Node,
         contacts: &Contacts,
         anomalies: &Anomalies,
+        holders: &[NodeId],
     ) -> Vec<Finding> {
         let mut findings = Vec::new();
-        findings.extend(self.membership(node, contacts));
+        findings.extend(self.membership(node, contacts, holders));
         let storage_error = self.storage_error.clone();
         findings.extend(
             storage_error
@@ -126,7 +127,7 @@ impl Symptoms {
     }
 
     /// Whether this node is a member with a vote, as far as its record and the others say.
-    fn membership(&self, node: &Node, contacts: &Contacts) -> Option<Finding> {
+    fn membership(&self, node: &Node, contacts: &Contacts, holders: &[NodeId]) -> Option<Finding> {
         let timing = node.timing();
         match &node.hard_state().record {
             None if node.config().join_existing || self.is_disowned => Some(
@@ -134,6 +135,14 @@ impl Symptoms {
                     .after(timing.election_timeout_max)
                     .about(contacts.others(node)),
             ),
+            None if !holders.is_empty() => {
+                let peers = holders
+                    .iter()
+                    .map(|holder| contacts.state_with(holder, PeerCause::HoldsRecord));
+                let finding =
+                    Finding::new(ConditionKind::ClusterExists).after(timing.election_timeout_min);
+                Some(finding.about(peers.collect()))
+            }
             None => Some(
                 Finding::new(ConditionKind::WaitsForMembers)
                     .after(timing.election_timeout_min / 2)

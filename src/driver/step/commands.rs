@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use super::{GroupMut, HasLeft};
-use crate::driver::command::{Command, MemberChange, Transfer};
-use crate::driver::error::{LossCause, MembershipError, ProclaimError, ResignError, TransferError};
+use crate::driver::command::{Command, Transfer};
+use crate::driver::error::{LossCause, ProclaimError, ResignError, TransferError};
 use crate::driver::guard::Guard;
 use crate::driver::waiter::{Caller, Waiter};
-use crate::event::Change;
 use crate::node::Input;
 use crate::observer::{UserCommand, UserCommandKind};
 use crate::types::{Term, TraceContext};
@@ -147,28 +146,6 @@ impl GroupMut<'_> {
                 self.receive(Input::Transfer(Some(successor)))
             }
         }
-    }
-
-    fn change_members(&mut self, change: MemberChange) -> Result<(), HasLeft> {
-        let MemberChange { change, node, address, mut caller } = change;
-        if let Err(refused) = self.group.node.can_change(change, &node) {
-            let leader = self.group.other_leader();
-            caller.answer(Err(MembershipError::refused(refused, leader)));
-            return Ok(());
-        }
-        if let Some(address) = address {
-            if let Err(error) = self.io.calls.reach(&node, &address) {
-                caller.answer(Err(MembershipError::Address(error)));
-                return Ok(());
-            }
-            self.group.diagnosis.set_address(&node, &address);
-        }
-        let lease = self.group.lease_in(None);
-        self.group.wait(Waiter::Change { lease, change, node: node.clone(), caller });
-        self.receive(match change {
-            Change::Add => Input::AddMember(node),
-            Change::Remove => Input::RemoveMember(node),
-        })
     }
 
     /// Begins to leave; a disk that is being named is named first.

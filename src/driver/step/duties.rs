@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{GroupMut, HasLeft};
-use crate::driver::members::members;
+use crate::driver::members::{is_member, members};
 use crate::message::{Identity, Reply, Request, RequestBody, RequestId};
 use crate::node::Input;
 use crate::observer::condition::PeerCause;
@@ -36,6 +36,7 @@ impl GroupMut<'_> {
         if self.group.drain_expired(now) {
             self.step(Input::DrainExpired)?;
         }
+        self.group.update_consent(now, &self.io.bootstrap);
         if self.group.node_deadline() <= now {
             self.step(Input::Tick)?;
         }
@@ -81,6 +82,7 @@ impl GroupMut<'_> {
         let GroupMut { group, io } = self;
         if group.diagnosis.may_change_readiness() {
             let lacks = group.diagnosis.unready(&group.node);
+            io.inbox.condition().waive(group.index, group.diagnosis.awaits_rollout());
             io.inbox.condition().lack(group.index, lacks);
         }
         let leads_idly = group.leads_idly();
@@ -104,21 +106,37 @@ impl GroupMut<'_> {
         }
     }
 
+    /// A member that older lists lack shows its record to a peer as soon as it reaches it: the peer
+    /// may have lost its disk, and be about to bootstrap. Under a leader, the leader does that.
+    pub(in crate::driver) fn greet(&mut self, peer: &NodeId) {
+        let node = &self.group.node;
+        let is_added = node.config().join_existing || self.io.addresses.has_own();
+        let lists_peer =
+            node.hard_state().record.as_ref().is_some_and(|record| record.member(peer).is_some());
+        if is_added && lists_peer && self.group.other_leader().is_none() {
+            self.probe(peer.clone());
+        }
+    }
+
     fn probe(&mut self, to: NodeId) {
-        let GroupMut { group, io } = self;
-        let Some(term) = group.node.term().next() else { return };
+        if let Some(request) = self.probe_of(&to) {
+            self.io.calls.probe(self.group.index, request, self.group.node.timing());
+        }
+    }
+
+    pub(super) fn probe_of(&self, to: &NodeId) -> Option<Request> {
+        let term = self.group.node.term().next()?;
         // It changes nothing where it is answered, is no part of an election, and older releases
         // know it.
         let body = RequestBody::PreVote { last: None };
-        let from = group.node.identity().clone();
-        let request = Request { from, to, id: PROBE, term, body, newer_start: None };
-        io.calls.probe(group.index, request, group.node.timing());
+        let from = self.group.node.identity().clone();
+        Some(Request { from, to: to.clone(), id: PROBE, term, body, newer_start: None })
     }
 
     pub(in crate::driver) fn receive_probe_reply(&mut self, reply: &Reply) {
         let now = self.io.clock.now();
         if reply.to == self.group.node.identity().instance() {
-            self.group.diagnosis.record_reply(now, &self.group.node, reply);
+            self.group.diagnosis.record_probe_reply(now, &self.group.node, reply);
         }
         self.drive_diagnosis(now);
         self.schedule(now);
@@ -134,7 +152,11 @@ impl GroupMut<'_> {
     /// Another node than the one that was asked has answered.
     pub(in crate::driver) fn receive_stray(&mut self, asked: &NodeId, who: &Identity) {
         let now = self.io.clock.now();
-        if let Some(cause) = PeerCause::of_stranger(self.group.node.identity(), asked, who) {
+        let node = &self.group.node;
+        // The address of a node that is no member may have been given to anybody.
+        let is_wanted = is_member(node, asked) || node.changing_member() == Some(asked);
+        let counts = |cause: &PeerCause| *cause == PeerCause::OtherBootstrap || is_wanted;
+        if let Some(cause) = PeerCause::of_stranger(node.identity(), asked, who).filter(counts) {
             self.group.diagnosis.record_stray(now, asked, cause);
         }
         self.drive_diagnosis(now);

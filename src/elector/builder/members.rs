@@ -8,6 +8,7 @@ use crate::clock::Clock;
 use crate::driver::Handle;
 use crate::elector::autopilot::{self, Policy};
 use crate::elector::statefulset::StatefulSet;
+use crate::transport::AddressRule;
 use crate::types::NodeId;
 
 impl ElectorBuilder {
@@ -40,6 +41,11 @@ impl ElectorBuilder {
             trusts_names: !has_certificates && (self.insecure || self.admitted.is_some()),
             addresses: self.admitted.clone().or(of_set)?,
         })
+    }
+
+    /// Where nodes are that are on no list.
+    pub(super) fn rule(&self) -> Option<AddressRule> {
+        self.statefulset.as_ref().map(StatefulSet::rule).or(self.admitted.clone())
     }
 
     /// Where the members are that are known by now.

@@ -220,14 +220,28 @@ impl Followers {
     /// Never the larger end of two memberships, for those of two successive changes need not have a
     /// voter in common.
     pub(super) fn promised_by_quorum_of(&self, record: &Record, me: &NodeId) -> Time {
-        let promised_until = |node: &NodeId| match self.get(node) {
+        self.reached_by_quorum_of(record, me, |progress| progress.promised_until)
+    }
+
+    /// When the newest heartbeats were sent that a quorum of that record's voters answered.
+    pub(super) fn contact_with_quorum_of(&self, record: &Record, me: &NodeId) -> Time {
+        self.reached_by_quorum_of(record, me, |progress| progress.contact)
+    }
+
+    fn reached_by_quorum_of(
+        &self,
+        record: &Record,
+        me: &NodeId,
+        time_of: impl Fn(&Progress) -> Time,
+    ) -> Time {
+        let time_of = |node: &NodeId| match self.get(node) {
             _ if node == me => Time::NEVER,
-            Some(progress) => progress.promised_until,
+            Some(progress) => time_of(progress),
             None => Time::ZERO,
         };
         let voters = record.members.iter().filter(|member| member.voter);
-        let mut ends: Vec<Time> = voters.map(|member| promised_until(&member.node)).collect();
-        reached(&mut ends).unwrap_or(Time::ZERO)
+        let mut times: Vec<Time> = voters.map(|member| time_of(&member.node)).collect();
+        reached(&mut times).unwrap_or(Time::ZERO)
     }
 
     /// When the newest heartbeats were sent that a quorum answered, the leader included. A leader

@@ -57,31 +57,34 @@ impl Leader {
         }
     }
 
-    pub(crate) fn is_changing_members(&self) -> bool {
-        self.change.is_some()
+    /// The node that is being added or removed.
+    pub(crate) fn changing_member(&self) -> Option<&NodeId> {
+        self.change.as_ref().map(|change| &change.node)
     }
 
-    /// Begins to talk to the newcomer, or removes the member.
+    /// Sends a round of heartbeats, also to a newcomer. The answers move the change on.
     pub(crate) fn begin_change(&mut self, common: &mut Common, change: Change, node: &NodeId) {
         if self.can_change(common, change, node).is_err() {
             return;
         }
-        let deadline = common.now + common.timing.election_timeout_max * PATIENCE;
+        let patience = match change {
+            Change::Add => common.timing.election_timeout_max * PATIENCE,
+            Change::Remove => common.config.timing.election_timeout_max,
+        };
+        let (since, deadline) = (common.now, common.now + patience);
         common.emit(EventKind::ChangeStarted { change, node: node.clone() });
-        self.change = Some(PendingChange { change, node: node.clone(), deadline });
+        self.change = Some(PendingChange { change, node: node.clone(), since, deadline });
         if change == Change::Add && self.followers.get(node).is_none() {
             self.followers.add(node, false);
-            if let Some(newcomer) = self.followers.get(node) {
-                self.send_heartbeat(common, newcomer);
-            }
         }
+        self.send_heartbeats(common);
         self.proceed_change(common);
     }
 
     /// Takes the next step of the change, if an answer or a commit has made it possible.
     pub(super) fn proceed_change(&mut self, common: &mut Common) {
         let Some(record) = &common.hard.record else { return };
-        let Some(PendingChange { change, node, .. }) = &self.change else { return };
+        let Some(PendingChange { change, node, since, .. }) = &self.change else { return };
         let member = record.member(node);
         let done = match change {
             Change::Add => member.is_some_and(|member| member.voter),
@@ -116,7 +119,9 @@ impl Leader {
             }
         };
         let Some((successor, cause)) = next else { return };
-        if self.keeps_quorum(common, &successor) {
+        // A promise outlives its voter: one that died just before the order still seems to be there.
+        let contact = self.followers.contact_with_quorum_of(&successor, &common.config.node);
+        if contact >= *since && self.keeps_quorum(common, &successor) {
             let successor =
                 Record { members: successor.members, ..record.successor(common.hard.term) };
             self.append(common, successor, cause);

@@ -55,7 +55,9 @@ impl AfterDrain {
 pub(super) struct PendingChange {
     pub(super) change: Change,
     pub(super) node: NodeId,
-    /// When the leader stops waiting for the newcomer.
+    /// When it was ordered: only answers to heartbeats sent since then show who is there.
+    pub(super) since: Time,
+    /// When the leader stops waiting for the newcomer, or for the remaining voters.
     pub(super) deadline: Time,
 }
 

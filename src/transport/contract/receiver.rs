@@ -70,7 +70,7 @@ impl Receiver {
 
 impl From<InboundRequest> for Arrival {
     fn from(arrived: InboundRequest) -> Arrival {
-        let InboundRequest { request, context, peer, reply } = arrived;
+        let InboundRequest { request, context, peer, reply, .. } = arrived;
         Arrival::Request(PendingRequest { request, context, peer, reply })
     }
 }

@@ -24,6 +24,9 @@ use crate::types::TraceContext;
 /// The first pause between two attempts to connect; the next is twice as long, up to the configured
 /// one.
 const BACKOFF_MIN: Duration = Duration::from_millis(2);
+/// The longest pause with any timing: a peer that restarts without its disk listens for a second
+/// before it bootstraps a cluster.
+const DIAL_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// How many attempts may be under way at once: one that hangs must not delay the next.
 const ATTEMPTS_MAX: usize = 8;
 /// A connection that ends sooner than this is a flap.
@@ -44,6 +47,7 @@ pub(super) struct Peer {
     to: Arc<Target>,
     names: Names,
     backoff_max: Duration,
+    inbox: Inbox,
     state: Mutex<State>,
     /// Where it was reached last.
     address: Mutex<Option<IpAddr>>,
@@ -68,11 +72,12 @@ impl State {
 }
 
 impl Peer {
-    pub(super) fn new(to: Target, names: Names, backoff_max: Duration) -> Peer {
+    pub(super) fn new(to: Target, names: Names, backoff_max: Duration, inbox: Inbox) -> Peer {
         Peer {
             to: Arc::new(to),
             names,
             backoff_max: backoff_max.max(BACKOFF_MIN),
+            inbox,
             state: Mutex::new(State::untried()),
             address: Mutex::default(),
             heard: Notify::new(),
@@ -86,12 +91,13 @@ impl Peer {
     }
 
     /// Keeps the connection for as long as it is polled.
-    pub(super) async fn keep(self: Arc<Self>, inbox: Inbox) {
+    pub(super) async fn keep(self: Arc<Self>) {
+        let inbox = &self.inbox;
         let (mut flaps, mut strangers) = (0, 0);
         loop {
             let mut link = self.dial(inbox.traffic()).await;
             loop {
-                let stood = self.hold(&mut link, &inbox).await;
+                let stood = self.hold(&mut link, inbox).await;
                 let (path, activity) = (link.path, link.connection.activity.clone());
                 drop(link);
                 if activity.is_peer() {
@@ -148,11 +154,26 @@ impl Peer {
         let reply = self.answer(call, &activity, deadline).await?;
         // Whoever has answered may be another node than the one that was asked.
         let stranger = PeerCause::of_stranger(&asker, &self.to.node, &reply.from);
-        activity.judge(stranger.as_ref());
+        // The groups of a member share the connection: one that was bootstrapped apart must not
+        // close it for those that are answered.
+        let is_of_one_group = stranger == Some(PeerCause::OtherBootstrap)
+            && activity.is_peer()
+            && self.inbox.admission().has_several_groups();
+        activity.judge(stranger.as_ref().filter(|_| !is_of_one_group));
         if activity.is_stranger() {
             self.doubt.notify_one();
         }
         Ok(reply)
+    }
+
+    /// Connects, asks, and closes the connection.
+    pub(super) async fn call_once(
+        &self,
+        request: Request,
+        traffic: &Arc<Traffic>,
+    ) -> Result<Reply, CallError> {
+        let link = self.attempt(traffic).await.map_err(|error| connect_error(&error))?;
+        link.connection.protocol.clone().call(request, TraceContext::NONE, None).await
     }
 
     /// Sends a heartbeat. Where gRPC is spoken it is dropped: whoever sent it asks by
@@ -279,7 +300,7 @@ impl Peer {
                 attempts.spawn(async move { peer.attempt(&traffic).await });
             }
             let next = Instant::now() + pause;
-            pause = (pause * 2).min(self.backoff_max);
+            pause = (pause * 2).min(self.backoff_max).min(DIAL_PAUSE_MAX);
             loop {
                 tokio::select! {
                     biased;

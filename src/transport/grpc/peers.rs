@@ -1,8 +1,5 @@
 //! The peers by name: those of the list, and those that were added since.
-//!
-//! The address of a member that is added is given to the leader alone. Until it is on every member's
-//! list, each request carries it along, and a node that reads it there, from a peer on its own list,
-//! connects to the new member, too. Where a rule tells addresses by names, nobody waits for that.
+//! Where a rule tells addresses by names, a peer is looked for when it is first called.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -19,12 +16,9 @@ use super::names::Names;
 use super::net::Net;
 use super::peer::Peer;
 use super::security::Caller;
-use crate::record::MEMBERS_MAX;
+use crate::message::{CallError, Reply, Request};
 use crate::transport::{AddressRule, Inbox, TransportError};
 use crate::types::NodeId;
-
-/// How long the list of added members may be that goes with each request, in bytes.
-pub(super) const ADDED_LEN_MAX: usize = 4096;
 
 /// The context that all connections of this node share.
 #[derive(Debug)]
@@ -41,24 +35,20 @@ pub(super) struct PeerContext {
 #[derive(Debug)]
 pub(super) struct Peers {
     context: PeerContext,
+    listed: BTreeMap<NodeId, String>,
     table: Mutex<PeerTable>,
 }
 
 #[derive(Debug, Default)]
 struct PeerTable {
     entries: BTreeMap<NodeId, Entry>,
-    /// The addresses of added members, as requests carry them.
-    added: Option<MetadataValue<Ascii>>,
-    /// The newest addresses that arrived: most requests carry the same.
-    heard: Option<MetadataValue<Ascii>>,
     tasks: JoinSet<()>,
 }
 
 #[derive(Debug)]
 struct Entry {
     peer: Arc<Peer>,
-    /// Its address, if it was added.
-    added: Option<String>,
+    address: String,
     keeping: Option<AbortHandle>,
 }
 
@@ -74,9 +64,11 @@ impl Peers {
         let mut table = PeerTable::default();
         for (node, text) in list.iter().filter(|(node, _)| *node != context.node) {
             let peer = context.peer(node, text)?;
-            table.entries.insert(node.clone(), Entry { peer, added: None, keeping: None });
+            table
+                .entries
+                .insert(node.clone(), Entry { peer, address: text.clone(), keeping: None });
         }
-        Ok(Peers { context, table: Mutex::new(table) })
+        Ok(Peers { context, listed: list.iter().cloned().collect(), table: Mutex::new(table) })
     }
 
     #[cfg(test)]
@@ -90,7 +82,7 @@ impl Peers {
             net: Net::default(),
             inbox: crate::transport::contract::inbox().0,
         };
-        Peers { context, table: Mutex::default() }
+        Peers { context, listed: BTreeMap::new(), table: Mutex::default() }
     }
 
     pub(super) fn security(&self) -> &Security {
@@ -101,7 +93,7 @@ impl Peers {
     pub(super) fn connect(&self) {
         let PeerTable { entries, tasks, .. } = &mut *self.table();
         for entry in entries.values_mut() {
-            entry.keeping = Some(tasks.spawn(entry.peer.clone().keep(self.context.inbox.clone())));
+            entry.keeping = Some(tasks.spawn(entry.peer.clone().keep()));
         }
     }
 
@@ -135,74 +127,42 @@ impl Peers {
         caller.is_one_of(self.table().entries.keys())
     }
 
-    /// Learns where a node is, and keeps a connection to it. One that is on the list stays where
-    /// the list says.
+    /// Keeps a connection to a node at that address from now on, wherever it was before.
     ///
     /// # Errors
     /// [`TransportError`]: the address cannot be used.
     pub(super) fn reach(&self, node: &NodeId, text: &str) -> Result<(), TransportError> {
         let peer = self.context.peer(node, text)?;
         let table = &mut *self.table();
-        let known = table
-            .entries
-            .get(node)
-            .is_some_and(|entry| entry.added.as_deref().is_none_or(|old| old == text));
-        if known || *node == self.context.node {
+        let is_known = table.entries.get(node).is_some_and(|entry| entry.address == text);
+        if is_known || *node == self.context.node {
             return Ok(());
         }
         table.drop_entry(node);
-        let keeping = table.tasks.spawn(peer.clone().keep(self.context.inbox.clone()));
-        table.entries.insert(
-            node.clone(),
-            Entry { peer, added: Some(text.to_owned()), keeping: Some(keeping) },
-        );
-        table.write_added();
+        let keeping = Some(table.tasks.spawn(peer.clone().keep()));
+        table.entries.insert(node.clone(), Entry { peer, address: text.to_owned(), keeping });
         Ok(())
     }
 
-    /// Closes the connection to a node that was added and is no member any more.
+    /// Goes back to what the list says of a node that is no member any more.
     pub(super) fn forget(&self, node: &NodeId) {
-        let table = &mut *self.table();
-        if table.entries.get(node).is_some_and(|entry| entry.added.is_some()) {
-            table.drop_entry(node);
-            table.write_added();
+        match self.listed.get(node) {
+            // The list was checked at the start.
+            Some(listed) => drop(self.reach(node, listed)),
+            None => self.table().drop_entry(node),
         }
     }
 
-    /// The addresses of added members, for requests to carry.
+    /// Asks at that address, on a connection of its own.
+    pub(super) async fn call_at(&self, text: &str, request: Request) -> Result<Reply, CallError> {
+        let peer = self.context.peer(&request.to, text);
+        let peer = peer.map_err(|error| CallError::Unreachable(error.to_string()))?;
+        peer.call_once(request, self.context.inbox.traffic()).await
+    }
+
+    /// The addresses for requests to carry.
     pub(super) fn added(&self) -> Option<MetadataValue<Ascii>> {
-        self.table().added.clone()
-    }
-
-    /// Takes the addresses of added members from a request that was granted: only from a listed
-    /// peer, and only of members that are unknown so far. Whoever could have any address called
-    /// would have others call it, too.
-    pub(super) fn hear(
-        &self,
-        from: &NodeId,
-        told: &MetadataValue<Ascii>,
-        is_member: impl Fn(&NodeId) -> bool,
-    ) {
-        {
-            let table = &*self.table();
-            if !table.entries.contains_key(from) || table.heard.as_ref() == Some(told) {
-                return;
-            }
-        }
-        let Ok(text) = told.to_str() else { return };
-        let mut are_members = true;
-        for (node, address) in text.split(',').filter_map(|one| one.split_once('=')) {
-            let Ok(node) = NodeId::new(node) else { continue };
-            if !is_member(&node) {
-                are_members = false;
-            } else if self.table().entries.len() < MEMBERS_MAX && self.get(&node).is_none() {
-                // An address that is refused here shows in the errors of calls.
-                let _ = self.reach(&node, address);
-            }
-        }
-        if are_members {
-            self.table().heard = Some(told.clone());
-        }
+        MetadataValue::try_from(self.context.inbox.addresses()?).ok()
     }
 
     fn table(&self) -> MutexGuard<'_, PeerTable> {
@@ -216,23 +176,6 @@ impl PeerTable {
             keeping.abort();
         }
         while self.tasks.try_join_next().is_some() {}
-        // The same addresses may arrive again: a member that returns is learned anew.
-        self.heard = None;
-    }
-
-    fn write_added(&mut self) {
-        let mut text = String::new();
-        for (node, address) in
-            self.entries.iter().filter_map(|(node, entry)| Some((node, entry.added.as_ref()?)))
-        {
-            let one = format!("{}{node}={address}", if text.is_empty() { "" } else { "," });
-            if text.len() + one.len() <= ADDED_LEN_MAX {
-                text.push_str(&one);
-            }
-        }
-        self.added = MetadataValue::try_from(text)
-            .ok()
-            .filter(|text: &MetadataValue<Ascii>| !text.is_empty());
     }
 }
 
@@ -242,7 +185,8 @@ impl PeerContext {
         self.security.check(text, address.is_loopback())?;
         let (node, net, security) = (node.clone(), self.net.clone(), self.security.clone());
         let names = Names::new(address.clone(), net.clone());
-        Ok(Arc::new(Peer::new(Target { node, address, net, security }, names, self.backoff_max)))
+        let to = Target { node, address, net, security };
+        Ok(Arc::new(Peer::new(to, names, self.backoff_max, self.inbox.clone())))
     }
 }
 
@@ -269,29 +213,8 @@ mod tests {
         Peers::new(context, &list).expect("addresses that can be used")
     }
 
-    fn told(peers: &Peers) -> String {
-        peers.added().map_or(String::new(), |added| added.to_str().expect("text").to_owned())
-    }
-
-    #[tokio::test]
-    async fn who_was_added_is_told_to_those_who_do_not_know_it() {
-        let (a, b) = (peers("a", &["a", "b"]), peers("b", &["a", "b"]));
-        assert!(a.added().is_none(), "a list costs no request a byte");
-        a.reach(&name("d"), "127.0.0.1:4").expect("an address");
-        a.reach(&name("c"), "127.0.0.1:3").expect("an address");
-        assert_eq!(told(&a), "c=127.0.0.1:3,d=127.0.0.1:4");
-        let added = a.added().expect("two were added");
-        b.hear(&name("x"), &added, |_| true);
-        assert!(b.get(&name("d")).is_none(), "from nobody knows whom");
-        b.hear(&name("a"), &added, |node| *node == name("d"));
-        assert!(b.get(&name("c")).is_none(), "whom no record lists");
-        b.hear(&name("a"), &added, |_| true);
-        assert!(b.get(&name("c")).is_some() && b.get(&name("d")).is_some());
-        assert_eq!(told(&b), told(&a), "and passes it on");
-        b.forget(&name("c"));
-        assert_eq!(told(&b), "d=127.0.0.1:4");
-        b.hear(&name("a"), &added, |_| true);
-        assert!(b.get(&name("c")).is_some(), "a member that returns is learned anew");
+    fn address(peers: &Peers, node: &str) -> Option<String> {
+        peers.table().entries.get(&name(node)).map(|entry| entry.address.clone())
     }
 
     #[tokio::test]
@@ -299,27 +222,22 @@ mod tests {
         let a = peers("a", &["a", "b"]);
         assert!(a.get(&name("pod-3")).is_none());
         assert!(a.find(&name("pod-3")).is_some() && a.find(&name("x")).is_none());
-        assert_eq!(told(&a), "pod-3=127.0.0.1:5");
         a.forget(&name("pod-3"));
         assert!(a.get(&name("pod-3")).is_none());
     }
 
     #[tokio::test]
-    async fn the_list_decides_where_its_members_are() {
+    async fn a_given_address_replaces_the_listed_one_until_it_is_forgotten() {
         let a = peers("a", &["a", "b"]);
-        a.reach(&name("b"), "127.0.0.1:9").expect("an address");
-        a.reach(&name("a"), "127.0.0.1:9").expect("an address");
-        assert_eq!(told(&a), "");
-        a.forget(&name("b"));
-        assert!(a.get(&name("b")).is_some());
-        for bad in ["nowhere", "192.0.2.1:1"] {
-            assert!(a.reach(&name("c"), bad).is_err(), "{bad}");
-            let told = MetadataValue::try_from(format!("c={bad},=,x")).expect("text");
-            a.hear(&name("b"), &told, |_| true);
-            assert!(a.get(&name("c")).is_none(), "{bad}");
+        for node in ["a", "b"] {
+            a.reach(&name(node), "127.0.0.1:9").expect("an address");
         }
-        a.reach(&name("c"), "127.0.0.1:3").expect("an address");
-        a.reach(&name("c"), "127.0.0.1:4").expect("another one");
-        assert_eq!(told(&a), "c=127.0.0.1:4");
+        assert_eq!([address(&a, "a"), address(&a, "b")], [None, Some("127.0.0.1:9".into())]);
+        for bad in ["nowhere", "192.0.2.1:1"] {
+            assert!(a.reach(&name("b"), bad).is_err(), "{bad}");
+        }
+        assert_eq!(address(&a, "b").as_deref(), Some("127.0.0.1:9"));
+        a.forget(&name("b"));
+        assert_eq!(address(&a, "b").as_deref(), Some("127.0.0.1:1"));
     }
 }

@@ -16,7 +16,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tonic::Status;
 use tonic::codegen::{Service as _, http};
-use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
+use tonic::metadata::MetadataMap;
 
 use self::connections::Connections;
 use self::standing::{Port, Standing};
@@ -33,7 +33,7 @@ use super::{ADDED_PEERS, TRACEPARENT};
 use super::{health, status};
 use crate::message::{Reason, Reply, Request, RequestKind, Verdict};
 use crate::transport::inbox::RateLimit;
-use crate::transport::{HandleError, Inbox};
+use crate::transport::{ADDRESSES_LEN_MAX, HandleError, Inbox};
 use crate::types::{NodeId, TraceContext};
 use crate::wire::FRAME_LEN_MAX;
 
@@ -250,7 +250,7 @@ impl Session {
         kind: RequestKind,
     ) -> Result<tonic::Response<Reply>, Status> {
         let context = trace_context(request.metadata());
-        let added = request.metadata().get(ADDED_PEERS).cloned();
+        let added = request.metadata().get(ADDED_PEERS).and_then(|text| addresses(text.as_bytes()));
         let request = request.into_inner();
         if request.body.kind() != kind {
             return Err(Status::invalid_argument(format!(
@@ -259,8 +259,7 @@ impl Session {
             )));
         }
         let sender = self.hear(&request)?;
-        let reply = self.inbox.handle(request, context, sender).await;
-        self.learn(reply.as_ref().ok(), added.as_ref());
+        let reply = self.inbox.handle_with(request, context, sender, added).await;
         if !self.is_quick(reply.as_ref()) {
             tokio::time::sleep(HELD_BACK).await;
         }
@@ -276,16 +275,6 @@ impl Session {
             peer.hear();
         }
         Ok(sender)
-    }
-
-    /// Takes the addresses of added members from a request that was granted.
-    fn learn(&self, reply: Option<&Reply>, added: Option<&MetadataValue<Ascii>>) {
-        if let Some(reply) = reply.filter(|reply| reply.verdict == Verdict::Granted)
-            && let Some(added) = added
-        {
-            let is_member = |node: &NodeId| self.inbox.admission().lists(node);
-            self.peers.hear(&reply.to.node, added, is_member);
-        }
     }
 }
 
@@ -321,6 +310,13 @@ impl Election for ElectionService {
     ) -> Result<tonic::Response<Reply>, Status> {
         self.0.ask(request, RequestKind::Resign).await
     }
+}
+
+/// The addresses that a request carries, unless they are too long or no text.
+fn addresses(text: &[u8]) -> Option<Arc<str>> {
+    let is_sound =
+        (1..=ADDRESSES_LEN_MAX).contains(&text.len()) && text.iter().all(u8::is_ascii_graphic);
+    str::from_utf8(text).ok().filter(|_| is_sound).map(Arc::from)
 }
 
 fn trace_context(metadata: &MetadataMap) -> TraceContext {

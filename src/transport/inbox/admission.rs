@@ -69,6 +69,8 @@ pub(super) enum Lane {
     Stranger,
     /// To the reader of the inbox: no driver serves a group yet.
     Unknown,
+    /// A member asks about a group that this node does not run, as during a rollout.
+    NoSuchGroup(Box<Reply>),
     Refused(Box<Reply>),
 }
 
@@ -134,11 +136,36 @@ impl Admission {
         known.groups.insert(who.group.clone(), served);
     }
 
-    /// Takes the nodes that the newest record of a group lists.
-    pub(crate) fn list<'a>(&self, group: &GroupId, members: impl Iterator<Item = &'a NodeId>) {
+    /// Serves a group no longer.
+    pub(crate) fn leave(&self, group: &GroupId) {
+        self.list(group, std::iter::empty());
         let known = &mut *self.known();
-        let Some(served) = known.groups.get_mut(group) else { return };
+        known.groups.remove(group);
+        if known.first.as_ref().is_some_and(|first| first.group == *group)
+            && let Some(next) = known.groups.values().min_by_key(|served| &served.who.group)
+        {
+            known.first = Some(next.who.clone());
+        }
+    }
+
+    /// Whether this node runs more than one group.
+    #[cfg(feature = "grpc")]
+    pub(crate) fn has_several_groups(&self) -> bool {
+        self.known().groups.len() > 1
+    }
+
+    /// Takes the nodes that the newest record of a group lists. Returns whether they have changed.
+    pub(crate) fn list<'a>(
+        &self,
+        group: &GroupId,
+        members: impl Iterator<Item = &'a NodeId>,
+    ) -> bool {
+        let known = &mut *self.known();
+        let Some(served) = known.groups.get_mut(group) else { return false };
         let before = std::mem::replace(&mut served.members, members.cloned().collect());
+        if before == served.members {
+            return false;
+        }
         for member in &served.members {
             known.members.entry(member.clone()).or_default().1 += 1;
         }
@@ -146,10 +173,10 @@ impl Admission {
             known.members.entry(member).and_modify(|(_, groups)| *groups -= 1);
         }
         known.members.retain(|_, (_, groups)| *groups > 0);
+        true
     }
 
     /// Whether a record lists that node. Without a driver there is none, and anybody may be.
-    #[cfg(feature = "grpc")]
     pub(crate) fn lists(&self, node: &NodeId) -> bool {
         let known = self.known();
         known.groups.is_empty() || known.members.contains_key(node)
@@ -170,19 +197,24 @@ impl Admission {
         };
         let from = &request.from;
         let here = known.groups.get(&from.group).map(|served| &served.who);
-        let foreign = here.is_none() || from.cluster != any.cluster || request.to != any.node;
-        if foreign {
+        let honest = peer.is_none_or(|peer| *peer == from.node);
+        let is_misdirected = from.cluster != any.cluster || request.to != any.node;
+        if here.is_none() && !is_misdirected && honest && known.members.contains_key(&from.node) {
+            // The answer names another group, which says that this one is not here. Every release
+            // knows this reason, and sends it without the delay of refusals to strangers.
+            return Lane::NoSuchGroup(Box::new(refusal(any.clone(), request, Reason::Stopping)));
+        }
+        if here.is_none() || is_misdirected {
             let who = here.unwrap_or(any).clone();
             return match known.lets_in(&from.node, self.clock.now()) {
                 true => Lane::Stranger,
                 false => Lane::Refused(Box::new(refusal(who, request, Reason::WrongCluster))),
             };
         }
-        let honest = peer.is_none_or(|peer| *peer == from.node);
         match known.members.get(&from.node).filter(|_| honest) {
             Some((waiting, _)) => Lane::Member(waiting.clone()),
             None => {
-                let who = any.clone();
+                let who = here.unwrap_or(any).clone();
                 match known.strangers.allows(self.clock.now(), STRANGERS_PER_SECOND) {
                     true => Lane::Stranger,
                     false => Lane::Refused(Box::new(refusal(who, request, Reason::Overloaded))),

@@ -119,8 +119,9 @@ impl Asks {
         let (security, limit, news) = (self.security.clone(), self.limit, self.news.clone());
         let Some(address) = address.or_else(|| self.addresses.first().cloned()) else { return };
         tokio::spawn(async move {
-            let done = order::give(&order, &address, Some(&group), &security, limit).await;
-            let _ = news.send(News::Done(done.unwrap_or_else(|reason| reason)));
+            let via = order::Via { address: &address, security: &security, limit };
+            let done = via.give(&order, Some(&group)).await;
+            let _ = news.send(News::Done(done.unwrap_or_else(|failure| failure.to_string())));
         });
     }
 }

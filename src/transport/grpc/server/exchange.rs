@@ -15,13 +15,11 @@ use std::task::{Context, Poll};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Sleep};
 use tonic::Status;
-use tonic::metadata::{Ascii, MetadataValue};
 
 use super::super::error::{status_of_handle, status_of_wire};
 use super::super::frames::{ACCEPT, Decoder, Encoder, Framed, Head, Kind, SLOTS_MAX};
-use super::super::peers::ADDED_LEN_MAX;
 use super::standing::{Bytes, Room, Standing};
-use super::{HELD_BACK, KEEPALIVE, Session};
+use super::{HELD_BACK, KEEPALIVE, Session, addresses};
 use crate::message::{Reply, Request};
 use crate::transport::inbox::{Answered, Responder};
 use crate::types::TraceContext;
@@ -64,7 +62,7 @@ struct Exchange {
     encoder: Encoder<Reply>,
     /// Of the next request.
     context: TraceContext,
-    added: Option<MetadataValue<Ascii>>,
+    added: Option<Arc<str>>,
     responder: mpsc::UnboundedSender<Answered>,
     answers: mpsc::UnboundedReceiver<Answered>,
     /// One for each request that is not answered yet.
@@ -135,11 +133,7 @@ impl Exchange {
                     self.context =
                         text.and_then(TraceContext::from_traceparent).unwrap_or_default();
                 }
-                Kind::ADDED => {
-                    let text =
-                        Some(content).filter(|text| (1..=ADDED_LEN_MAX).contains(&text.len()));
-                    self.added = text.and_then(|text| text.try_into().ok());
-                }
+                Kind::ADDED => self.added = addresses(content),
                 _ => {}
             }
         }
@@ -161,7 +155,7 @@ impl Exchange {
         let sender = self.session.hear(&request)?;
         self.rooms.push(self.standing.take_room());
         let responder = Responder::numbered(call, self.responder.clone());
-        self.session.inbox.enqueue(request, context, sender, responder);
+        self.session.inbox.enqueue(request, context, sender, self.added.clone(), responder);
         Ok(())
     }
 
@@ -169,7 +163,6 @@ impl Exchange {
         while !self.is_full()
             && let Poll::Ready(Some((call, reply))) = self.answers.poll_recv(context)
         {
-            self.session.learn(reply.as_ref().ok(), self.added.as_ref());
             if self.session.is_quick(reply.as_ref()) {
                 self.write_answer((call, reply));
             } else if self.held_back.len() < HELD_BACK_MAX {

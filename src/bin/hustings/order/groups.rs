@@ -1,0 +1,77 @@
+//! `--all-groups`: one change of the members in each group, each through its own leader.
+
+use std::io::{self, Write};
+
+use hustings::node::MembershipRefused;
+use hustings::status::Order;
+use hustings::types::GroupId;
+
+use super::{Failure, Via};
+
+/// Prints a line for each group, and returns a summary: an error unless every group is as ordered.
+pub(super) async fn change_all(
+    via: &Via<'_>,
+    order: &Order,
+    out: &mut dyn Write,
+) -> io::Result<Result<String, String>> {
+    let groups = match via.ask(None).await {
+        Ok(status) if status.groups.is_empty() => vec![status.group],
+        Ok(status) => status.groups,
+        Err(failure) => return Ok(Err(failure.to_string())),
+    };
+    let (mut changed, mut unchanged, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+    for group in &groups {
+        let (list, said) = match change(via, order, group, out).await? {
+            Ok(_) => (&mut changed, "changed".to_owned()),
+            Err(Failure::Refused { reason, .. }) if is_done_already(&reason) => {
+                (&mut unchanged, format!("not changed: {reason}"))
+            }
+            Err(failure) => (&mut failed, format!("failed: {failure}")),
+        };
+        list.push(group.as_str());
+        writeln!(out, "{group}: {said}")?;
+    }
+    let lists = [("changed", &changed), ("not changed", &unchanged), ("failed", &failed)];
+    let lists = lists.iter().filter(|(_, groups)| !groups.is_empty());
+    let summary: Vec<_> =
+        lists.map(|(what, groups)| format!("{what}: {}", groups.join(", "))).collect();
+    let summary = summary.join("; ");
+    Ok(match (failed.is_empty(), changed.is_empty()) {
+        (true, false) => Ok(summary),
+        // As with one group: the name may be mistyped.
+        (true, true) => Err(summary),
+        (false, _) => {
+            Err(format!("{summary}. The same command again changes only the groups that are left"))
+        }
+    })
+}
+
+async fn change(
+    via: &Via<'_>,
+    order: &Order,
+    group: &GroupId,
+    out: &mut dyn Write,
+) -> io::Result<Result<String, Failure>> {
+    let status = match via.ask(Some(group)).await {
+        Ok(status) => status,
+        Err(failure) => return Ok(Err(failure)),
+    };
+    let leader = match via.leader(&status) {
+        Ok(leader) => leader,
+        Err(failure) => return Ok(Err(failure)),
+    };
+    if !matches!(order, Order::RemoveMember { node } if status.leader.as_ref() == Some(node)) {
+        return Ok(via.send(&leader, order, Some(group)).await);
+    }
+    match via.send(&leader, &Order::Transfer { to: None }, Some(group)).await {
+        Ok(done) => writeln!(out, "{group}: handed over, {done}")?,
+        Err(failure) => return Ok(Err(failure)),
+    }
+    // The former leader has heard its successor; the member that was asked first may not have yet.
+    Ok(Via { address: &leader, ..*via }.give(order, Some(group)).await)
+}
+
+fn is_done_already(reason: &str) -> bool {
+    let refusals = [MembershipRefused::AlreadyMember, MembershipRefused::NotAMember];
+    refusals.iter().any(|refusal| refusal.to_string() == reason)
+}

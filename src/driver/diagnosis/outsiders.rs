@@ -1,0 +1,89 @@
+//! Nodes beyond the members that the core knows: whether they hold a record, and when to ask them.
+
+use std::time::Duration;
+
+use super::contacts::Contacts;
+use crate::message::{Identity, Reason, Verdict};
+use crate::node::{Input, Node};
+use crate::record::MEMBERS_MAX;
+use crate::types::{ClusterHash, NodeId, Time};
+
+/// How often the only member of a cluster asks the other nodes on its list.
+const ALONE_ASKS_EVERY: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(super) struct Outsiders {
+    /// Who has shown a record while this node has none. Silence does not end that: only the same
+    /// node without a record does, or a restart of this one.
+    holders: Vec<NodeId>,
+    asks_at: Time,
+}
+
+impl Outsiders {
+    pub(super) fn holders(&self) -> &[NodeId] {
+        &self.holders
+    }
+
+    /// Returns whether the holders have changed.
+    pub(super) fn record_input(&mut self, node: &Node, input: &Input) -> bool {
+        match input {
+            Input::Request { request, peer, .. }
+                if peer.as_ref().is_none_or(|peer| *peer == request.from.node) =>
+            {
+                self.record(node, &request.from)
+            }
+            Input::Reply(reply) => self.record_reply(node, &reply.from, &reply.verdict),
+            _ => false,
+        }
+    }
+
+    pub(super) fn record_reply(&mut self, node: &Node, from: &Identity, verdict: &Verdict) -> bool {
+        // The inbox gives these refusals, and does not say what the node holds.
+        let is_unread =
+            matches!(verdict, Verdict::Refused(Reason::Overloaded | Reason::WrongCluster));
+        !is_unread && self.record(node, from)
+    }
+
+    fn record(&mut self, node: &Node, from: &Identity) -> bool {
+        let me = node.identity();
+        if node.hard_state().record.is_some()
+            || from.cluster != me.cluster
+            || from.group != me.group
+        {
+            return false;
+        }
+        let known = self.holders.iter().position(|holder| *holder == from.node);
+        match (known, from.cluster_hash != ClusterHash(0)) {
+            (None, true) if self.holders.len() < MEMBERS_MAX => {
+                self.holders.push(from.node.clone())
+            }
+            (Some(at), false) => drop(self.holders.remove(at)),
+            _ => return false,
+        }
+        true
+    }
+
+    /// When [`Outsiders::probes`] has somebody to ask.
+    pub(super) fn next_probe_at(&self, node: &Node, contacts: &Contacts) -> Time {
+        let asks = match &node.hard_state().record {
+            None => !node.config().join_existing && contacts.unlisted(node).next().is_some(),
+            Some(record) => record.members.len() == 1 && node.config().members.len() > 1,
+        };
+        if asks { self.asks_at } else { Time::NEVER }
+    }
+
+    /// Whom to ask now. Before a bootstrap, every node with a known address that is not on the list.
+    /// After `disk recover`, the rest of the list: they may have been recovered, too.
+    pub(super) fn probes(&mut self, now: Time, node: &Node, contacts: &Contacts) -> Vec<NodeId> {
+        if now < self.next_probe_at(node, contacts) {
+            return Vec::new();
+        }
+        let config = node.config();
+        if node.hard_state().record.is_none() {
+            self.asks_at = now + (node.timing().election_timeout_min / 4).min(ALONE_ASKS_EVERY / 4);
+            return contacts.unlisted(node).cloned().collect();
+        }
+        self.asks_at = now + ALONE_ASKS_EVERY;
+        config.members.iter().filter(|other| **other != config.node).cloned().collect()
+    }
+}

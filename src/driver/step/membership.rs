@@ -1,0 +1,105 @@
+//! Orders that add, move and remove members.
+
+use super::{GroupMut, HasLeft};
+use crate::driver::command::{AddressCheck, Command, MemberChange};
+use crate::driver::error::MembershipError;
+use crate::driver::mailbox::Mail;
+use crate::driver::waiter::Waiter;
+use crate::event::Change;
+use crate::message::{CallError, Identity, Reply};
+use crate::node::{Input, MembershipRefused};
+use crate::observer::PeerCause;
+use crate::types::NodeId;
+
+impl GroupMut<'_> {
+    pub(super) fn change_members(&mut self, mut order: MemberChange) -> Result<(), HasLeft> {
+        let permitted = self.group.node.can_change(order.change, &order.node);
+        let is_voter = permitted == Err(MembershipRefused::AlreadyMember);
+        if order.check == AddressCheck::Open
+            && (permitted.is_ok() || is_voter)
+            && self.moves(&order)
+        {
+            self.check_address(order);
+            return Ok(());
+        }
+        let is_move = is_voter && order.check == AddressCheck::Passed;
+        let begun = match permitted {
+            Err(refused) if !is_move => {
+                Err(MembershipError::refused(refused, self.group.other_leader()))
+            }
+            _ => self.set_address(&order),
+        };
+        if let Err(error) = begun {
+            order.caller.answer(Err(error));
+            return Ok(());
+        }
+        let MemberChange { change, node, caller, .. } = order;
+        let lease = self.group.lease_in(None);
+        if let (true, Some(lease)) = (is_move, &lease) {
+            // Members store an address before a record that comes with it. So a quorum has the
+            // address once a record is committed, even one that changes nothing.
+            let value = self.group.node.newest_proposal().cloned().unwrap_or_default();
+            self.group.wait(Waiter::Move { lease: lease.clone(), index: None, caller });
+            return self.receive(Input::Proclaim(value));
+        }
+        self.group.wait(Waiter::Change { lease, change, node: node.clone(), caller });
+        self.receive(match change {
+            Change::Add => Input::AddMember(node),
+            Change::Remove => Input::RemoveMember(node),
+        })
+    }
+
+    /// Whether the order gives a new address for a node that some group here depends on.
+    fn moves(&self, order: &MemberChange) -> bool {
+        order.address.is_some()
+            && self.io.inbox.admission().lists(&order.node)
+            && self.io.addresses.of(&order.node) != order.address
+    }
+
+    /// Asks who is at the new address, and gives the order again if it is that member: a mistyped
+    /// address must not cut off a member that works.
+    fn check_address(&mut self, mut order: MemberChange) {
+        let (Some(address), Some(request)) = (order.address.clone(), self.probe_of(&order.node))
+        else {
+            return order.caller.answer(Err(MembershipError::Stopped));
+        };
+        let (me, limit) =
+            (request.from.clone(), self.group.node.config().timing.election_timeout_max * 4);
+        let call = self.io.calls.call_at(address.clone(), request, limit);
+        let (mail, group) = (self.io.mail.clone(), self.group.index);
+        self.io.clock.spawn(async move {
+            order.check = match call.await.map(|answer| fault(&me, &order.node, answer)) {
+                None => AddressCheck::Impossible,
+                Some(None) => AddressCheck::Passed,
+                Some(Some(fault)) => {
+                    let node = &order.node;
+                    let why = format!(
+                        "{node} was not found at {}: {fault}. Start it there first",
+                        address.escape_debug()
+                    );
+                    return order.caller.answer(Err(MembershipError::Address(why)));
+                }
+            };
+            mail.send(Mail::Command(group, Command::ChangeMembers(order)));
+        });
+    }
+
+    fn set_address(&mut self, order: &MemberChange) -> Result<(), MembershipError> {
+        let Some(address) = &order.address else { return Ok(()) };
+        let now_ms = u64::try_from(self.io.clock.since_epoch().as_millis()).unwrap_or(u64::MAX);
+        let Some(update) = self.io.addresses.order(&order.node, address, now_ms) else {
+            return Ok(());
+        };
+        self.io.update_address(update).map_err(MembershipError::Address)?;
+        self.io.publish_addresses();
+        Ok(())
+    }
+}
+
+/// Why that is no answer of `node`; `None` if it is one.
+fn fault(me: &Identity, node: &NodeId, answer: Result<Reply, CallError>) -> Option<PeerCause> {
+    match answer {
+        Ok(reply) => PeerCause::of_stranger(me, node, &reply.from),
+        Err(error) => Some(PeerCause::of(&error)),
+    }
+}

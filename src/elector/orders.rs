@@ -1,0 +1,151 @@
+//! Admin commands: carries them out, and says in a sentence what was done and in which groups.
+
+use std::time::Duration;
+
+use super::{Elector, MembershipError};
+use crate::event::Role;
+use crate::node::MembershipRefused;
+use crate::status::Order;
+use crate::types::NodeId;
+
+/// How long a new leader may take to become exclusive before a change of members is refused.
+const EXCLUSIVE_WITHIN: Duration = Duration::from_secs(10);
+/// How often it is looked whether it is.
+const LOOK: Duration = Duration::from_millis(10);
+
+/// Carries an order out in the group of `elector`. `is_named`: the operator has named that group.
+/// `all`: every group that this member runs.
+pub(super) async fn carry_out(
+    elector: &Elector,
+    is_named: bool,
+    all: &[Elector],
+    order: Order,
+) -> Result<String, String> {
+    let me = &elector.shared.handle.node;
+    match &order {
+        Order::Transfer { to } => {
+            let done = elector.transfer_to(to.clone()).await.map_err(|error| error.to_string())?;
+            Ok(format!("{} leads", done.to))
+        }
+        Order::Resign => {
+            elector.resign().await.map_err(|error| error.to_string())?;
+            Ok(format!("{me} has resigned"))
+        }
+        Order::Campaign => {
+            elector.campaign_now().map_err(|error| error.to_string())?;
+            Ok(format!("{me} campaigns"))
+        }
+        Order::AddMember { node, address } => {
+            change_members(elector, is_named, all, Wish { node, address: Some(address) }).await
+        }
+        Order::RemoveMember { node } => {
+            change_members(elector, is_named, all, Wish { node, address: None }).await
+        }
+    }
+}
+
+/// That a node be a member at this address, or without one, that it be none.
+#[derive(Clone, Copy)]
+struct Wish<'a> {
+    node: &'a NodeId,
+    address: Option<&'a str>,
+}
+
+async fn change_members(
+    elector: &Elector,
+    is_named: bool,
+    all: &[Elector],
+    wish: Wish<'_>,
+) -> Result<String, String> {
+    if all.len() > 1 && !is_named {
+        return change_all(all, wish).await;
+    }
+    let done = change(elector, wish).await.map_err(|error| error.to_string())?;
+    let others = names(all.iter().filter(|other| other.group() != elector.group()));
+    Ok(match done {
+        Done::Members(done) if !others.is_empty() => format!(
+            "changed: {} ({done}); not changed: {others}. --all-groups changes every group",
+            elector.group()
+        ),
+        Done::Members(done) | Done::Address(done) => done,
+    })
+}
+
+/// What a change has done, as a sentence.
+enum Done {
+    Members(String),
+    /// It holds for all groups.
+    Address(String),
+}
+
+/// Changes every group, or refuses at once: a retired host that stays a member of some groups costs
+/// them their quorum later.
+async fn change_all(all: &[Elector], wish: Wish<'_>) -> Result<String, String> {
+    let elsewhere = names(all.iter().filter(|one| one.view().role != Role::Leader));
+    if !elsewhere.is_empty() {
+        return Err(format!(
+            "no group was named, and this member does not lead {elsewhere}. Nothing was changed: name a group, or use `hustings` with --all-groups"
+        ));
+    }
+    let (mut changed, mut unchanged, mut outcome) = (Vec::new(), Vec::new(), None);
+    for (at, elector) in all.iter().enumerate() {
+        match change(elector, wish).await {
+            Ok(Done::Members(done) | Done::Address(done)) => {
+                changed.push(elector);
+                outcome = Some(Ok(done));
+            }
+            Err(MembershipError::Refused(
+                refused @ (MembershipRefused::AlreadyMember | MembershipRefused::NotAMember),
+            )) => {
+                unchanged.push(elector);
+                outcome.get_or_insert(Err(refused.to_string()));
+            }
+            Err(error) => {
+                unchanged.extend(&all[at + 1..]);
+                outcome = Some(Err(format!("group {}: {error}", elector.group())));
+                break;
+            }
+        }
+    }
+    let lists = [("changed", changed), ("not changed", unchanged)];
+    let lists = lists.into_iter().filter(|(_, groups)| !groups.is_empty());
+    let told: String = lists.map(|(what, groups)| format!("; {what}: {}", names(groups))).collect();
+    outcome.unwrap_or(Ok(String::new())).map(|done| done + &told).map_err(|error| error + &told)
+}
+
+/// Adds, moves or removes a member. A leader that was just elected is given time to become exclusive.
+async fn change(elector: &Elector, wish: Wish<'_>) -> Result<Done, MembershipError> {
+    let clock = &elector.shared.clock;
+    let until = clock.now() + EXCLUSIVE_WITHIN;
+    loop {
+        let done = change_now(elector, wish).await;
+        let is_early = matches!(
+            done,
+            Err(MembershipError::NotLeader { .. }
+                | MembershipError::Refused(MembershipRefused::NotExclusive))
+        );
+        if !is_early || elector.view().role != Role::Leader || clock.now() >= until {
+            return done;
+        }
+        clock.sleep(LOOK).await;
+    }
+}
+
+async fn change_now(elector: &Elector, wish: Wish<'_>) -> Result<Done, MembershipError> {
+    let node = wish.node;
+    let Some(address) = wish.address else {
+        elector.remove_member(node.clone()).await?;
+        return Ok(Done::Members(format!("{node} is no member any more")));
+    };
+    let votes = elector.members().iter().any(|member| member.node == *node && member.voter);
+    elector.add_member(node.clone(), address).await?;
+    Ok(match votes {
+        true => Done::Address(format!("{node} is reached at {} from now on", address.trim())),
+        false => Done::Members(format!("{node} votes")),
+    })
+}
+
+fn names<'a>(electors: impl IntoIterator<Item = &'a Elector>) -> String {
+    let names: Vec<&str> = electors.into_iter().map(|elector| elector.group().as_str()).collect();
+    names.join(", ")
+}

@@ -1,0 +1,34 @@
+//! The file with the addresses of added and moved members. It is replaced whole.
+
+use std::fs::File;
+use std::io::{ErrorKind, Write};
+use std::path::Path;
+
+use super::directory::{io_error, sync_directory};
+use crate::storage::StorageError;
+
+const NAME: &str = "addresses.json";
+const STAGED: &str = "addresses.json.new";
+
+pub(super) fn load(directory: &Path) -> Result<Option<String>, StorageError> {
+    let path = directory.join(NAME);
+    match std::fs::read(&path) {
+        Ok(bytes) => {
+            Ok(Some(String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').to_owned()))
+        }
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(source) => Err(io_error("read", &path, source)),
+    }
+}
+
+pub(super) fn save(directory: &Path, text: &str) -> Result<(), StorageError> {
+    let (staged, path) = (directory.join(STAGED), directory.join(NAME));
+    let write = || {
+        let mut file = File::create(&staged)?;
+        file.write_all(text.as_bytes())?;
+        file.sync_all()
+    };
+    write().map_err(|source| io_error("write", &staged, source))?;
+    std::fs::rename(&staged, &path).map_err(|source| io_error("rename", &path, source))?;
+    sync_directory(directory).map_err(|source| io_error("sync", directory, source))
+}
