@@ -47,9 +47,9 @@ pub trait Storage: Send + 'static {
         Ok(())
     }
 
-    /// Checks whether a restart would still find the saved state: called about once a minute while
-    /// nothing is written, and after no failure. A storage that cannot lose its place keeps the
-    /// default.
+    /// Checks that a restart would still find the saved state, and that a `save` would succeed.
+    /// Called every ten seconds while nothing is written. A call of this or of `settle` that takes
+    /// longer than ten seconds counts as failed. The default checks nothing.
     ///
     /// # Errors
     /// [`StorageError`]; as after a failed `save`, the node must stop relying on it.
@@ -68,6 +68,25 @@ pub trait Storage: Send + 'static {
     fn start_over(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
         let _ = states;
         Err(StorageError::Other("this storage cannot start over: restart the node".to_owned()))
+    }
+
+    /// The text that [`Storage::save_addresses`] saved last; `None` if there is none.
+    ///
+    /// # Errors
+    /// [`StorageError`]; the member does not start.
+    fn load_addresses(&mut self) -> Result<Option<String>, StorageError> {
+        Ok(None)
+    }
+
+    /// Durably replaces a text with the addresses of added and moved members, a few kilobytes. A
+    /// member whose storage keeps the default learns them again from its peers after a restart, so
+    /// that after a restart of all members its list of peers must be up to date.
+    ///
+    /// # Errors
+    /// [`StorageError`]; it is logged, and tried again. The member goes on voting.
+    fn save_addresses(&mut self, text: &str) -> Result<(), StorageError> {
+        let _ = text;
+        Err(StorageError::Other("this storage does not implement save_addresses".to_owned()))
     }
 
     /// Whether it forgets at a restart.

@@ -56,6 +56,8 @@ pub(crate) enum Command {
     Unclaimed { guard: Arc<Guard> },
     /// The last guard of this term was dropped.
     WorkEnded { term: Term },
+    /// That was in a panic.
+    WorkPanicked,
     /// A guard has lapsed while the core still leads, or work has become stalled, or is no longer.
     Look,
     /// Campaign at once. The context is the caller's.
@@ -103,7 +105,17 @@ pub(crate) struct Transfer {
 pub(crate) struct MemberChange {
     pub(crate) change: Change,
     pub(crate) node: NodeId,
-    /// Where a new member is reached.
+    /// Where the member is reached.
     pub(crate) address: Option<String>,
+    pub(crate) check: AddressCheck,
     pub(crate) caller: Caller<Result<(), MembershipError>>,
+}
+
+/// Whether a member was looked for at its new address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum AddressCheck {
+    Open,
+    Passed,
+    /// The transport cannot do it.
+    Impossible,
 }

@@ -8,6 +8,7 @@ use tokio::sync::watch;
 
 use super::advertisement::Advertisement;
 use super::applicants::Applicants;
+use super::bootstrap::Bootstrap;
 use super::calls::Asker;
 use super::command::StartWhen;
 use super::diagnosis::Diagnosis;
@@ -205,6 +206,13 @@ impl Group {
         deadline
     }
 
+    /// Tells a core without a record whether it takes part in a bootstrap.
+    pub(super) fn update_consent(&mut self, now: Time, bootstrap: &Bootstrap) {
+        if self.node.hard_state().record.is_none() {
+            self.node.set_consent(now, bootstrap.consent(now, self));
+        }
+    }
+
     /// When the core wants its next tick. After a pause a follower listens first.
     pub(super) fn node_deadline(&self) -> Time {
         match self.node.role() {
@@ -332,7 +340,7 @@ impl Group {
     }
 
     /// Whether work runs, or a call waits for leadership.
-    fn is_wanted(&self) -> bool {
+    pub(super) fn is_wanted(&self) -> bool {
         self.work.is_some() || self.waiters.iter().any(Waiter::wants_leadership)
     }
 

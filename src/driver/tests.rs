@@ -44,6 +44,7 @@ async fn start(
         propagator: None,
         advertised: None,
         addresses: std::collections::BTreeMap::new(),
+        rule: None,
         drain_limit: Duration::from_secs(1),
         sample_every: 100,
         clock: crate::clock::Clock::default(),
@@ -243,7 +244,7 @@ impl crate::clock::Simulated for Flies {
     }
 }
 
-/// Nothing is written for a minute: the storage is looked after, and every group hears what is
+/// Nothing is written for a while: the storage is looked after, and every group hears what is
 /// wrong with it.
 #[cfg(feature = "sim")]
 #[tokio::test]

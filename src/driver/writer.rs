@@ -4,18 +4,20 @@
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::mailbox::{Mail, MailSender};
+use super::watchdog::{self, Watched};
 use crate::clock::{self, Clock};
 use crate::config::Config;
 use crate::event::WriteId;
 use crate::node::Input;
 use crate::record::HardState;
 use crate::storage::{FEW_GROUPS, Storage, StorageError, recover_all};
-use crate::types::GroupId;
+use crate::types::{GroupId, Time};
 
 /// How many batches may follow each other before [`Storage::settle`] is called although more is
 /// waiting.
@@ -30,7 +32,11 @@ const COPY_DELAY_MIN: Duration = Duration::from_millis(5);
 const GATHERING: Duration = Duration::from_millis(8);
 
 /// After how long without a write [`Storage::verify`] is called.
-const IDLE_MAX: Duration = Duration::from_secs(60);
+const IDLE_MAX: Duration = Duration::from_secs(10);
+
+/// After how long [`Storage::settle`] or [`Storage::verify`] counts as failed. The core watches only
+/// the writes that it has asked for.
+const HANG_MAX: Duration = Duration::from_secs(10);
 
 /// How long a write may still take once the member leaves. After that the thread is abandoned with
 /// its disk.
@@ -87,8 +93,15 @@ impl Drop for Ticket {
 #[derive(Debug)]
 pub(super) struct Writer {
     jobs: mpsc::UnboundedSender<Queued>,
+    wake: Arc<Notify>,
     ended: oneshot::Receiver<()>,
     clock: Clock,
+}
+
+/// The thread's end of a [`Writer`].
+struct Queue {
+    waiting: mpsc::UnboundedReceiver<Queued>,
+    wake: Arc<Notify>,
 }
 
 impl Writer {
@@ -99,7 +112,9 @@ impl Writer {
         mail: MailSender,
         clock: Clock,
     ) -> Result<(Writer, Vec<HardState>), StorageError> {
-        let (jobs, queue) = mpsc::unbounded_channel();
+        let (jobs, waiting) = mpsc::unbounded_channel();
+        let wake = Arc::new(Notify::new());
+        let queue = Queue { waiting, wake: wake.clone() };
         let (recovered, states) = oneshot::channel();
         let (end, ended) = oneshot::channel();
         let on = clock.clone();
@@ -115,7 +130,7 @@ impl Writer {
         let states = states
             .await
             .map_err(|_| StorageError::Other("the storage panicked in recovery".into()))??;
-        Ok((Writer { jobs, ended, clock }, states))
+        Ok((Writer { jobs, wake, ended, clock }, states))
     }
 
     /// Queues a state. The answer comes as [`Input::Persisted`] or [`Input::PersistFailed`].
@@ -124,6 +139,11 @@ impl Writer {
         let ticket = Ticket { group, write, mail: mail.clone(), answered: false };
         // A job that cannot be queued is dropped, and its ticket answers.
         let _ = self.jobs.send(Queued { id, state, afresh, ticket });
+    }
+
+    /// Has [`Storage::verify`] called as soon as nothing waits to be written.
+    pub(super) fn verify_now(&self) {
+        self.wake.notify_one();
     }
 
     /// Waits until the queue is empty and the storage released, at most for [`FINISH_MAX`]. Returns
@@ -147,7 +167,7 @@ async fn serve(
     mut storage: Box<dyn Storage>,
     configs: &[Config],
     recovered: oneshot::Sender<Result<Vec<HardState>, StorageError>>,
-    mut queue: mpsc::UnboundedReceiver<Queued>,
+    mut queue: Queue,
     mail: &MailSender,
     clock: &Clock,
 ) {
@@ -158,27 +178,29 @@ async fn serve(
         return;
     }
     // Recovery has written, before any write had a number.
-    let mut newest = Newest((0..configs.len()).map(|group| (group, WriteId(0))).collect());
-    newest.tell_failure(attempt(|| storage.settle()), SETTLE, mail, clock).await;
+    let mut newest =
+        Newest(Arc::new((0..configs.len()).map(|group| (group, WriteId(0))).collect()));
+    newest.check(|| storage.settle(), SETTLE, mail, clock).await;
     let mut waiting = next(&mut *storage, &mut queue, &newest, mail, clock).await;
     let mut unsettled = 0;
     while let Some(first) = waiting {
-        let others = std::iter::from_fn(|| queue.try_recv().ok());
+        let others = std::iter::from_fn(|| queue.waiting.try_recv().ok());
         let begun = clock.now();
         let saved = save(&mut *storage, std::iter::once(first).chain(others), clock).await;
         let took = clock.now().since(begun);
-        newest.0.extend(saved.iter().map(|ticket| (ticket.group, ticket.write)));
+        Arc::make_mut(&mut newest.0)
+            .extend(saved.iter().map(|ticket| (ticket.group, ticket.write)));
         if saved.len() > FEW_GROUPS {
             clock.timeout_on_thread(GATHERING.saturating_sub(took), pending::<()>()).await;
         }
         unsettled += 1;
-        waiting = queue.try_recv().ok();
+        waiting = queue.waiting.try_recv().ok();
         if waiting.is_none() {
             let delay = took.max(COPY_DELAY_MIN);
-            waiting = clock.timeout_on_thread(delay, queue.recv()).await.flatten();
+            waiting = clock.timeout_on_thread(delay, queue.waiting.recv()).await.flatten();
         }
         if waiting.is_none() || unsettled >= UNSETTLED_MAX {
-            newest.tell_failure(attempt(|| storage.settle()), SETTLE, mail, clock).await;
+            newest.check(|| storage.settle(), SETTLE, mail, clock).await;
             unsettled = 0;
             if waiting.is_none() {
                 waiting = next(&mut *storage, &mut queue, &newest, mail, clock).await;
@@ -192,15 +214,22 @@ async fn serve(
 /// Waits for something to write, and verifies the storage meanwhile.
 async fn next(
     storage: &mut dyn Storage,
-    queue: &mut mpsc::UnboundedReceiver<Queued>,
+    queue: &mut Queue,
     newest: &Newest,
     mail: &MailSender,
     clock: &Clock,
 ) -> Option<Queued> {
     loop {
-        match clock.timeout_on_thread(IDLE_MAX, queue.recv()).await {
+        let job = async {
+            tokio::select! {
+                biased;
+                () = queue.wake.notified(), if queue.waiting.is_empty() => None,
+                waiting = queue.waiting.recv() => Some(waiting),
+            }
+        };
+        match clock.timeout_on_thread(IDLE_MAX, job).await.flatten() {
             Some(waiting) => return waiting,
-            None => newest.tell_failure(attempt(|| storage.verify()), VERIFY, mail, clock).await,
+            None => newest.check(|| storage.verify(), VERIFY, mail, clock).await,
         }
     }
 }
@@ -234,29 +263,58 @@ async fn save(
 }
 
 const SETTLE: &str = "the second copy of the state could not be written";
-const VERIFY: &str = "the state is not where it was saved";
+const VERIFY: &str = "the check of the idle storage failed";
 
 /// The newest write of each group.
-struct Newest(BTreeMap<usize, WriteId>);
+#[derive(Clone)]
+struct Newest(Arc<BTreeMap<usize, WriteId>>);
 
 impl Newest {
-    /// A failure outside of a save concerns every state that the storage holds. Each core hears of
-    /// it at once: otherwise it would go on to promise what its disk may not keep.
-    async fn tell_failure(
+    /// Makes a call that no core has asked for. Its failure concerns every state that the storage
+    /// holds. Each core hears of it at once: otherwise it would go on to promise what its disk may
+    /// not keep.
+    async fn check(
         &self,
-        error: Option<String>,
-        what: &str,
+        call: impl FnOnce() -> Result<(), StorageError>,
+        what: &'static str,
         mail: &MailSender,
         clock: &Clock,
     ) {
-        clock.caught_up().await;
-        let Some(error) = error else { return };
-        for (group, write) in &self.0 {
-            mail.send(Mail::Input(
-                *group,
-                Input::PersistFailed(*write, format!("{what}: {error}")),
-            ));
+        let running = Arc::new(Call { newest: self.clone(), what, mail: mail.clone() });
+        // A simulated call returns at once.
+        if clock.is_real() {
+            let watched: Weak<Call> = Arc::downgrade(&running);
+            watchdog::watch(watched, clock.now() + HANG_MAX, clock);
         }
+        let error = attempt(call);
+        clock.caught_up().await;
+        if let Some(error) = error {
+            running.fail(&error);
+        }
+    }
+}
+
+/// A call of [`Newest::check`], while it runs. One that hangs blocks the writer's thread, so that
+/// the watchdog has to report it.
+struct Call {
+    newest: Newest,
+    what: &'static str,
+    mail: MailSender,
+}
+
+impl Call {
+    fn fail(&self, error: &str) {
+        for (group, write) in self.newest.0.iter() {
+            let failed = Input::PersistFailed(*write, format!("{}: {error}", self.what));
+            self.mail.send(Mail::Input(*group, failed));
+        }
+    }
+}
+
+impl Watched for Call {
+    fn look(&self, _: Time) -> Time {
+        self.fail(&format!("the disk has not answered for {HANG_MAX:?}"));
+        Time::NEVER
     }
 }
 

@@ -252,7 +252,7 @@ impl ElectorBuilder {
     ///
     /// It must be on a local disk, and where no cleanup deletes it; a path below `/tmp` is warned
     /// of. If the directory is deleted while the member runs, that is noticed before the next save
-    /// counts, or within about a minute, and the state is written anew.
+    /// counts, or within ten seconds, and the state is written anew.
     pub fn data_dir(mut self, directory: impl Into<PathBuf>) -> Self {
         self.store = Some(Store::Directory(directory.into()));
         self
@@ -575,7 +575,7 @@ impl ElectorBuilder {
         }
         let recent = Recent::new(self.explained);
         self.observers.insert(0, Box::new(recent.clone()));
-        let addresses = self.addresses();
+        let (addresses, rule) = (self.addresses(), self.rule());
         let names: Vec<GroupId> = configs.iter().map(|config| config.group.clone()).collect();
         let clock = self.clock.clone();
         let setup = Setup {
@@ -586,6 +586,7 @@ impl ElectorBuilder {
             propagator: self.propagator,
             advertised: advertised.map(Into::into),
             addresses,
+            rule,
             drain_limit: self.drain_limit,
             clock: self.clock,
             on_current_runtime: self.on_current_runtime,
@@ -669,8 +670,7 @@ impl ElectorBuilder {
             // campaigns.
             backoff_max: config.timing.election_timeout_min * 2 / 5,
         };
-        let rule = self.statefulset.as_ref().map(StatefulSet::rule).or(self.admitted.clone());
-        Ok(Arc::new(GrpcTransport::on(self.net.clone(), grpc).with_rule(rule)))
+        Ok(Arc::new(GrpcTransport::on(self.net.clone(), grpc).with_rule(self.rule())))
     }
 
     #[cfg(feature = "grpc")]

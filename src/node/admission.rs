@@ -12,6 +12,8 @@ use crate::types::{ClusterHash, NodeId, Term, TraceContext};
 
 /// How far a term may jump in one message: an honest one never does by 2^32.
 const TERM_JUMP_MAX: u64 = 1 << 32;
+/// The same for a node without a record: it joins at whatever term recoveries have led to.
+const FIRST_TERM_JUMP_MAX: u64 = 1 << 48;
 
 /// Why a request is not admitted, and what the operator is told.
 type Rejection = (Reason, Option<Alarm>);
@@ -62,6 +64,13 @@ impl Node {
         }
         let unverified = match self.claims.check(common, request) {
             Ok(()) => None,
+            // Without a record this node cannot tell a member of a cluster that it was removed.
+            Err(Doubt::Stranger)
+                if common.hard.cluster_hash != from.cluster_hash
+                    && common.hard.record.is_none() =>
+            {
+                return Err((Reason::Unverified, Some(Alarm::UnknownNode)));
+            }
             Err(Doubt::Stranger) => return Err((Reason::NotAMember, Some(Alarm::UnknownNode))),
             Err(Doubt::Unverified(claim)) => Some(claim),
         };
@@ -147,7 +156,8 @@ impl Common {
 
     /// The last term that a message may name.
     fn term_max(&self) -> Term {
-        Term(self.hard.term.0.saturating_add(TERM_JUMP_MAX))
+        let jump = if self.hard.record.is_some() { TERM_JUMP_MAX } else { FIRST_TERM_JUMP_MAX };
+        Term(self.hard.term.0.saturating_add(jump))
     }
 
     /// A refused heartbeat is no event. If the reason will last, the operator is told.

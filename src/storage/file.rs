@@ -11,8 +11,12 @@
 //! | one slot becomes unreadable | the state: the other one is its copy (before it was copied, see below) |
 //! | both become unreadable | nothing: [`StorageError::Corrupt`], and the node does not start |
 //! | a write or a sync fails | the old state or the new one, unknown which: [`StorageError::Poisoned`] until a new file has taken its place |
-//! | the directory is deleted, renamed or replaced | noticed before the next save counts, else within a minute or two: [`StorageError::Lost`] until the state is written anew |
-//! | the disk is full | the files have their full size from the start, so only a new group can fail, or a shared file that has to grow |
+//! | the directory is deleted, renamed or replaced | noticed before the next save counts, else within ten seconds: [`StorageError::Lost`] until the state is written anew |
+//! | the disk is full | the files have their full size from the start, so only a new group can fail, or a shared file that has to grow. An idle member logs a `WARN`, and goes on voting while it can overwrite its files |
+//! | an idle disk turns read-only, or its writes or syncs fail or hang | noticed within ten seconds, a hang within twenty: as if a save had failed |
+//!
+//! To check an idle disk, [`Storage::verify`] writes, syncs and deletes a small file `probe`. If
+//! that fails, it tries a state file, by rewriting one byte outside of the newest state.
 //!
 //! What it does not survive: a slot that becomes unreadable *between* its sync and the copy,
 //! together with a crash in that time. Nothing on the disk tells it from a torn write that nobody
@@ -27,6 +31,12 @@
 //! of an earlier process lost. macOS flushes the drive's own cache at each sync, which takes
 //! milliseconds. Windows locks by refusing to share the lock file, and gives no way to sync a
 //! directory. Where there is neither, nothing is locked.
+//!
+//! # Addresses
+//!
+//! Once a member was added or moved, `addresses.json` holds the addresses that were given:
+//! `{"version": 1, "members": {NAME: {"address", "version", "supersedes"}}}`. It holds no votes. A
+//! member that has lost it learns them again from its peers.
 //!
 //! # Many groups
 //!
@@ -55,8 +65,10 @@ use crate::types::{ClusterId, GroupId, NodeId};
 
 pub(crate) use self::directory::leads_to;
 
+mod addresses;
 mod directory;
 mod log;
+mod probe;
 pub mod recovery;
 mod shared;
 #[doc(hidden)]
@@ -78,6 +90,7 @@ mod tests;
 #[derive(Debug)]
 pub struct FileStorage {
     store: Store<OsDirectory>,
+    path: PathBuf,
 }
 
 impl FileStorage {
@@ -99,7 +112,8 @@ impl FileStorage {
                 "the votes of this node are kept where the system deletes what is old: choose another directory"
             );
         }
-        Ok(FileStorage { store: Store::open(directory, cluster.clone(), node.clone())? })
+        let path = directory.path().to_owned();
+        Ok(FileStorage { store: Store::open(directory, cluster.clone(), node.clone())?, path })
     }
 }
 
@@ -125,5 +139,13 @@ impl Storage for FileStorage {
 
     fn start_over(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
         self.store.start_over(states)
+    }
+
+    fn load_addresses(&mut self) -> Result<Option<String>, StorageError> {
+        addresses::load(&self.path)
+    }
+
+    fn save_addresses(&mut self, text: &str) -> Result<(), StorageError> {
+        addresses::save(&self.path, text)
     }
 }

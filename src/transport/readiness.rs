@@ -25,6 +25,9 @@ macro_rules! unready {
         ///
         /// Once heard and once reached is enough: a member that loses its leader stays ready, since
         /// to take it out of service, or to stop a rollout for good, would cure nothing.
+        ///
+        /// A member with several groups is ready when all of them are. A group that a rollout is
+        /// adding does not count until it has been ready once, since it needs the rest of the rollout.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
         #[serde(rename_all = "snake_case")]
         #[non_exhaustive]
@@ -74,6 +77,8 @@ unready! {
     RecordUnknown "record_unknown" "it does not know yet which record is committed",
     /// It has not reached a quorum itself since its start.
     QuorumUnreached "quorum_unreached" "it has not reached a quorum of the members itself since its start: look at its list of peers",
+    /// Its work panicked, and no call has waited for leadership since.
+    WorkPanicked "work_panicked" "its work panicked and was not started again: restart it",
 }
 
 impl fmt::Display for Unready {

@@ -87,7 +87,8 @@ impl Anomalies {
             let seen = self.look_into_timing(from.timing, &node.config().timing);
             return Some((ConditionKind::OtherTiming, PeerCause::OtherTiming(seen)));
         }
-        (request.term.0 > node.term().0.saturating_add(TERM_JUMP_MAX))
+        let has_record = node.hard_state().record.is_some();
+        (has_record && request.term.0 > node.term().0.saturating_add(TERM_JUMP_MAX))
             .then_some((ConditionKind::AbsurdTerm, PeerCause::AbsurdTerm))
     }
 
@@ -110,6 +111,13 @@ impl Anomalies {
 
     pub(super) fn of_kind(&self, kind: ConditionKind) -> impl Iterator<Item = &Anomaly> {
         self.seen.iter().filter(move |anomaly| anomaly.kind == kind)
+    }
+
+    /// The members have changed. What these nodes sent before they were members is over.
+    pub(super) fn admit(&mut self, is_member: impl Fn(&NodeId) -> bool) {
+        let ends =
+            |kind| matches!(kind, ConditionKind::UnknownNode | ConditionKind::OtherBootstrap);
+        self.seen.retain(|anomaly| !(ends(anomaly.kind) && is_member(&anomaly.node)));
     }
 
     /// Forgets what was seen too long ago.

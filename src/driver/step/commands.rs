@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use super::{GroupMut, HasLeft};
-use crate::driver::command::{Command, MemberChange, Transfer};
-use crate::driver::error::{LossCause, MembershipError, ProclaimError, ResignError, TransferError};
+use crate::driver::command::{Command, Transfer};
+use crate::driver::error::{LossCause, ProclaimError, ResignError, TransferError};
 use crate::driver::guard::Guard;
 use crate::driver::waiter::{Caller, Waiter};
-use crate::event::Change;
 use crate::node::Input;
 use crate::observer::{UserCommand, UserCommandKind};
 use crate::types::{Term, TraceContext};
@@ -21,6 +20,7 @@ impl GroupMut<'_> {
         }
         match command {
             Command::Lead { when, caller } => {
+                self.io.inbox.condition().set_panicked(self.group.index, false);
                 self.group.wait(Waiter::Lead { when, caller });
                 self.drive_willingness()?;
                 self.drive_work()
@@ -43,6 +43,10 @@ impl GroupMut<'_> {
             Command::Campaign { context } => self.campaign(context),
             Command::Shutdown => self.shut_down(),
             Command::WorkEnded { term } => self.end_work(term),
+            Command::WorkPanicked => {
+                self.note_panic();
+                Ok(())
+            }
             Command::Unclaimed { guard } => self.offer_again(guard),
             Command::WaiterGone => self.drive_willingness(),
             Command::SetFit { fit, why } => {
@@ -144,28 +148,6 @@ impl GroupMut<'_> {
         }
     }
 
-    fn change_members(&mut self, change: MemberChange) -> Result<(), HasLeft> {
-        let MemberChange { change, node, address, mut caller } = change;
-        if let Err(refused) = self.group.node.can_change(change, &node) {
-            let leader = self.group.other_leader();
-            caller.answer(Err(MembershipError::refused(refused, leader)));
-            return Ok(());
-        }
-        if let Some(address) = address {
-            if let Err(error) = self.io.calls.reach(&node, &address) {
-                caller.answer(Err(MembershipError::Address(error)));
-                return Ok(());
-            }
-            self.group.diagnosis.set_address(&node, &address);
-        }
-        let lease = self.group.lease_in(None);
-        self.group.wait(Waiter::Change { lease, change, node: node.clone(), caller });
-        self.receive(match change {
-            Change::Add => Input::AddMember(node),
-            Change::Remove => Input::RemoveMember(node),
-        })
-    }
-
     /// Begins to leave; a disk that is being named is named first.
     fn shut_down(&mut self) -> Result<(), HasLeft> {
         let now = self.io.clock.now();
@@ -183,6 +165,18 @@ impl GroupMut<'_> {
             lease.revoke(LossCause::WorkEnded);
         }
         self.give_up_work()
+    }
+
+    /// The member is not ready until a call waits for leadership again.
+    fn note_panic(&mut self) {
+        if self.group.is_wanted() {
+            return;
+        }
+        self.io.inbox.condition().set_panicked(self.group.index, true);
+        let group = self.group.id.clone();
+        self.io.observers.log(move || {
+            tracing::error!(target: "hustings::election", %group, "the work panicked: this member is not ready until its work is started again");
+        });
     }
 
     /// Whoever was to get this guard has gone. The next one who waits gets it; if nobody does,
