@@ -43,6 +43,9 @@ struct Content {
     states: BTreeMap<GroupId, HardState>,
     /// What it held before the write that ends then.
     before: Option<(Time, BTreeMap<GroupId, HardState>)>,
+    /// Whether it stores addresses, which a custom storage need not do, and those that it holds.
+    stores_addresses: bool,
+    addresses: Option<String>,
     held: bool,
     /// Its lock is released then.
     lingers: Time,
@@ -57,10 +60,12 @@ struct Content {
 pub(super) struct Disk(Arc<Mutex<Content>>);
 
 impl Disk {
-    pub(super) fn new(rng: Rng) -> Disk {
+    pub(super) fn new(rng: Rng, stores_addresses: bool) -> Disk {
         let content = Content {
             states: BTreeMap::new(),
             before: None,
+            stores_addresses,
+            addresses: None,
             held: false,
             lingers: Time::ZERO,
             options: DiskOptions::default(),
@@ -105,7 +110,7 @@ impl Disk {
     /// Replaces it by an empty one.
     pub(super) fn replace(&self) {
         let mut content = lock(&self.0);
-        content.before = None;
+        (content.before, content.addresses) = (None, None);
         content.states.clear();
     }
 
@@ -236,6 +241,19 @@ impl Storage for OpenDisk {
 
     fn start_over(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
         self.write(states)
+    }
+
+    fn load_addresses(&mut self) -> Result<Option<String>, StorageError> {
+        Ok(lock(&self.disk.0).addresses.clone())
+    }
+
+    fn save_addresses(&mut self, text: &str) -> Result<(), StorageError> {
+        let mut content = lock(&self.disk.0);
+        if !content.stores_addresses {
+            return Err(StorageError::Other("this disk stores no addresses".into()));
+        }
+        content.addresses = Some(text.to_owned());
+        Ok(())
     }
 }
 

@@ -149,7 +149,7 @@ impl Simulation {
             ..DiskOptions::well()
         };
         let disk = |at| {
-            let disk = Disk::new(Rng::stream(seed, &format!("disk {at}")));
+            let disk = Disk::new(Rng::stream(seed, &format!("disk {at}")), plan.schedule.is_some());
             disk.set_options(disk_options.clone());
             disk
         };

@@ -150,6 +150,19 @@ impl Transport for RecordingTransport {
         Ok(())
     }
 
+    async fn call_at(
+        &self,
+        address: &str,
+        request: Request,
+        deadline: Duration,
+    ) -> Option<Result<Reply, CallError>> {
+        let directory = &self.addresses.as_ref()?.directory;
+        if lock(directory).get(&request.to).is_none_or(|current| current != address) {
+            return Some(Err(CallError::Refused));
+        }
+        Some(self.inner.call(request, TraceContext::NONE, deadline).await)
+    }
+
     fn forget(&self, node: &NodeId) {
         self.may_panic();
         if let Some(addresses) = &self.addresses {

@@ -110,6 +110,14 @@ async fn live(options: &Options, history: &History) -> Result<ExitCode, BoxError
         let history = History::open(&path)?;
         other_work.spawn(async move { work::run(&other, kind, &history, seed).await });
     }
+    if let Some(first) = others.first().cloned() {
+        let mut asked = signal(SignalKind::user_defined1())?;
+        other_work.spawn(async move {
+            asked.recv().await;
+            first.shutdown().await;
+            Ok(())
+        });
+    }
     let value: usize = options.or("--value", 0)?;
     let mut asked = signal(SignalKind::terminate())?;
     let leaving = async {

@@ -12,6 +12,7 @@ use std::fmt;
 use std::io;
 use std::time::Duration;
 
+use hustings::config::FENCE_FLOOR_MAX;
 use hustings::status::Order;
 use hustings::storage::file::recovery;
 use rand::rngs::StdRng;
@@ -136,13 +137,14 @@ impl Operator {
         operator
     }
 
-    /// That action if it is possible now, and otherwise its opposite.
-    pub fn possible(&self, action: Action, cluster: &Cluster) -> Action {
+    /// That action if it is possible now, and otherwise the nearest one that is.
+    pub fn possible(&self, action: Action, cluster: &mut Cluster) -> Action {
         match action {
             Action::ScaleUp if cluster.len() >= MEMBERS_MAX => Action::ScaleDown,
             Action::ScaleDown if cluster.len() <= MEMBERS_MIN => Action::ScaleUp,
             Action::AddGroup if self.groups.len() >= 2 => Action::RemoveGroup,
             Action::RemoveGroup if self.groups.is_empty() => Action::AddGroup,
+            Action::Bootstrap if cluster.highest_fence() > FENCE_FLOOR_MAX => Action::Recover,
             action => action,
         }
     }
@@ -301,7 +303,9 @@ impl Session<'_> {
             Some((main.state.last(), main.state.term))
         };
         let survivor = kept.iter().copied().max_by_key(freshness).unwrap_or(0);
-        let floor = self.cluster.highest_fence() * self.operator.random.random_range(0..=1);
+        // One floor serves all groups, and a group at a low term refuses a higher one.
+        let floor = self.cluster.highest_fence().min(FENCE_FLOOR_MAX);
+        let floor = if self.operator.random.random_bool(0.5) { floor } else { 0 };
         recovery::recover(&self.cluster.data(survivor), floor).map_err(io::Error::other)?;
         self.cluster.start(survivor)?;
         self.members().into_iter().filter(|at| *at != survivor).try_for_each(|at| {
@@ -330,11 +334,15 @@ impl Session<'_> {
         })
     }
 
-    /// The rollout pauses before its last member, which is asked to lead `main`. The group that only
-    /// this member still has must not keep that work off.
+    /// The group ends on all members but the last: by the rollout, or before it, as when its work
+    /// returns. The last one is asked to lead `main`, whose work must go on.
     fn remove_group(&mut self, last: usize, others: &[usize]) -> io::Result<()> {
         self.operator.groups.remove(0);
-        self.roll_out(others)?;
+        let ends_first = self.operator.random.random_bool(0.5);
+        match ends_first {
+            true => others.iter().for_each(|at| self.cluster.end_group(*at)),
+            false => self.roll_out(others)?,
+        }
         let transfer = Order::Transfer { to: Some(self.node(last)?) };
         self.wait("a transfer to the last member", |session| {
             let leader = session.leader(MAIN)?;
@@ -353,6 +361,7 @@ impl Session<'_> {
                 "the work of main was off {share} % of the time"
             )));
         }
+        self.roll_out(if ends_first { others } else { &[] })?;
         self.roll_out(&[last])
     }
 

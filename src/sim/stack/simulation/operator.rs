@@ -81,7 +81,8 @@ impl Operator {
 
     pub(super) fn new(schedule: &Schedule, members: usize, names: &[NodeId]) -> Operator {
         let directory = Directory::default();
-        lock(&directory).extend(names.iter().map(|name| (name.clone(), format!("{name}:7300"))));
+        lock(&directory)
+            .extend(names.iter().map(|name| (name.clone(), format!("{name}.{SET}:7300"))));
         Operator {
             deployment: schedule.deployment,
             first_members: members,

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use rustix::process::Signal;
+
 use super::{Cluster, Member, PORT};
 use crate::checker::StartId;
 use crate::history::Entry;
@@ -59,6 +61,11 @@ impl Cluster {
     /// The configuration for a member's next start.
     pub fn configuration(&mut self, at: usize) -> &mut Configuration {
         self.members[at].configuration.get_or_insert_default()
+    }
+
+    /// SIGUSR1: the member's first group beside `main` shuts down, and its process goes on.
+    pub fn end_group(&self, at: usize) {
+        self.signal(at, Signal::USR1);
     }
 
     /// Puts a member with a new name on that host, as the last one. It does not run yet.

@@ -12,6 +12,8 @@ use crate::types::{ClusterHash, GroupId};
 const MEMBERS_MAX: usize = 5;
 /// Long enough for wiped members to bootstrap a second cluster and work, if they could.
 const WIPED_FOR: Duration = Duration::from_millis(800);
+/// The same for pods, which first listen for later ones for two seconds.
+const PODS_WIPED_FOR: Duration = Duration::from_millis(2800);
 
 impl Session<'_> {
     /// Draws one of the actions that are possible now, and carries it out.
@@ -222,7 +224,8 @@ impl Session<'_> {
         let size = members.len();
         let mut count = size - self.rng.index(quorum(size));
         let first = self.operator().first_members;
-        if self.operator().deployment == Deployment::Pods && size > first && self.rng.chance(0.5) {
+        let are_pods = self.operator().deployment == Deployment::Pods;
+        if are_pods && size > first && self.rng.chance(0.5) {
             // Exactly the bootstrap members.
             members.sort_unstable();
             count = first;
@@ -230,7 +233,7 @@ impl Session<'_> {
         let (wiped, kept) = members.split_at(count);
         if !kept.is_empty() {
             self.restart_wiped(wiped);
-            self.pause(WIPED_FOR)?;
+            self.pause(if are_pods { PODS_WIPED_FOR } else { WIPED_FOR })?;
         }
         members.iter().for_each(|at| self.kill(*at));
         self.operator().disturbed = true;
