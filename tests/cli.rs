@@ -4,6 +4,7 @@ mod support;
 
 mod cli {
     mod commands;
+    mod members;
     #[cfg(feature = "agent")]
     mod released;
     mod tempo;

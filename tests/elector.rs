@@ -3,7 +3,9 @@
 mod support;
 
 mod elector {
+    mod addresses;
     mod blocked_log;
+    mod bootstrap;
     mod cancel;
     mod conditions;
     mod contention;
@@ -19,6 +21,7 @@ mod elector {
     mod leaving;
     mod membership;
     mod readiness;
+    mod rollouts;
     mod undisturbed;
     mod work;
 }

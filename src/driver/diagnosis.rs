@@ -77,7 +77,7 @@ impl Diagnosis {
     /// When it must be asked again though nothing happens.
     pub(super) fn next_at(&self, node: &Node) -> Time {
         let probe_at = self.outsiders.next_probe_at(node, &self.contacts);
-        self.next_at.min(self.readiness.next_probe_at(node)).min(probe_at)
+        self.next_at.min(self.readiness.next_at(node)).min(probe_at)
     }
 
     pub(super) fn set_addresses(&mut self, addresses: &Arc<BTreeMap<NodeId, Arc<str>>>) {
@@ -231,10 +231,10 @@ impl Diagnosis {
     }
 
     /// What this node lacks to be ready; `None` if nothing.
-    pub(super) fn unready(&mut self, node: &Node) -> Option<Unready> {
+    pub(super) fn unready(&mut self, now: Time, node: &Node) -> Option<Unready> {
         let other_timing = node.config().volatile && self.anomalies.has(ConditionKind::OtherTiming);
         let is_disowned = self.symptoms.is_disowned();
-        let lacks = self.readiness.update(node, &self.contacts, is_disowned, other_timing);
+        let lacks = self.readiness.update(now, node, &self.contacts, is_disowned, other_timing);
         let exists = self.knows_record_holder();
         self.readiness.update_rollout(node, &self.contacts, is_disowned, exists);
         lacks

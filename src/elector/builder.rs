@@ -176,8 +176,8 @@ impl ElectorBuilder {
     /// [`ElectorBuilder::members`].
     ///
     /// The cluster is founded with these names at its first start. After that the stored record
-    /// determines the members, and this list only supplies addresses. After [`Elector::add_member`]
-    /// or [`Elector::remove_member`], update it on every member for the next start.
+    /// determines the members, and this list only supplies addresses that [`Elector::add_member`] has
+    /// not replaced. A member with an empty disk accepts only a leader that is on it.
     pub fn peers<N: Into<String>, A: Into<String>>(
         mut self,
         peers: impl IntoIterator<Item = (N, A)>,
@@ -298,8 +298,9 @@ impl ElectorBuilder {
     ///
     /// Required for the first start of a new member. Once the members of a cluster have changed,
     /// set it on every node: otherwise a node that lost its disk, and still has the list of the
-    /// first start, could found a second cluster if no other node on that list holds a record. It
-    /// has no effect on a node that holds a record.
+    /// first start, could found a second cluster while every node that holds a record is
+    /// unreachable. It has no effect on a node that holds a record, nor on a new group beside groups
+    /// that do.
     pub fn join_existing(mut self) -> Self {
         self.joins = true;
         self
@@ -500,7 +501,7 @@ impl ElectorBuilder {
     /// directory, the connections and the thread of this member, and each elects a leader of its
     /// own.
     ///
-    /// All members start the same groups. In each another member campaigns first, so that no member
+    /// All members start the same groups; a rolling restart adds or removes one. In each another member campaigns first, so that no member
     /// leads them all: [`ElectorBuilder::priority`] weighs less here than the number of members.
     /// [`balance`](super::balance) evens out what failovers have left.
     ///

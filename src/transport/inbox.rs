@@ -188,7 +188,6 @@ impl Inbox {
     }
 
     /// Those addresses, if there are any.
-    #[cfg(feature = "grpc")]
     pub(super) fn addresses(&self) -> Option<Bytes> {
         let text = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
         (!text.is_empty()).then(|| text.clone())

@@ -17,4 +17,6 @@ pub(crate) mod probe;
 pub(crate) mod process;
 #[cfg(feature = "trace")]
 pub(crate) mod samples;
+#[cfg(feature = "grpc")]
+pub(crate) mod site;
 pub(crate) mod waiting;

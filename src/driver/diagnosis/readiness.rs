@@ -18,6 +18,8 @@ pub(super) struct Readiness {
     /// The disk holds records of other groups, and held none of this one at the start.
     pub(super) is_new: bool,
     awaits_rollout: bool,
+    /// The end of the quarantine, while nothing else is lacking.
+    votes_at: Option<Time>,
     /// When it asks next whom it reaches.
     probe_at: Time,
 }
@@ -38,6 +40,7 @@ impl Readiness {
     /// `other_timing`: a member refuses this node's timing.
     pub(super) fn update(
         &mut self,
+        now: Time,
         node: &Node,
         contacts: &Contacts,
         is_disowned: bool,
@@ -45,6 +48,10 @@ impl Readiness {
     ) -> Option<Unready> {
         self.quorum_reached |= reaches_quorum(node, contacts);
         let lacks = self.lacks(node, is_disowned, other_timing && !self.leader_heard);
+        // A leader that stops next would hand over to a member that neither campaigns nor votes.
+        let quarantine = node.promises().quarantine_until();
+        self.votes_at = (lacks.is_none() && now < quarantine).then_some(quarantine);
+        let lacks = lacks.or(self.votes_at.map(|_| Unready::RestartQuarantine));
         self.is_ready = lacks.is_none();
         lacks
     }
@@ -112,9 +119,9 @@ impl Readiness {
         }
     }
 
-    /// When [`Readiness::probes`] has somebody to ask.
-    pub(super) fn next_probe_at(&self, node: &Node) -> Time {
-        if self.wants_probe(node) { self.probe_at } else { Time::NEVER }
+    /// When [`Readiness::probes`] has somebody to ask, or time alone makes the node ready.
+    pub(super) fn next_at(&self, node: &Node) -> Time {
+        if self.wants_probe(node) { self.probe_at } else { self.votes_at.unwrap_or(Time::NEVER) }
     }
 
     /// A follower has no questions of its own: it asks until it knows that it reaches a quorum.

@@ -81,7 +81,7 @@ impl GroupMut<'_> {
     pub(in crate::driver) fn drive_diagnosis(&mut self, now: Time) {
         let GroupMut { group, io } = self;
         if group.diagnosis.may_change_readiness() {
-            let lacks = group.diagnosis.unready(&group.node);
+            let lacks = group.diagnosis.unready(now, &group.node);
             io.inbox.condition().waive(group.index, group.diagnosis.awaits_rollout());
             io.inbox.condition().lack(group.index, lacks);
         }

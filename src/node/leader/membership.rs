@@ -62,7 +62,7 @@ impl Leader {
         self.change.as_ref().map(|change| &change.node)
     }
 
-    /// Sends a round of heartbeats, also to a newcomer. The answers move the change on.
+    /// Begins to talk to the newcomer, or asks who is there to remain.
     pub(crate) fn begin_change(&mut self, common: &mut Common, change: Change, node: &NodeId) {
         if self.can_change(common, change, node).is_err() {
             return;
@@ -76,8 +76,13 @@ impl Leader {
         self.change = Some(PendingChange { change, node: node.clone(), since, deadline });
         if change == Change::Add && self.followers.get(node).is_none() {
             self.followers.add(node, false);
+            if let Some(newcomer) = self.followers.get(node) {
+                self.send_heartbeat(common, newcomer);
+            }
         }
-        self.send_heartbeats(common);
+        if change == Change::Remove {
+            self.send_heartbeats(common);
+        }
         self.proceed_change(common);
     }
 
@@ -120,8 +125,10 @@ impl Leader {
         };
         let Some((successor, cause)) = next else { return };
         // A promise outlives its voter: one that died just before the order still seems to be there.
+        // A newcomer gets its vote after a commit, which shows who is.
         let contact = self.followers.contact_with_quorum_of(&successor, &common.config.node);
-        if contact >= *since && self.keeps_quorum(common, &successor) {
+        let is_fresh = *change == Change::Add || contact >= *since;
+        if is_fresh && self.keeps_quorum(common, &successor) {
             let successor =
                 Record { members: successor.members, ..record.successor(common.hard.term) };
             self.append(common, successor, cause);

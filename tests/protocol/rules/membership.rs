@@ -338,7 +338,9 @@ fn a_change_ends_with_the_leadership() {
 fn a_removal_needs_the_quorum_that_is_left() {
     let mut a = Setup::of("abcd").start();
     a.lead();
-    let out = remove(&mut a, "d");
+    a.pass(MS);
+    let heartbeats = requests(&remove(&mut a, "d"), RequestKind::AppendEntries);
+    let out = a.ack(to(&heartbeats, "b"));
     let appends = requests(&out, RequestKind::AppendEntries);
     assert_eq!(asked(&appends), ["b", "c"], "it counts for nothing, and is not asked");
     assert_eq!(members(&a), "abc");
@@ -549,4 +551,17 @@ fn a_candidate_asks_and_counts_the_voters_of_its_own_record() {
     assert_eq!(a.role(), Role::Candidate, "d has no vote");
     a.grant(&votes[1]);
     assert_eq!(a.role(), Role::Leader);
+}
+
+/// L6: the promise of a voter that has just died still runs, and proves nothing.
+#[test]
+fn a_removal_waits_for_answers_that_are_newer_than_the_order() {
+    let mut a = abc().start();
+    a.lead();
+    a.pass(MS);
+    let heartbeats = requests(&remove(&mut a, "b"), RequestKind::AppendEntries);
+    a.ack(to(&heartbeats, "b"));
+    assert_eq!(members(&a), "abc", "c has not answered since");
+    a.ack(to(&heartbeats, "c"));
+    assert_eq!(members(&a), "ac");
 }

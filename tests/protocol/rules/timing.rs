@@ -213,3 +213,14 @@ fn a_leader_allows_for_the_largest_drift_that_it_has_heard_of() {
     assert_eq!(a.node.timing(), &careful);
     assert!(lease.since(a.now) <= careful.lease_of(PROMISE));
 }
+
+#[test]
+fn a_follower_with_a_larger_bound_on_drift_shortens_the_lease() {
+    let careful = Timing { drift_ppm: 200_000, ..Timing::default() };
+    let mut a = abc().with(|setup| setup.config.timing = careful.clone()).start();
+    let leaders = Timing::default();
+    let reported = acked(&heartbeat(&mut a, &leaders, true)).0;
+    let (lease, permitted) = (leaders.lease_of(reported), careful.lease_of(leaders.promise));
+    assert!(lease.abs_diff(permitted) <= Duration::from_nanos(1), "{lease:?}, not {permitted:?}");
+    assert_eq!(a.node.promises().end(), a.now + leaders.promise, "it keeps the whole promise");
+}

@@ -1,0 +1,53 @@
+//! Admin commands against running members.
+
+use hustings::elector::ConditionKind;
+use hustings::storage::file::recovery;
+
+use super::commands::run;
+use crate::support::site::{Site, condition, lead, ready, start, start_one, stop, voters};
+use crate::support::waiting::until;
+
+#[tokio::test]
+async fn status_at_any_one_of_several_leaders_names_them_all() {
+    let site = Site::new();
+    stop(&site.three().await).await;
+    let mut all = Vec::new();
+    for at in 0..3 {
+        recovery::recover(&site.disk(at), 0).expect("it is recovered");
+        all.push(start_one(site.member(at, &[0, 1, 2])).await);
+    }
+    for elector in &all {
+        lead(elector).await;
+        condition(elector, ConditionKind::OtherBootstrap).await;
+    }
+    let (status, out, _) = run(&["status", &site.addresses[1]]);
+    assert_eq!(status, 1);
+    assert!(out.starts_with("site/main: 3 leaders: n0 (term "), "{out}");
+    assert!(!out.contains("follows"), "{out}");
+}
+
+#[tokio::test]
+async fn membership_commands_name_their_groups_and_work_through_an_added_member() {
+    let (site, groups) = (Site::new(), ["main", "job"]);
+    let all = site.three_with(&groups).await;
+    lead(&all[1][0]).await;
+    lead(&all[2][1]).await;
+    let newcomer = start(site.member(3, &[0, 1, 2]).join_existing(), &groups).await;
+    let add = ["add-member", &site.addresses[0], "n3", &site.addresses[3]];
+    let (status, out, _) = run(&add);
+    assert_eq!(status, 0);
+    assert!(out.starts_with("changed: main (n3 votes); not changed: job"), "{out}");
+    let (status, out, _) = run(&[&add[..], &["--all-groups"]].concat());
+    assert_eq!((status, out.lines().last()), (0, Some("changed: job; not changed: main")), "{out}");
+    ready(&newcomer).await;
+
+    // It leads one of the groups.
+    let remove = ["remove-member", &site.addresses[3], "n2", "--all-groups"];
+    let (status, out, err) = run(&remove);
+    assert_eq!((status, out.lines().last()), (0, Some("changed: main, job")), "{out}{err}");
+    for group in &newcomer {
+        until("it is gone", || voters(group) == ["n0", "n1", "n3"]).await;
+    }
+    let (status, _, err) = run(&remove);
+    assert_eq!((status, err.trim()), (1, "error: not changed: main, job"));
+}

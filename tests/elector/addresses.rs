@@ -1,0 +1,139 @@
+//! Addresses of added and moved members are stored and passed on.
+#![cfg(feature = "grpc")]
+
+use hustings::elector::{Elector, MembershipError};
+use hustings::node::MembershipRefused;
+
+use crate::support::electors::node;
+use crate::support::ports;
+use crate::support::site::{Site, exclusively, lead, ready, start_one, stop, voters};
+use crate::support::waiting::until_told;
+
+async fn address_of(elector: &Elector, at: usize) -> Option<String> {
+    elector.status().await.member(&node(at))?.address.clone()
+}
+
+#[tokio::test]
+async fn an_added_member_is_found_after_a_restart_of_all_with_stale_lists() {
+    let site = Site::new();
+    let old = site.three().await;
+    lead(&old[0]).await;
+    let added = site.add(&old[0], 3, &[0]).await;
+    old[0].remove_member(node(2)).await.expect("it is removed");
+    assert_eq!(address_of(&added, 1).await.as_ref(), Some(&site.addresses[1]), "not on its list");
+    stop(old.iter().chain([&added])).await;
+
+    // These two are a quorum, and neither lists the other.
+    let n1 = start_one(site.member(1, &[0, 1, 2])).await;
+    let n3 = start_one(site.member(3, &[0]).join_existing()).await;
+    ready([&n1, &n3]).await;
+    assert_eq!(voters(&n1), ["n0", "n1", "n3"]);
+}
+
+#[tokio::test]
+async fn a_member_moves_and_one_that_was_away_learns_it() {
+    let mut site = Site::new();
+    let all = site.three().await;
+    lead(&all[0]).await;
+    stop([&all[2]]).await;
+    let stale = site.member(1, &[0, 1, 2]);
+    site.addresses[2] = ports::free();
+    let moved = start_one(site.member(2, &[0, 1, 2])).await;
+    all[0].add_member(node(2), &site.addresses[2]).await.expect("it has moved");
+    ready([&moved]).await;
+    let again = all[0].add_member(node(2), &site.addresses[2]).await;
+    assert_eq!(again, Err(MembershipError::Refused(MembershipRefused::AlreadyMember)));
+
+    stop([&all[1]]).await;
+    std::fs::remove_file(site.disk(1).join("addresses.json")).expect("it was stored");
+    let returned = start_one(stale).await;
+    let new = Some(site.addresses[2].clone());
+    until_told("it learns the address", async || address_of(&returned, 2).await == new).await;
+    ready([&returned]).await;
+    stop([&all[0]]).await;
+    lead(&returned).await;
+}
+
+#[tokio::test]
+async fn a_member_that_was_removed_is_added_at_another_address_than_the_listed_one() {
+    let mut site = Site::new();
+    let all = site.three().await;
+    lead(&all[0]).await;
+    all[0].remove_member(node(2)).await.expect("it is removed");
+    stop([&all[2]]).await;
+    site.wipe(2);
+    site.addresses[2] = ports::free();
+    let back = site.add(&all[0], 2, &[0, 1]).await;
+    for elector in [&all[0], &all[1], &back] {
+        assert_eq!(elector.conditions(), [], "admission ends what was reported before");
+    }
+    stop([&all[0]]).await;
+    lead(&all[1]).await;
+}
+
+#[tokio::test]
+async fn a_wrong_address_for_a_member_changes_nothing() {
+    let site = Site::new();
+    let all = site.three().await;
+    let fences = lead(&all[0]).await;
+    // The leader's lease now depends on the member that is mistyped.
+    stop([&all[1]]).await;
+    for (address, cause) in [
+        (&*site.addresses[5], "connection refused"),
+        (&site.addresses[0], "answered by n0"),
+        ("nowhere", "not an address"),
+    ] {
+        let refused = exclusively(async || all[0].add_member(node(2), address).await).await;
+        assert!(matches!(&refused, Err(MembershipError::Address(why)) if why.contains(cause)), "{refused:?}");
+    }
+    assert_eq!(address_of(&all[0], 2).await.as_ref(), Some(&site.addresses[2]));
+    all[0].proclaim("still here").await.expect("a quorum answers");
+    assert_eq!(fences.lock().expect("unpoisoned").len(), 1);
+    assert!(!site.disk(0).join("addresses.json").exists());
+}
+
+#[tokio::test]
+async fn edited_lists_win_over_stored_addresses() {
+    let mut site = Site::new();
+    let first = start_one(site.member(0, &[])).await;
+    lead(&first).await;
+    let second = site.add(&first, 1, &[0]).await;
+    stop([&first, &second]).await;
+    (site.addresses[0], site.addresses[1]) = (ports::free(), ports::free());
+    let all = [start_one(site.member(0, &[1])).await, start_one(site.member(1, &[0])).await];
+    ready(&all).await;
+}
+
+#[tokio::test]
+async fn a_removal_right_after_a_death_is_refused() {
+    let site = Site::new();
+    let all = site.three().await;
+    let fences = lead(&all[0]).await;
+    stop([&all[2]]).await;
+    let refused = all[0].remove_member(node(1)).await;
+    assert_eq!(refused, Err(MembershipError::Refused(MembershipRefused::WouldLoseQuorum)));
+    all[0].remove_member(node(2)).await.expect("the dead one is removed");
+    assert_eq!(voters(&all[0]), ["n0", "n1"]);
+    assert_eq!(fences.lock().expect("unpoisoned").len(), 1);
+}
+
+#[tokio::test]
+async fn the_stored_addresses_of_version_1_open_and_damaged_ones_are_named() {
+    let site = Site::new();
+    let fixture = include_str!("../storage/formats/addresses-v1/addresses.json");
+    let file = site.disk(0).join("addresses.json");
+    std::fs::create_dir(site.disk(0)).expect("a directory");
+    let builder = || site.member(0, &[]).peers([("n0", &*site.addresses[0]), ("n1", "127.0.0.1:1")]);
+    for text in [fixture.to_owned(), format!("\u{feff}{}", fixture.replace('\n', "\r\n"))] {
+        std::fs::write(&file, text).expect("a file");
+        let elector = start_one(builder()).await;
+        assert_eq!(address_of(&elector, 1).await.as_deref(), Some("127.0.0.1:2"));
+        stop([&elector]).await;
+    }
+    for (text, cause) in [(&fixture[..40], "EOF"), (r#"{"version":2,"members":{}}"#, "version 2")] {
+        std::fs::write(&file, text).expect("a file");
+        let error = builder().start().await.expect_err("it cannot be read").to_string();
+        assert!(error.contains("addresses.json") && error.contains(cause), "{error}");
+        assert_eq!(std::fs::read_to_string(&file).expect("it is kept"), text);
+    }
+}

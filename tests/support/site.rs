@@ -1,0 +1,132 @@
+//! Members `n0`, `n1`, ... with real sockets and data directories, for tests that play an operator.
+
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+
+use hustings::elector::{ConditionKind, Elector, ElectorBuilder, MembershipError};
+use hustings::node::MembershipRefused;
+use tempfile::TempDir;
+
+use super::electors::{node, steady};
+use super::ports;
+use super::waiting::{patiently, until, until_told};
+
+/// More hosts than any test needs.
+const HOSTS: usize = 9;
+
+pub(crate) struct Site {
+    disks: TempDir,
+    pub(crate) addresses: Vec<String>,
+}
+
+impl Site {
+    pub(crate) fn new() -> Site {
+        let disks = tempfile::tempdir().expect("a directory");
+        Site { disks, addresses: (0..HOSTS).map(|_| ports::free()).collect() }
+    }
+
+    pub(crate) fn disk(&self, at: usize) -> PathBuf {
+        self.disks.path().join(at.to_string())
+    }
+
+    pub(crate) fn wipe(&self, at: usize) {
+        std::fs::remove_dir_all(self.disk(at)).expect("a data directory");
+    }
+
+    /// A member with these peers and itself on its list.
+    pub(crate) fn member(&self, at: usize, peers: &[usize]) -> ElectorBuilder {
+        let others = peers.iter().copied().filter(|peer| *peer != at);
+        let list = others.chain([at]).map(|at| (node(at).to_string(), self.addresses[at].clone()));
+        Elector::builder()
+            .cluster("site")
+            .node(node(at).as_str())
+            .listen(&self.addresses[at])
+            .peers(list)
+            .timing(steady())
+            .fastest_heartbeat(steady().heartbeat)
+            .data_dir(self.disk(at))
+    }
+
+    /// Three ready members with these groups.
+    pub(crate) async fn three_with(&self, groups: &[&str]) -> Vec<Vec<Elector>> {
+        let mut members = Vec::new();
+        for at in 0..3 {
+            members.push(start(self.member(at, &[0, 1, 2]), groups).await);
+        }
+        ready(members.iter().flatten()).await;
+        members
+    }
+
+    /// Three ready members with one group.
+    pub(crate) async fn three(&self) -> Vec<Elector> {
+        self.three_with(&["main"]).await.concat()
+    }
+
+    /// Starts a newcomer with these peers, and has `leader` add it.
+    pub(crate) async fn add(&self, leader: &Elector, at: usize, peers: &[usize]) -> Elector {
+        let newcomer = start_one(self.member(at, peers).join_existing()).await;
+        let added = exclusively(async || leader.add_member(node(at), &self.addresses[at]).await);
+        added.await.expect("it is added");
+        ready([&newcomer]).await;
+        newcomer
+    }
+}
+
+pub(crate) async fn start(builder: ElectorBuilder, groups: &[&str]) -> Vec<Elector> {
+    builder.start_groups(groups.iter().copied()).await.expect("it starts")
+}
+
+pub(crate) async fn start_one(builder: ElectorBuilder) -> Elector {
+    builder.start().await.expect("it starts")
+}
+
+pub(crate) async fn stop(electors: impl IntoIterator<Item = &Elector>) {
+    for elector in electors {
+        patiently(elector.shutdown()).await;
+    }
+}
+
+pub(crate) async fn ready(electors: impl IntoIterator<Item = &Elector>) {
+    for elector in electors {
+        until("it is ready", || elector.readiness().is_ready()).await;
+    }
+}
+
+/// The outcome of a change of members, once its leader is exclusive.
+pub(crate) async fn exclusively(
+    change: impl AsyncFn() -> Result<(), MembershipError>,
+) -> Result<(), MembershipError> {
+    let early = Err(MembershipError::Refused(MembershipRefused::NotExclusive));
+    until_told("the leader is exclusive", async || Some(change().await).filter(|done| *done != early)).await
+}
+
+/// Makes it the only member that is willing to lead, and waits until its work runs. Returns the
+/// fences under which work has begun, from now on.
+pub(crate) async fn lead(elector: &Elector) -> Arc<Mutex<Vec<u64>>> {
+    let fences = Arc::new(Mutex::new(Vec::new()));
+    let (worker, seen) = (elector.clone(), fences.clone());
+    tokio::spawn(async move {
+        let work = |lead: hustings::Leadership| {
+            seen.lock().expect("unpoisoned").push(lead.fence().get());
+            async move {
+                lead.lost().await;
+                Ok(())
+            }
+        };
+        let _ = worker.while_leader(work).await;
+    });
+    until("its work runs", || !fences.lock().expect("unpoisoned").is_empty()).await;
+    fences
+}
+
+/// The text of a condition, once it is reported.
+pub(crate) async fn condition(elector: &Elector, kind: ConditionKind) -> String {
+    let found = || elector.conditions().into_iter().find(|condition| condition.kind == kind);
+    until(kind.code(), found).await.to_string()
+}
+
+/// The voters by the committed record.
+pub(crate) fn voters(elector: &Elector) -> Vec<String> {
+    let voters = elector.members().into_iter().filter(|member| member.voter);
+    voters.map(|member| member.node.to_string()).collect()
+}
