@@ -239,6 +239,7 @@ impl Fence {
         let mut read = Read {
             wanted: member_name(FENCE, cluster, group),
             cluster,
+            group,
             fence: None,
             stranger: None,
         };
@@ -254,34 +255,6 @@ impl Fence {
             }
         }
         read.result()
-    }
-
-    /// Makes the table that [`ENTER_SQL`](Fence::ENTER_SQL) keeps the newest fences in. For SQLite and
-    /// PostgreSQL.
-    pub const TABLE_SQL: &str =
-        "CREATE TABLE IF NOT EXISTS raft_fence (resource TEXT PRIMARY KEY, newest BIGINT NOT NULL)";
-
-    /// The statement that keeps outdated leaders out of a database, SQLite or PostgreSQL: first in the
-    /// transaction of each write. Its parameters are a name for what is written to, and
-    /// [`as_i64`](Fence::as_i64). If it changes no row, a newer leader has written: roll back, and stop
-    /// the work. Until the transaction ends, no other leader gets past it.
-    ///
-    /// ```ignore
-    /// let transaction = database.transaction_with_behavior(TransactionBehavior::Immediate)?;
-    /// if transaction.execute(Fence::ENTER_SQL, ("orders", fence.as_i64()))? == 0 {
-    ///     return Err("a newer leader has written".into());
-    /// }
-    /// // The write itself, and then:
-    /// transaction.commit()?;
-    /// ```
-    pub const ENTER_SQL: &str = "INSERT INTO raft_fence (resource, newest) VALUES ($1, $2) \
-        ON CONFLICT (resource) DO UPDATE SET newest = excluded.newest WHERE raft_fence.newest <= excluded.newest";
-
-    /// The number as SQL's signed 64 bits. Numbers beyond 2^63 - 1, which no cluster reaches, are that
-    /// number.
-    #[must_use]
-    pub fn as_i64(self) -> i64 {
-        i64::try_from(self.get()).unwrap_or(i64::MAX)
     }
 }
 
@@ -306,7 +279,7 @@ fn members(
 }
 
 /// This leadership first, so that it survives a limit on the length, then every other member as it
-/// was.
+/// was. The election of a fence that is replaced goes with it.
 pub(crate) fn merged(there: &str, ours: &[(String, String)]) -> String {
     let len = ours.iter().map(|(name, value)| name.len() + value.len() + 2).sum::<usize>();
     let mut baggage = String::with_capacity(len + there.len());
@@ -317,12 +290,23 @@ pub(crate) fn merged(there: &str, ours: &[(String, String)]) -> String {
         baggage.push_str(value);
     }
     for member in there.split(',').filter(|member| !member.trim().is_empty()) {
-        if !ours.iter().any(|(name, _)| name == key(member)) {
+        if !ours.iter().any(|(name, _)| replaces(name, key(member))) {
             baggage.push(',');
             baggage.push_str(member.trim());
         }
     }
     baggage
+}
+
+/// Whether `baggage` has a fence of the group that the member `name` is the fence or election of.
+#[cfg(feature = "agent")]
+pub(crate) fn has_fence_for(baggage: &str, name: &str) -> bool {
+    baggage.split(',').map(key).any(|there| there.starts_with(FENCE) && replaces(there, name))
+}
+
+fn replaces(name: &str, other: &str) -> bool {
+    let fenced = name.strip_prefix(FENCE);
+    name == other || fenced.is_some_and(|group| other.strip_prefix(ELECTION) == Some(group))
 }
 
 /// The name of a member of a baggage.
@@ -342,6 +326,7 @@ fn member_name(kind: &str, cluster: &str, group: &str) -> String {
 struct Read<'a> {
     wanted: String,
     cluster: &'a str,
+    group: &'a str,
     fence: Option<u64>,
     /// The first fence of another leadership.
     stranger: Option<(String, String)>,
@@ -378,7 +363,7 @@ impl Read<'_> {
 
     fn result(self) -> Result<Fence, CarrierError> {
         match (self.fence, self.stranger) {
-            (Some(fence), _) => Ok(Fence(Term(fence))),
+            (Some(fence), _) => Ok(Fence::new(self.cluster, self.group, Term(fence))),
             (None, None) => Err(CarrierError::Missing { name: self.wanted }),
             (None, Some((cluster, group))) => {
                 let found = format!("{cluster}/{group}");
@@ -454,8 +439,9 @@ mod tests {
     }
 
     fn baggage_of(cluster: &str, group: &str, fence: u64, there: &str) -> String {
+        let fence = Fence::new(cluster, group, Term(fence));
         let (cluster, group) = ids(cluster, group);
-        merged(there, &members(&cluster, &group, Fence(Term(fence)), ELECTED))
+        merged(there, &members(&cluster, &group, fence, ELECTED))
     }
 
     const ELECTED: TraceContext = TraceContext { trace_id: 0xabc, span_id: 0xdef, flags: 1 };
@@ -503,6 +489,13 @@ mod tests {
             read(&format!("{both},{newer}")),
             Err(CarrierError::Contradicting { name, first: 7, second: 8 })
         );
+    }
+
+    #[test]
+    fn a_fence_does_not_inherit_the_election_of_the_one_that_it_replaces() {
+        let untraced = [("raft.fence.planner.main".to_owned(), "8".to_owned())];
+        let inherited = baggage_of("planner", "main", 7, "user=alice");
+        assert_eq!(merged(&inherited, &untraced), "raft.fence.planner.main=8,user=alice");
     }
 
     #[test]
@@ -578,7 +571,8 @@ mod tests {
 
     #[test]
     fn sql_gets_a_signed_number() {
-        assert_eq!((Fence(Term(7)).as_i64(), Fence(Term(u64::MAX)).as_i64()), (7, i64::MAX));
+        let signed = |term| Fence::new("planner", "main", Term(term)).as_i64();
+        assert_eq!([7, u64::MAX].map(signed), [7, i64::MAX]);
     }
 
     #[test]

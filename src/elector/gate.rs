@@ -1,55 +1,60 @@
-//! The fence where the work ends: a resource in memory that no outdated leader changes.
+//! A resource in memory that no outdated leader changes.
+
+pub(crate) mod admission;
+mod refusal;
 
 use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use super::Fence;
+use super::{FENCE_WAIT_MAX, Fence, fence};
+use admission::{Admission, Pass};
+pub use refusal::{FenceRefusal, OutdatedFence};
 
-/// A resource in this process that leaders of one group act on, perhaps from elsewhere. It lets nobody
-/// in whose fencing token is smaller than one that it has seen (PROPERTIES F1), and no newer leader
-/// while somebody is in: a check before the write would leave room for one between the two.
+/// A resource in this process that leaders of one group act on, perhaps from elsewhere. It refuses
+/// a fencing token that is smaller than one it has seen (PROPERTIES F1), and admits no newer leader
+/// while a write runs: a check before the write would leave room for one between the two.
 ///
 /// ```
 /// use hustings::elector::{Fence, FenceGate};
 ///
 /// # async fn example(headers: Vec<(String, String)>) -> Result<(), hustings::BoxError> {
-/// let orders = FenceGate::new(Vec::new());
+/// let orders = FenceGate::new(Vec::new()).for_group("planner", "main");
 /// let fence = Fence::from_carrier("planner", "main", headers)?;
 /// orders.enter(fence).await?.push("ship 12");
 /// # Ok(()) }
 /// ```
 ///
+/// As soon as a newer leader arrives, older ones are refused, including those that are waiting. The
+/// gate cannot take back a guard that it has handed out. The newer leader waits for such guards for
+/// [`wait_max`](FenceGate::wait_max), and then gets a [retryable](OutdatedFence::is_retryable)
+/// error. So receive all input from the leader before you enter. In a tokio runtime, this wait needs
+/// the runtime's timers enabled.
+///
 /// For a resource that outlives the process, keep the token beside it, in the transaction of the
 /// write: see [`Fence::ENTER_SQL`].
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct FenceGate<T> {
-    guarded: RwLock<Guarded<T>>,
-}
-
-#[derive(Debug, Default)]
-struct Guarded<T> {
-    newest: u64,
-    resource: T,
+    admission: Arc<Admission>,
+    group_key: Option<i64>,
+    wait_max: Duration,
+    resource: RwLock<T>,
 }
 
 /// The resource, as long as nobody else can enter.
 #[derive(Debug)]
-pub struct Entered<'g, T>(RwLockWriteGuard<'g, Guarded<T>>);
+pub struct Entered<'g, T> {
+    resource: RwLockWriteGuard<'g, T>,
+    _pass: Pass,
+}
 
 /// The resource, as long as no newer leader can enter.
 #[derive(Debug)]
-pub struct Passing<'g, T>(RwLockReadGuard<'g, Guarded<T>>);
-
-/// A newer leader has acted on the resource: whoever asks leads no more, whatever it believes. Stop
-/// the work. The resource is as it was.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the fencing token {fence} is outdated: {newest} has acted here")]
-pub struct OutdatedFence {
-    /// The token that was refused.
-    pub fence: u64,
-    /// The newest that the resource has seen.
-    pub newest: u64,
+pub struct Passing<'g, T> {
+    resource: RwLockReadGuard<'g, T>,
+    _pass: Pass,
 }
 
 impl<T> FenceGate<T> {
@@ -60,19 +65,36 @@ impl<T> FenceGate<T> {
 
     /// A resource whose newest token is known: one that was read from a disk, with its token.
     pub fn after(newest: u64, resource: T) -> FenceGate<T> {
-        FenceGate { guarded: RwLock::new(Guarded { newest, resource }) }
+        FenceGate {
+            admission: Admission::after(newest),
+            group_key: None,
+            wait_max: FENCE_WAIT_MAX,
+            resource: RwLock::new(resource),
+        }
+    }
+
+    /// Admits fences of this cluster and group only. Default: the group of the first fence that the
+    /// gate accepts.
+    #[must_use]
+    pub fn for_group(self, cluster: &str, group: &str) -> FenceGate<T> {
+        FenceGate { group_key: Some(fence::group_key(cluster, group)), ..self }
+    }
+
+    /// How long a leader waits for the guards of an older one. Default [`FENCE_WAIT_MAX`], 2 s. A
+    /// leader waits for its own guards without a limit.
+    #[must_use]
+    pub fn wait_max(self, wait_max: Duration) -> FenceGate<T> {
+        FenceGate { wait_max, ..self }
     }
 
     /// Waits until nobody acts on the resource, and enters. Whoever is in finishes first, also if a
     /// newer leader waits.
     ///
     /// # Errors
-    /// [`OutdatedFence`]: a newer leader was here.
+    /// [`OutdatedFence`], for each [`FenceRefusal`].
     pub async fn enter(&self, fence: Fence) -> Result<Entered<'_, T>, OutdatedFence> {
-        let mut guarded = self.guarded.write().await;
-        guarded.admit(fence)?;
-        guarded.newest = fence.get();
-        Ok(Entered(guarded))
+        let (resource, _pass) = self.lock(fence, || self.resource.write()).await?;
+        Ok(Entered { resource, _pass })
     }
 
     /// The same for acts that may go on side by side, as long as they are of one leader: requests that
@@ -81,27 +103,45 @@ impl<T> FenceGate<T> {
     /// # Errors
     /// As [`enter`](FenceGate::enter).
     pub async fn share(&self, fence: Fence) -> Result<Passing<'_, T>, OutdatedFence> {
-        let guarded = self.guarded.read().await;
-        guarded.admit(fence)?;
-        if guarded.newest == fence.get() {
-            return Ok(Passing(guarded));
-        }
-        drop(guarded);
-        // The first act of a leader waits for the last one of its predecessor.
-        let Entered(guarded) = self.enter(fence).await?;
-        Ok(Passing(guarded.downgrade()))
+        let (resource, _pass) = self.lock(fence, || self.resource.read()).await?;
+        Ok(Passing { resource, _pass })
     }
 
     /// The newest token that was here; 0 before the first.
     pub async fn newest(&self) -> u64 {
-        self.guarded.read().await.newest
+        self.admission.newest()
+    }
+
+    /// Replaces the newest token, after a wrong one has locked the real leader out. Stop whatever
+    /// sent it first, and pass the current leader's fence: a lower number lets former leaders in again.
+    /// A gate without [`for_group`](FenceGate::for_group) also forgets its group.
+    pub fn reset(&self, newest: u64) {
+        self.admission.reset(newest);
+    }
+
+    async fn lock<F: Future>(
+        &self,
+        fence: Fence,
+        lock: impl Fn() -> F,
+    ) -> Result<(F::Output, Pass), OutdatedFence> {
+        if self.group_key.is_some_and(|bound| bound != fence.group_key()) {
+            return Err(OutdatedFence { fence: fence.get(), newest: 0 });
+        }
+        loop {
+            let pass = self.admission.admit(fence, self.wait_max).await?;
+            let guard = tokio::select! {
+                biased;
+                () = pass.superseded.cancelled() => continue,
+                guard = lock() => guard,
+            };
+            return Ok((guard, pass));
+        }
     }
 }
 
-impl<T> Guarded<T> {
-    fn admit(&self, fence: Fence) -> Result<(), OutdatedFence> {
-        let (fence, newest) = (fence.get(), self.newest);
-        if fence < newest { Err(OutdatedFence { fence, newest }) } else { Ok(()) }
+impl<T: Default> Default for FenceGate<T> {
+    fn default() -> FenceGate<T> {
+        FenceGate::new(T::default())
     }
 }
 
@@ -109,7 +149,7 @@ impl<T> Deref for Passing<'_, T> {
     type Target = T;
 
     fn deref(&self) -> &T {
-        &self.0.resource
+        &self.resource
     }
 }
 
@@ -117,67 +157,15 @@ impl<T> Deref for Entered<'_, T> {
     type Target = T;
 
     fn deref(&self) -> &T {
-        &self.0.resource
+        &self.resource
     }
 }
 
 impl<T> DerefMut for Entered<'_, T> {
     fn deref_mut(&mut self) -> &mut T {
-        &mut self.0.resource
+        &mut self.resource
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::types::Term;
-
-    /// The first leader has checked that it leads, stands still, and wakes behind its successor.
-    #[tokio::test]
-    async fn a_leader_that_slept_changes_nothing() {
-        let [first, second] = [1, 2].map(|term| Fence(Term(term)));
-        let gate = FenceGate::new(vec!["empty"]);
-        gate.enter(first).await.expect("it leads").push("first");
-        gate.enter(second).await.expect("it leads now").push("second");
-        let refused = gate.enter(first).await.map(|_| ()).expect_err("a newer leader was here");
-        assert_eq!(refused, OutdatedFence { fence: 1, newest: 2 });
-        assert_eq!(*gate.enter(second).await.expect("once more"), ["empty", "first", "second"]);
-        assert_eq!(gate.newest().await, 2);
-    }
-
-    /// Between a check and a write, nobody else comes in.
-    #[tokio::test]
-    async fn a_newer_leader_waits_for_a_write_and_then_closes_the_door() {
-        let gate = FenceGate::after(4, 0);
-        let mut old = gate.enter(Fence(Term(5))).await.expect("the newest so far");
-        let mut new = std::pin::pin!(gate.enter(Fence(Term(6))));
-        tokio::select! {
-            biased;
-            _ = &mut new => panic!("two are in"),
-            () = std::future::ready(()) => {}
-        }
-        *old += 1;
-        drop(old);
-        *new.await.expect("its turn") += 1;
-        gate.enter(Fence(Term(5))).await.map(|_| ()).expect_err("the door is closed");
-        assert_eq!(*gate.enter(Fence(Term(6))).await.expect("still leads"), 2);
-    }
-
-    /// Requests of one leader are handled together; the first of the next one waits for them.
-    #[tokio::test]
-    async fn acts_of_one_leader_share_the_resource_and_keep_the_next_one_out() {
-        let gate = FenceGate::new("ledger");
-        let [old, new] = [1, 2].map(|term| Fence(Term(term)));
-        let acts = [gate.share(old).await, gate.share(old).await];
-        assert!(acts.iter().all(|act| act.as_deref().is_ok_and(|ledger| *ledger == "ledger")));
-        let mut next = std::pin::pin!(gate.share(new));
-        tokio::select! {
-            biased;
-            _ = &mut next => panic!("two leaders are in"),
-            () = std::future::ready(()) => {}
-        }
-        drop(acts);
-        drop(next.await.expect("its turn"));
-        gate.share(old).await.map(|_| ()).expect_err("a newer leader was here");
-    }
-}
+mod tests;

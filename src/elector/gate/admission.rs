@@ -1,0 +1,144 @@
+//! Admits the writes of one leader at a time, in the order of their fences.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{Notify, oneshot};
+use tokio_util::sync::CancellationToken;
+
+use super::OutdatedFence;
+use crate::elector::{FENCE_JUMP_MAX, Fence};
+
+#[derive(Debug)]
+pub(crate) struct Admission {
+    state: Mutex<State>,
+    /// Notified when the last pass is dropped.
+    drained: Notify,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    newest: u64,
+    /// The group of the first fence since the last reset.
+    group_key: Option<i64>,
+    /// Cancelled and replaced whenever `newest` changes.
+    superseded: CancellationToken,
+    /// How many passes exist. All are of one leader, `holder`.
+    passes: usize,
+    holder: (i64, u64),
+}
+
+/// While this exists, no other leader is admitted.
+#[derive(Debug)]
+pub(crate) struct Pass {
+    admission: Arc<Admission>,
+    /// Cancelled once the fence of this pass is no longer the newest.
+    pub(crate) superseded: CancellationToken,
+}
+
+impl Admission {
+    pub(crate) fn after(newest: u64) -> Arc<Admission> {
+        let state = Mutex::new(State { newest, ..State::default() });
+        Arc::new(Admission { state, drained: Notify::new() })
+    }
+
+    /// Makes `fence` the newest at once, so that an older leader starts no further write, and waits
+    /// for the writes that have started.
+    pub(crate) async fn admit(
+        self: &Arc<Admission>,
+        fence: Fence,
+        wait_max: Duration,
+    ) -> Result<Pass, OutdatedFence> {
+        let mut deadline = std::pin::pin!(sleep(wait_max));
+        let mut is_late = false;
+        loop {
+            let drained = self.drained.notified();
+            let superseded = {
+                let mut state = self.state();
+                state.advance(fence)?;
+                let superseded = state.superseded.clone();
+                if state.hold(fence) {
+                    return Ok(Pass { admission: Arc::clone(self), superseded });
+                }
+                superseded
+            };
+            if is_late {
+                return Err(OutdatedFence { fence: fence.get(), newest: fence.get() });
+            }
+            tokio::select! {
+                () = drained => {}
+                () = superseded.cancelled() => {}
+                () = &mut deadline => is_late = true,
+            }
+        }
+    }
+
+    pub(crate) fn newest(&self) -> u64 {
+        self.state().newest
+    }
+
+    pub(crate) fn reset(&self, newest: u64) {
+        let mut state = self.state();
+        state.group_key = None;
+        state.set_newest(newest);
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn advance(&mut self, fence: Fence) -> Result<(), OutdatedFence> {
+        let (group_key, fence, newest) = (fence.group_key(), fence.get(), self.newest);
+        if self.group_key.is_some_and(|bound| bound != group_key) {
+            return Err(OutdatedFence { fence, newest: 0 });
+        }
+        if fence < newest || fence - newest > FENCE_JUMP_MAX {
+            return Err(OutdatedFence { fence, newest });
+        }
+        self.group_key = Some(group_key);
+        self.set_newest(fence);
+        Ok(())
+    }
+
+    fn set_newest(&mut self, newest: u64) {
+        if self.newest != newest {
+            self.newest = newest;
+            std::mem::take(&mut self.superseded).cancel();
+        }
+    }
+
+    /// Counts a pass, unless another leader still has one.
+    fn hold(&mut self, fence: Fence) -> bool {
+        let holder = (fence.group_key(), fence.get());
+        let is_free = self.passes == 0 || self.holder == holder;
+        if is_free {
+            self.holder = holder;
+            self.passes += 1;
+        }
+        is_free
+    }
+}
+
+impl Drop for Pass {
+    fn drop(&mut self) {
+        let mut state = self.admission.state();
+        state.passes -= 1;
+        if state.passes == 0 {
+            drop(state);
+            self.admission.drained.notify_waiters();
+        }
+    }
+}
+
+/// A gate works under any executor, so without tokio a thread keeps the time.
+pub(crate) async fn sleep(duration: Duration) {
+    if tokio::runtime::Handle::try_current().is_ok() {
+        return tokio::time::sleep(duration).await;
+    }
+    let (_cancel, cancelled) = std::sync::mpsc::channel::<()>();
+    let (elapse, elapsed) = oneshot::channel();
+    std::thread::spawn(move || elapse.send(cancelled.recv_timeout(duration)));
+    let _ = elapsed.await;
+}

@@ -1,0 +1,75 @@
+//! Why a gate refuses a fence.
+
+use std::cmp::Ordering;
+use std::fmt;
+
+use crate::elector::FENCE_JUMP_MAX;
+
+/// A [`FenceGate`](super::FenceGate) refused a fence, and the caller has not touched the resource.
+///
+/// Usually a newer leader has been there: stop the work. [`kind`](OutdatedFence::kind) tells the
+/// other reasons apart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OutdatedFence {
+    /// The token that was refused.
+    pub fence: u64,
+    /// The newest token of the same group that the resource has seen; 0 if there is none.
+    pub newest: u64,
+}
+
+/// The reason for an [`OutdatedFence`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum FenceRefusal {
+    /// A newer leader has been at the resource. Stop the work.
+    Outdated,
+    /// The fence is the newest, but a write of an older leader did not end in time. Retry.
+    Busy,
+    /// The fence is more than [`FENCE_JUMP_MAX`] above the newest.
+    Implausible,
+    /// The resource belongs to another cluster or group.
+    WrongGroup,
+}
+
+impl OutdatedFence {
+    /// Why the fence was refused.
+    #[must_use]
+    pub fn kind(&self) -> FenceRefusal {
+        match self.fence.cmp(&self.newest) {
+            Ordering::Less => FenceRefusal::Outdated,
+            Ordering::Equal => FenceRefusal::Busy,
+            _ if self.fence - self.newest > FENCE_JUMP_MAX => FenceRefusal::Implausible,
+            // A gate has no other reason to refuse a higher fence.
+            Ordering::Greater => FenceRefusal::WrongGroup,
+        }
+    }
+
+    /// Whether the same fence may be admitted later: [`FenceRefusal::Busy`].
+    #[must_use]
+    pub fn is_retryable(&self) -> bool {
+        self.kind() == FenceRefusal::Busy
+    }
+}
+
+impl fmt::Display for OutdatedFence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let OutdatedFence { fence, newest } = self;
+        write!(f, "the fencing token {fence} ")?;
+        match self.kind() {
+            FenceRefusal::Outdated => write!(f, "is outdated: {newest} has acted here"),
+            FenceRefusal::Busy => {
+                f.write_str("is the newest, but a write of an older leader is still running: retry")
+            }
+            FenceRefusal::Implausible => write!(
+                f,
+                "is implausible: it is more than {FENCE_JUMP_MAX} above the newest, {newest}. \
+                 Send the number from `Leadership::fence`"
+            ),
+            FenceRefusal::WrongGroup => f.write_str(
+                "is from another cluster or group than this resource: use one gate for each group",
+            ),
+        }
+    }
+}
+
+impl std::error::Error for OutdatedFence {}
