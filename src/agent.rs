@@ -63,7 +63,7 @@ use measuring::{Covers, Measuring};
 
 pub use backlog::Backlog;
 pub use costs::{Cost, Price, PriceError, Prices, Usage};
-pub use http::{FenceLayer, Fenced};
+pub use http::{FenceLayer, Fenced, Superseded};
 pub use message::{Sender, inject};
 pub use recording::{AgentSpan, Happening, Relation};
 pub use state::{Activity, AgentState};

@@ -1,15 +1,25 @@
-//! The door of an HTTP service that obeys the newest leader only.
+//! A `tower` layer for an HTTP service that obeys the newest leader only.
+
+mod body;
+mod completion;
+mod store;
 
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
 
-use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, header};
+use http::{HeaderValue, Request, Response, StatusCode, header};
+use tokio_util::sync::CancellationToken;
 use tower_layer::Layer;
 use tower_service::Service;
 
-use crate::elector::{CarrierError, Fence, FenceGate, OutdatedFence};
+use crate::elector::gate::admission::Admission;
+use crate::elector::{BoxError, CarrierError, FENCE_WAIT_MAX, Fence, FenceRefusal, OutdatedFence};
+use completion::Completion;
+use store::Store;
 
 /// The header by which a refused leader learns of the newer fence.
 const NEWEST: &str = "raft-fence";
@@ -31,35 +41,63 @@ const NEWEST: &str = "raft-fence";
 ///
 /// | a request | is answered |
 /// |---|---|
-/// | of the newest leader | by the service, which finds the [`Fence`] among the request's extensions |
+/// | of the newest leader | by the service, which finds the [`Fence`] and [`Superseded`] among the request's extensions |
 /// | of an older one | 409, with the newest fence in the header `raft-fence` |
 /// | without a fence | 428: only a leader may ask for this |
-/// | with one that is malformed, or of another group | 400 |
+/// | with one that is malformed, [implausible](crate::elector::FENCE_JUMP_MAX), or of another group | 400 |
+/// | of the newest leader, while a handler for an older one still runs after [`wait_max`](FenceLayer::wait_max) | 503, with `Retry-After` |
 ///
-/// The first request of a newer leader waits until those of the former one are answered, so that none
-/// of them acts after it. What a service does after its answer is not covered, nor what another
-/// replica of it has seen, or this one before it was restarted: for that, keep the fence with the data
-/// ([`Fence::ENTER_SQL`]).
+/// # When the leader changes
+/// A newer leader's requests wait until the handlers for the former one have returned.
+///
+/// - Request bodies that those handlers have not finished reading fail, so a frozen sender delays
+///   nobody. This needs axum's `Body`; with another body type the newer leader gets 503.
+/// - A handler runs to its end even if its client disconnects or an outer layer times out, because a
+///   write that it awaits may go on when it is dropped. A handler that can wait for long should watch
+///   [`Superseded`]: one that never returns blocks all later leaders.
+/// - Put timeout layers outside this one. A timeout inside it drops the handler, and the write is no
+///   longer ordered.
+///
+/// What a service does after its handler has returned is not covered, nor what another replica of it
+/// has seen: for that, keep the fence with the data ([`Fence::ENTER_SQL`]). To keep the fence across
+/// restarts, see [`store_with`](FenceLayer::store_with).
 ///
 /// The header proves nothing about its sender. Authenticate that first.
 #[derive(Debug, Clone)]
 pub struct FenceLayer {
-    door: Arc<Door>,
-}
-
-#[derive(Debug)]
-struct Door {
-    cluster: String,
-    group: String,
-    gate: FenceGate<()>,
+    cluster: Arc<str>,
+    group: Arc<str>,
+    admission: Arc<Admission>,
+    wait_max: Duration,
+    store: Option<Arc<Store>>,
 }
 
 /// A service behind a [`FenceLayer`].
 #[derive(Debug, Clone)]
 pub struct Fenced<S> {
     inner: S,
-    door: Arc<Door>,
+    layer: FenceLayer,
 }
+
+/// Tells a handler behind a [`FenceLayer`] that a newer leader is waiting for it to return.
+///
+/// ```
+/// use axum::{Extension, http::StatusCode};
+/// use hustings::agent::Superseded;
+///
+/// # async fn ask_the_model() -> String { String::new() }
+/// # async fn save(_: String) {}
+/// async fn plan(Extension(superseded): Extension<Superseded>) -> StatusCode {
+///     let plan = tokio::select! {
+///         plan = ask_the_model() => plan,
+///         () = superseded.wait() => return StatusCode::CONFLICT,
+///     };
+///     save(plan).await; // Outside the `select!`: a write that has started must be awaited.
+///     StatusCode::OK
+/// }
+/// ```
+#[derive(Debug, Clone)]
+pub struct Superseded(CancellationToken);
 
 impl FenceLayer {
     /// For a service that the leaders of that group give orders to.
@@ -69,8 +107,96 @@ impl FenceLayer {
 
     /// The same where the newest fence is known, from before a restart.
     pub fn after(newest: u64, cluster: impl Into<String>, group: impl Into<String>) -> FenceLayer {
-        let gate = FenceGate::after(newest, ());
-        FenceLayer { door: Arc::new(Door { cluster: cluster.into(), group: group.into(), gate }) }
+        FenceLayer {
+            cluster: cluster.into().into(),
+            group: group.into().into(),
+            admission: Admission::after(newest),
+            wait_max: FENCE_WAIT_MAX,
+            store: None,
+        }
+    }
+
+    /// How long a request waits for the handlers of an older leader, and for
+    /// [`store_with`](FenceLayer::store_with), before it gets 503. Default [`FENCE_WAIT_MAX`], 2 s.
+    #[must_use]
+    pub fn wait_max(self, wait_max: Duration) -> FenceLayer {
+        FenceLayer { wait_max, ..self }
+    }
+
+    /// Calls `store` with each new fence, and handles no request with that fence until it has
+    /// succeeded. Make the number durable there, and pass it to [`after`](FenceLayer::after) at the
+    /// next start. Calls never overlap and are never cancelled. If one fails, the error is logged,
+    /// the request gets 503, and the next request calls it again.
+    ///
+    /// ```
+    /// # async fn save_durably(_: u64) -> Result<(), hustings::BoxError> { Ok(()) }
+    /// # let saved = 0;
+    /// let layer = hustings::agent::FenceLayer::after(saved, "planner", "main")
+    ///     .store_with(|fence| save_durably(fence.get()));
+    /// ```
+    #[must_use]
+    pub fn store_with<F>(self, store: impl Fn(Fence) -> F + Send + Sync + 'static) -> FenceLayer
+    where
+        F: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        FenceLayer { store: Some(Arc::new(Store::new(store))), ..self }
+    }
+
+    /// Replaces the newest fence in this layer and all its clones, after a wrong one has locked the
+    /// real leader out. Stop whatever sent it first, and pass the current leader's fence: a lower
+    /// number lets former leaders in again. The fence of the next request that is admitted is stored.
+    pub fn reset(&self, newest: u64) {
+        self.admission.reset(newest);
+    }
+
+    async fn handle<S, B, A>(
+        self,
+        mut inner: S,
+        mut request: Request<B>,
+    ) -> Result<Response<A>, S::Error>
+    where
+        S: Service<Request<B>, Response = Response<A>> + 'static,
+        S::Future: Send,
+        B: 'static,
+        A: From<String>,
+    {
+        let fence = match Fence::from_carrier(&self.cluster, &self.group, request.headers()) {
+            Ok(fence) => fence,
+            Err(error) => return Ok(unfenced(&error)),
+        };
+        let arrived = Instant::now();
+        let pass = match self.admission.admit(fence, self.wait_max).await {
+            Ok(pass) => pass,
+            Err(error) => return Ok(refused(error)),
+        };
+        if let Some(store) = &self.store
+            && !store.ensure(fence, self.wait_max.saturating_sub(arrived.elapsed())).await
+        {
+            return Ok(unavailable(format!("the fencing token {fence} is not stored yet: retry")));
+        }
+        request.extensions_mut().insert(fence);
+        request.extensions_mut().insert(Superseded(pass.superseded.clone()));
+        // The body also fails when the client is gone, so that a truncated one never looks complete.
+        let body_ends = pass.superseded.child_token();
+        let body_has_failed = body::fail_on(&body_ends, request.body_mut());
+        let handler = inner.call(request);
+        let holding_the_pass = async move {
+            let _pass = pass;
+            handler.await
+        };
+        let response = Completion::of(holding_the_pass, body_ends).await?;
+        let error = OutdatedFence { fence: fence.get(), newest: self.admission.newest() };
+        let was_cut_off = body_has_failed.load(Ordering::Relaxed)
+            && error.kind() == FenceRefusal::Outdated
+            && !response.status().is_success();
+        Ok(if was_cut_off { refused(error) } else { response })
+    }
+}
+
+impl Superseded {
+    /// Returns once the fence of this request is no longer the newest.
+    pub async fn wait(&self) {
+        self.0.cancelled().await;
     }
 }
 
@@ -78,7 +204,7 @@ impl<S> Layer<S> for FenceLayer {
     type Service = Fenced<S>;
 
     fn layer(&self, inner: S) -> Fenced<S> {
-        Fenced { inner, door: Arc::clone(&self.door) }
+        Fenced { inner, layer: self.clone() }
     }
 }
 
@@ -97,29 +223,12 @@ where
         self.inner.poll_ready(context)
     }
 
-    fn call(&mut self, mut request: Request<B>) -> Self::Future {
+    fn call(&mut self, request: Request<B>) -> Self::Future {
         // The one that is ready handles the request.
         let next = self.inner.clone();
-        let mut inner = std::mem::replace(&mut self.inner, next);
-        let door = Arc::clone(&self.door);
-        Box::pin(async move {
-            let fence = match door.fence(request.headers()) {
-                Ok(fence) => fence,
-                Err(error) => return Ok(unfenced(&error)),
-            };
-            let _passing = match door.gate.share(fence).await {
-                Ok(passing) => passing,
-                Err(error) => return Ok(outdated(error)),
-            };
-            request.extensions_mut().insert(fence);
-            inner.call(request).await
-        })
-    }
-}
-
-impl Door {
-    fn fence(&self, headers: &HeaderMap) -> Result<Fence, CarrierError> {
-        Fence::from_carrier(&self.cluster, &self.group, headers)
+        let inner = std::mem::replace(&mut self.inner, next);
+        let layer = self.layer.clone();
+        Box::pin(async move { layer.handle(inner, request).await })
     }
 }
 
@@ -131,9 +240,24 @@ fn unfenced<A: From<String>>(error: &CarrierError) -> Response<A> {
     refusal(status, error.to_string())
 }
 
-fn outdated<A: From<String>>(error: OutdatedFence) -> Response<A> {
-    let mut response = refusal(StatusCode::CONFLICT, error.to_string());
-    response.headers_mut().insert(NEWEST, error.newest.into());
+fn refused<A: From<String>>(error: OutdatedFence) -> Response<A> {
+    let text = error.to_string();
+    match error.kind() {
+        FenceRefusal::Outdated => {
+            let mut response = refusal(StatusCode::CONFLICT, text);
+            response.headers_mut().insert(NEWEST, error.newest.into());
+            response
+        }
+        FenceRefusal::Busy => unavailable(text),
+        FenceRefusal::Implausible | FenceRefusal::WrongGroup => {
+            refusal(StatusCode::BAD_REQUEST, text)
+        }
+    }
+}
+
+fn unavailable<A: From<String>>(text: String) -> Response<A> {
+    let mut response = refusal(StatusCode::SERVICE_UNAVAILABLE, text);
+    response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
     response
 }
 
