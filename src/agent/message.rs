@@ -10,7 +10,8 @@ use crate::types::{ClusterId, GroupId, TraceContext};
 
 /// Adds a span to a message, so that the receiver's is its child: `traceparent`, `tracestate` and
 /// the span's baggage. What else the message carries stays. A leader adds its fence by
-/// [`Leadership::inject`](crate::elector::Leadership::inject), before or after.
+/// [`Leadership::inject`](crate::elector::Leadership::inject), before or after: a fence that is
+/// already in the message is never replaced by one that the span inherited from its [`Sender`].
 ///
 /// ```
 /// use hustings::agent::{Agent, Sender, inject};
@@ -29,13 +30,14 @@ pub fn inject(span: &Span, into: &mut impl Carrier) {
             into.set("tracestate", state);
         }
     }
+    let there = into.get("baggage").unwrap_or_default();
     let own: Vec<(String, String)> = baggage
         .split(',')
         .filter_map(|member| member.split_once('='))
+        .filter(|(key, _)| !carrier::has_fence_for(&there, key))
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .collect();
     if !own.is_empty() {
-        let there = into.get("baggage").unwrap_or_default();
         into.set("baggage", carrier::merged(&there, &own));
     }
 }
