@@ -1,9 +1,13 @@
 //! The clock: time that counts suspend.
 //!
 //! On Linux `CLOCK_BOOTTIME`. `std::time::Instant` stands still while a machine sleeps, and a lease
-//! that is measured by it would outlive its promises. Elsewhere the monotonic clock is all there
-//! is: macOS' and Windows' may stop in sleep, so that a leader that slept believes its lease until
-//! the first message tells it otherwise.
+//! that is measured by it would outlive its promises. Elsewhere it is `Instant`, which counts
+//! sleep on Windows, according to Microsoft, but not on macOS.
+//!
+//! A hypervisor can stop every clock of a guest: QEMU/KVM does while a virtual machine is paused,
+//! including the pause of a migration. A leader whose clock stood still believes its lease until the
+//! rest of it has run out, or a message tells it otherwise. Only the fencing token protects its
+//! writes then.
 
 mod alarm;
 #[cfg(feature = "sim")]

@@ -275,8 +275,9 @@ pub struct Config {
     /// still lists the members of the first start, might form a second cluster with them.
     pub join_existing: bool,
     /// Whether a refused connection proves that the leader's process is dead, so that its followers
-    /// are free from their promises at once. Default no: a firewall's REJECT and a service without
-    /// ready endpoints refuse connections as well.
+    /// are free from their promises at once. Default no: a proxy or sidecar that has stopped, a
+    /// firewall's REJECT and a service without ready endpoints refuse connections as well, and then
+    /// two leaders are exclusive at once.
     pub trust_connection_refused: bool,
     /// A write that takes longer than this counts as stalled. The node then does not campaign, and
     /// as leader makes way for a member whose disk is sound. Members may differ. Default 1 s: a

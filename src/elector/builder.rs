@@ -1,6 +1,7 @@
 //! Setting up an elector. Settings that are dangerous to forget have no default: they are required.
 
 mod members;
+mod warnings;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -353,8 +354,11 @@ impl ElectorBuilder {
     /// Treats a refused connection as proof that the leader's process is dead, so that its
     /// successor is exclusive at once.
     ///
-    /// Do not set this where a firewall answers with REJECT, or where a service name refuses
-    /// connections while it has no ready endpoints.
+    /// Set this only where members connect directly to each other's processes. Anything else that
+    /// can refuse a connection while the leader runs causes two exclusive leaders: a proxy, a
+    /// service mesh's sidecar, a published container port, a port forward, a firewall that answers
+    /// with REJECT, or a service name without ready endpoints. Fencing tokens still order their
+    /// writes. The member logs a warning about this at start.
     pub fn trust_connection_refused(mut self) -> Self {
         self.trust_connection_refused = true;
         self
@@ -591,6 +595,7 @@ impl ElectorBuilder {
             on_current_runtime: self.on_current_runtime,
             sample_every: self.sample_every.into(),
         };
+        warnings::log(&setup.configs[0]);
         let handles = driver::start(setup).await?;
         if let Some(policy) = policy {
             members::look_after(policy, &handles, &clock);
