@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use hustings::BoxError;
-use hustings::elector::Fence;
-use rusqlite::{Connection, Transaction, TransactionBehavior};
+use hustings::elector::{FENCE_WAIT_MAX, Fence};
+use rusqlite::{Connection, ErrorCode, Transaction, TransactionBehavior};
 
 /// A database file, open. Clones are the same connection.
 #[derive(Debug, Clone)]
@@ -24,8 +24,20 @@ impl std::fmt::Display for Outdated {
 
 impl std::error::Error for Outdated {}
 
+/// The database belongs to another cluster or group. Nothing was written.
+#[derive(Debug)]
+pub struct WrongGroup;
+
+impl std::fmt::Display for WrongGroup {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("the database belongs to another cluster or group")
+    }
+}
+
+impl std::error::Error for WrongGroup {}
+
 impl Store {
-    /// Opens a file with these tables, and that of the fences.
+    /// Opens a file with these tables, and those of the fences.
     pub fn open(path: &Path, tables: &str) -> Result<Store, BoxError> {
         let database = Connection::open(path)?;
         database.busy_timeout(Duration::from_secs(10))?;
@@ -35,6 +47,8 @@ impl Store {
         database.pragma_update(None, "synchronous", "normal")?;
         database.execute_batch(tables)?;
         database.execute(Fence::TABLE_SQL, ())?;
+        database.execute(Fence::GROUP_TABLE_SQL, ())?;
+        database.busy_timeout(FENCE_WAIT_MAX)?;
         Ok(Store(Arc::new(Mutex::new(database))))
     }
 
@@ -84,10 +98,19 @@ impl Store {
     }
 }
 
-/// The first statement of a leader's transaction.
+/// The first statements of a leader's transaction.
 pub fn enter(transaction: &Transaction<'_>, fence: Fence) -> Result<(), BoxError> {
+    if transaction.execute(Fence::BIND_SQL, ("all", fence.group_key()))? == 0 {
+        return Err(WrongGroup.into());
+    }
     match transaction.execute(Fence::ENTER_SQL, ("all", fence.as_i64()))? {
         0 => Err(Outdated.into()),
         _ => Ok(()),
     }
+}
+
+/// Whether another process held the database for too long. Nothing was written: retry.
+pub fn is_busy(error: &BoxError) -> bool {
+    let code = error.downcast_ref().and_then(rusqlite::Error::sqlite_error_code);
+    code == Some(ErrorCode::DatabaseBusy)
 }

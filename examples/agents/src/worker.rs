@@ -9,18 +9,18 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Router};
 use hustings::BoxError;
-use hustings::agent::{Agent, AgentSpan, FenceLayer, Sender};
+use hustings::agent::{Agent, AgentSpan, FenceLayer, Sender, Superseded};
 use hustings::elector::Fence;
 use rusqlite::OptionalExtension;
 use tracing::Instrument;
 
 use crate::group::{self, Plan};
-use crate::store::{Outdated, Store, enter};
+use crate::store::{Outdated, Store, enter, is_busy};
 
 /// What was begun, what was answered, and what was done to the world: here a row. A payment would hand
 /// the key on to whoever pays.
@@ -102,6 +102,7 @@ async fn bid(State(worker): State<Worker>) -> String {
 async fn step(
     State(worker): State<Worker>,
     Extension(fence): Extension<Fence>,
+    Extension(superseded): Extension<Superseded>,
     headers: HeaderMap,
     question: String,
 ) -> Response {
@@ -113,13 +114,19 @@ async fn step(
     sender.parents(&span);
     sender.authorizes(&span, "agents", "main");
     worker.busy.fetch_add(1, Ordering::Relaxed);
-    let answer = worker.answer(fence, key.to_owned(), question).instrument(span.clone()).await;
+    let answer = worker.answer(fence, superseded, key.to_owned(), question);
+    let answer = answer.instrument(span.clone()).await;
     worker.busy.fetch_sub(1, Ordering::Relaxed);
     match answer {
         Ok(answer) => answer.into_response(),
         Err(error) if error.is::<Outdated>() => {
             span.failed("outdated_fence");
             (StatusCode::CONFLICT, format!("{error}\n")).into_response()
+        }
+        Err(error) if is_busy(&error) => {
+            span.failed("store");
+            let retry = [(header::RETRY_AFTER, "1")];
+            (StatusCode::SERVICE_UNAVAILABLE, retry, format!("{error}\n")).into_response()
         }
         Err(error) => {
             span.failed("store");
@@ -133,6 +140,7 @@ impl Worker {
     async fn answer(
         &self,
         fence: Fence,
+        superseded: Superseded,
         key: String,
         question: String,
     ) -> Result<String, BoxError> {
@@ -150,7 +158,11 @@ impl Worker {
             return Ok(known);
         }
         let begun = Instant::now();
-        let Answer { text, acts, tokens } = (self.skill.0)(self.agent.clone(), question).await;
+        let Answer { text, acts, tokens } = tokio::select! {
+            answer = (self.skill.0)(self.agent.clone(), question) => answer,
+            // Nothing is being written, so the next leader need not wait for the answer.
+            () = superseded.wait() => return Err(Outdated.into()),
+        };
         let (took, tokens) = (i64::try_from(begun.elapsed().as_nanos())?, i64::try_from(tokens)?);
         let told = text.clone();
         // The act and the memory of it are one: whoever is killed has done both, or neither.

@@ -1,40 +1,81 @@
-//! The statement that keeps outdated leaders out of a database, with each database that it is for.
+//! The statements that keep outdated leaders out of a database, with each database that they are for.
 
 #[cfg(unix)]
 mod postgres;
+mod sqlite;
 
-use hustings::elector::Fence;
-use rusqlite::{Connection, TransactionBehavior};
+use hustings::config::FENCE_FLOOR_MAX;
+use hustings::elector::{FENCE_JUMP_MAX, FENCE_WAIT_MAX, Fence};
+
+const RESET_FENCE: &str = "UPDATE raft_fence SET newest = 7 WHERE resource = 'orders'";
+const RESET_GROUP: &str = "DELETE FROM raft_fence_group WHERE resource = 'orders'";
+
+/// A database as the first release left it.
+const EXISTING: &str = "CREATE TABLE raft_fence (resource TEXT PRIMARY KEY, newest BIGINT NOT NULL); \
+    INSERT INTO raft_fence VALUES ('orders', 5)";
+
+/// What happens to the old leader's process in the middle of a write.
+#[cfg(unix)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fault {
+    Killed,
+    /// It closes its connection. One that is cut off silently looks frozen to the database.
+    Disconnected,
+    Frozen,
+}
+
+#[cfg(unix)]
+const FAULTS: [Fault; 3] = [Fault::Killed, Fault::Disconnected, Fault::Frozen];
+
+#[cfg(unix)]
+fn signal(process: &std::process::Child, signal: rustix::process::Signal) {
+    rustix::process::kill_process(rustix::process::Pid::from_child(process), signal).unwrap();
+}
 
 fn fence(number: u64) -> Fence {
-    let baggage = format!("raft.fence.planner.main={number}");
-    Fence::from_carrier("planner", "main", [("baggage", baggage)]).expect("a fence")
+    fence_of("main", number)
 }
 
-/// Writes as a leader does; whether it could.
-fn write(database: &mut Connection, fence: Fence, resource: &str) -> bool {
-    let transaction = database.transaction_with_behavior(TransactionBehavior::Immediate).unwrap();
-    if transaction.execute(Fence::ENTER_SQL, (resource, fence.as_i64())).unwrap() == 0 {
-        return false;
+fn fence_of(group: &str, number: u64) -> Fence {
+    let baggage = format!("raft.fence.planner.{group}={number}");
+    Fence::from_carrier("planner", group, [("baggage", baggage)]).expect("a fence")
+}
+
+/// `write` follows the recipe on empty tables, and says whether it could; `run` runs a statement.
+fn wrong_fences_lock_nobody_out(mut write: impl FnMut(Fence) -> bool, run: impl Fn(&str)) {
+    for wrong in [u64::MAX, 1_800_000_000_000, FENCE_JUMP_MAX + 1] {
+        assert!(!write(fence_of("search", wrong)), "{wrong} at a new row");
     }
-    transaction.execute("INSERT INTO orders VALUES (?1)", [fence.as_i64()]).unwrap();
-    transaction.commit().unwrap();
-    true
+    let recovered = 100 * FENCE_FLOOR_MAX;
+    assert!(write(fence(recovered)));
+    assert!(!write(fence(u64::MAX)) && !write(fence(recovered + FENCE_JUMP_MAX + 1)));
+    assert!(write(fence(recovered + FENCE_JUMP_MAX)));
+
+    assert!(!write(fence(7)));
+    run(RESET_FENCE);
+    assert!(!write(fence(6)) && write(fence(7)));
+
+    assert!(!write(fence_of("search", 40)) && !write(fence_of("search", 7)));
+    assert!(write(fence(7)), "another group outdates nobody");
+    run(RESET_GROUP);
+    assert!(write(fence_of("search", 40)));
 }
 
-/// The old leader has seen that it leads, stands still, and writes after its successor.
 #[test]
-fn in_sqlite_a_leader_that_slept_writes_nothing() {
-    let folder = tempfile::tempdir().unwrap();
-    let open = || Connection::open(folder.path().join("orders.db")).unwrap();
-    let (mut old, mut new) = (open(), open());
-    old.execute_batch(&format!("{}; CREATE TABLE orders (fence)", Fence::TABLE_SQL)).unwrap();
-    assert!(write(&mut old, fence(1), "orders"));
-    assert!(write(&mut new, fence(2), "orders") && write(&mut new, fence(2), "orders"));
-    assert!(!write(&mut old, fence(1), "orders"), "a newer leader has written");
-    assert!(write(&mut old, fence(1), "bills"), "each resource has a fence of its own");
-    let written = new.prepare("SELECT fence FROM orders").unwrap();
-    let written: Vec<i64> =
-        { written }.query_map((), |row| row.get(0)).unwrap().map(Result::unwrap).collect();
-    assert_eq!(written, [1, 2, 2, 1]);
+fn the_guide_shows_the_statements_that_are_tested() {
+    let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let guide = words(include_str!("../../../../src/guide/guarantees.md"));
+    let mut rest = &*guide;
+    for statement in [
+        Fence::POSTGRES_TABLES_SQL,
+        "BEGIN ISOLATION LEVEL READ COMMITTED",
+        &Fence::postgres_limits_sql(FENCE_WAIT_MAX),
+        Fence::BIND_SQL,
+        Fence::ENTER_SQL,
+        RESET_FENCE,
+        RESET_GROUP,
+    ] {
+        let found = rest.split_once(&format!("{};", words(statement)));
+        rest = found.unwrap_or_else(|| panic!("missing or out of order: {statement}")).1;
+    }
 }

@@ -1,128 +1,215 @@
-//! A real PostgreSQL.
+//! The guide's recipe in a real PostgreSQL.
 
-use std::io::{BufRead, BufReader, Write};
-use std::os::unix::fs::chown;
-use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+mod server;
 
-use hustings::elector::Fence;
+use std::time::{Duration, Instant};
 
-use crate::support::process::find;
-use crate::support::waiting::wait_for;
+use hustings::elector::{FENCE_WAIT_MAX, Fence};
+use rustix::process::Signal;
 
-/// PostgreSQL refuses to run as root. This one is `nobody`.
-const NOBODY: u32 = 65534;
+use super::{EXISTING, FAULTS, Fault, fence, signal, wrong_fences_lock_nobody_out};
+use crate::support::waiting::{PATIENCE, wait_for};
+use server::{Server, Session};
 
-struct Server {
-    programs: PathBuf,
-    process: Child,
-    folder: tempfile::TempDir,
+// The SQLSTATE and the row count with which a write ends.
+const WRITTEN: &str = "00000 1";
+const REFUSED: &str = "00000 0";
+const TIMED_OUT: &str = "57014 0";
+
+/// How many steps of a write it takes to be past `ENTER_SQL`, and to have committed.
+const ENTERED: usize = 4;
+const COMMITTED: usize = 6;
+
+/// The recipe as a script for `psql`.
+fn steps(fence: Fence, wait_max: Duration) -> [String; COMMITTED] {
+    let (number, group_key) = (fence.as_i64(), fence.group_key());
+    let if_changed = |statement| format!("\\if :ROW_COUNT\n{statement};\n\\endif");
+    [
+        "BEGIN ISOLATION LEVEL READ COMMITTED;".to_owned(),
+        format!("{};", Fence::postgres_limits_sql(wait_max)),
+        format!("EXECUTE bind ('orders', {group_key});"),
+        if_changed(format!("EXECUTE enter ('orders', {number})")),
+        if_changed(format!("INSERT INTO orders (fence) VALUES ({number})")),
+        "\\set outcome :SQLSTATE ' ' :ROW_COUNT\n\\if :ROW_COUNT\nCOMMIT;\n\\else\nROLLBACK;\n\\endif"
+            .to_owned(),
+    ]
 }
 
-impl Server {
-    fn start() -> Server {
-        // Debian keeps the server's programs off PATH.
-        let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
-        let debian =
-            versions.map(|version| version.path().join("bin/initdb")).filter(|file| file.is_file());
-        let programs = debian.max().unwrap_or_else(|| find("initdb")).with_file_name("");
-        let folder = tempfile::tempdir().unwrap();
-        let is_root = rustix::process::geteuid().is_root();
-        if is_root {
-            chown(folder.path(), Some(NOBODY), Some(NOBODY)).unwrap();
-        }
-        let run = |program: &str| {
-            let mut command = Command::new(programs.join(program));
-            command.stdout(Stdio::null()).stderr(Stdio::null()).current_dir(folder.path());
-            if is_root {
-                command.uid(NOBODY).gid(NOBODY);
-            }
-            command
-        };
-        let data = folder.path().join("data");
-        let made =
-            run("initdb").args(["--username=test", "--auth=trust", "-D"]).arg(&data).status();
-        assert!(made.unwrap().success());
-        let mut server = run("postgres");
-        server.arg("-D").arg(&data).args(["-c", "listen_addresses=", "-c", "fsync=off", "-k"]);
-        let process = server.arg(folder.path()).spawn().unwrap();
-        let server = Server { programs, process, folder };
-        wait_for("it answers", || {
-            let ask =
-                server.psql().args(["-c", "SELECT 1"]).stderr(Stdio::null()).output().unwrap();
-            ask.status.success()
-        });
-        server
-    }
-
-    fn psql(&self) -> Command {
-        let mut psql = Command::new(self.programs.join("psql"));
-        psql.args(["-X", "-A", "-t", "-U", "test", "-d", "postgres", "-h"])
-            .arg::<&Path>(self.folder.path());
-        psql
-    }
-
-    fn session(&self) -> Session {
-        let mut psql = self.psql();
-        let mut process = psql.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let (input, output) = (process.stdin.take().unwrap(), process.stdout.take().unwrap());
-        let mut session = Session { _process: process, input, output: BufReader::new(output) };
-        session.say(&format!("PREPARE enter (text, bigint) AS {}", Fence::ENTER_SQL));
-        assert_eq!(session.hear(), "PREPARE");
-        session
-    }
+fn script(steps: &[String]) -> String {
+    format!("{}\n\\echo :outcome", steps.join("\n"))
 }
 
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
+fn write(leader: &mut Session, fence: Fence) -> String {
+    leader.ask(&script(&steps(fence, FENCE_WAIT_MAX)))
 }
 
-struct Session {
-    _process: Child,
-    input: ChildStdin,
-    output: BufReader<ChildStdout>,
+fn server_after(before: &str) -> Server {
+    let server = Server::start();
+    server.query(&format!("{before}; CREATE TABLE orders (id SERIAL, fence BIGINT)"));
+    server.query(Fence::POSTGRES_TABLES_SQL);
+    server
 }
 
-impl Session {
-    fn say(&mut self, statement: &str) {
-        writeln!(self.input, "{statement};").unwrap();
+/// The parameters have no declared types, as with most drivers.
+fn connect(server: &Server) -> Session {
+    let mut session = server.session();
+    for (name, statement) in [("bind", Fence::BIND_SQL), ("enter", Fence::ENTER_SQL)] {
+        assert_eq!(
+            session.ask(&format!("PREPARE {name} AS {statement};\n\\echo :SQLSTATE")),
+            "00000"
+        );
     }
+    session
+}
 
-    fn hear(&mut self) -> String {
-        let mut line = String::new();
-        self.output.read_line(&mut line).unwrap();
-        line.trim().to_owned()
-    }
+fn written(server: &Server) -> String {
+    server.query("SELECT string_agg(fence::text, ' ' ORDER BY id) FROM orders")
+}
 
-    fn ask(&mut self, statement: &str) -> String {
-        self.say(statement);
-        self.hear()
-    }
+fn wait_for_session(server: &Server, condition: &str) {
+    let query = format!("SELECT count(*) > 0 FROM pg_stat_activity WHERE {condition}");
+    wait_for(condition, || server.query(&query) == "t");
 }
 
 /// The old leader's write comes while the new one's transaction is open: it waits, and is refused.
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn in_postgresql_no_leader_gets_past_an_open_write_of_a_newer_one() {
+fn no_leader_gets_past_an_open_write_of_a_newer_one() {
+    let server = server_after("");
+    let (mut old, mut new) = (connect(&server), connect(&server));
+    let enter =
+        |number| format!("EXECUTE enter ('orders', {number});\n\\echo :SQLSTATE :ROW_COUNT");
+    assert_eq!(old.ask(&enter(1)), WRITTEN);
+    new.say("BEGIN;");
+    assert_eq!(new.ask(&enter(2)), WRITTEN);
+    old.say(&enter(1));
+    wait_for_session(&server, "wait_event_type = 'Lock'");
+    new.say("COMMIT;");
+    assert_eq!(old.hear(), REFUSED);
+    assert_eq!(new.ask(&enter(2)), WRITTEN);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn the_successor_writes_wherever_the_old_leader_stops() {
+    let server = server_after("");
+    let mut new = connect(&server);
+    let old_steps = steps(fence(1), FENCE_WAIT_MAX);
+    for (done, fault) in (0..=COMMITTED).flat_map(|done| FAULTS.map(|fault| (done, fault))) {
+        let case = format!("{fault:?} after {done} steps");
+        server.query("TRUNCATE orders, raft_fence, raft_fence_group");
+        let mut old = connect(&server);
+        assert_eq!(old.ask(&format!("{}\n\\echo here", old_steps[..done].join("\n"))), "here");
+        match fault {
+            Fault::Killed => old.process.kill().unwrap(),
+            Fault::Disconnected => drop(old.process.stdin.take()),
+            Fault::Frozen => signal(&old.process, Signal::STOP),
+        }
+        let began = Instant::now();
+        // Its own statements time out after `FENCE_WAIT_MAX`.
+        assert_eq!(write(&mut new, fence(2)), WRITTEN, "{case}");
+        println!("{case}: the successor wrote after {:.0?}", began.elapsed());
+        if fault == Fault::Frozen {
+            signal(&old.process, Signal::CONT);
+            let outcome = old.ask(&script(&old_steps[done..]));
+            assert_eq!(outcome == WRITTEN, done == COMMITTED, "{case}: {outcome}");
+        }
+        assert_eq!(written(&server), if done == COMMITTED { "1 2" } else { "2" }, "{case}");
+    }
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_long_statement_and_queued_connections_cost_the_successor_at_most_one_retry() {
+    let server = server_after("");
+    let mut new = connect(&server);
+    let entered = steps(fence(1), FENCE_WAIT_MAX)[..ENTERED].join("\n");
+    for first_does in ["", "SELECT pg_sleep(600);"] {
+        server.query("TRUNCATE orders, raft_fence, raft_fence_group");
+        let mut pool = [(); 8].map(|()| connect(&server));
+        assert_eq!(pool[0].ask(&format!("{entered}\n\\echo here\n{first_does}")), "here");
+        pool[1..].iter_mut().for_each(|queued| queued.say(&entered));
+        wait_for_session(&server, "wait_event_type = 'Lock'");
+        pool.iter().for_each(|old| signal(&old.process, Signal::STOP));
+        let began = Instant::now();
+        let mut outcome = write(&mut new, fence(2));
+        if outcome == TIMED_OUT {
+            outcome = write(&mut new, fence(2));
+        }
+        println!("behind {first_does:?}: the successor wrote after {:.0?}", began.elapsed());
+        assert_eq!((&*outcome, &*written(&server)), (WRITTEN, "2"), "{first_does}");
+    }
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn behind_a_session_that_no_limit_ends_the_successor_times_out_until_it_is_terminated() {
+    let server = server_after("");
+    let mut new = connect(&server);
+    let without_limits = "BEGIN; EXECUTE enter ('orders', 1);\n\\echo here".to_owned();
+    let entered = steps(fence(1), FENCE_WAIT_MAX)[..ENTERED].join("\n");
+    let in_copy = format!("{entered}\n\\echo here\nCOPY orders (fence) FROM STDIN;");
+    for stalls in [without_limits, in_copy] {
+        server.query("TRUNCATE orders, raft_fence, raft_fence_group");
+        let mut old = connect(&server);
+        assert_eq!(old.ask(&stalls), "here");
+        let longer = FENCE_WAIT_MAX + Duration::from_millis(500);
+        assert_eq!(new.ask(&script(&steps(fence(2), longer))), TIMED_OUT, "{stalls}");
+        new.say(&script(&steps(fence(2), PATIENCE)));
+        wait_for_session(&server, "cardinality(pg_blocking_pids(pid)) > 0");
+        server.query(
+            "SELECT pg_terminate_backend(unnest(pg_blocking_pids(pid))) FROM pg_stat_activity",
+        );
+        assert_eq!(new.hear(), WRITTEN, "{stalls}");
+    }
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn concurrent_writes_of_one_leader_queue_whatever_the_default_isolation() {
+    let server = server_after("ALTER ROLE test SET default_transaction_isolation = 'serializable'");
+    let mut pool = [(); 8].map(|()| connect(&server));
+    let writes = vec![script(&steps(fence(1), PATIENCE)); 25];
+    pool.iter_mut().for_each(|session| session.say(&writes.join("\n")));
+    for session in &mut pool {
+        writes.iter().for_each(|_| assert_eq!(session.hear(), WRITTEN));
+    }
+    let limits = "SELECT current_setting('statement_timeout') AS kept \\gset\n\\echo :kept";
+    assert_eq!(pool[0].ask(limits), "0", "the limits end with the transaction");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn members_can_create_the_tables_at_the_same_time() {
     let server = Server::start();
-    let (mut old, mut new) = {
-        let mut first = server.psql();
-        assert!(first.args(["-q", "-c", Fence::TABLE_SQL]).status().unwrap().success());
-        (server.session(), server.session())
+    let (mut first, mut second) = (server.session(), server.session());
+    let create = format!("{};\n\\echo :SQLSTATE", Fence::POSTGRES_TABLES_SQL);
+    first.say("BEGIN;");
+    assert_eq!(first.ask(&create), "00000");
+    second.say(&create);
+    wait_for_session(&server, "wait_event_type = 'Lock'");
+    first.say("COMMIT;");
+    assert_eq!(second.hear(), "00000");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn an_existing_table_keeps_its_fences() {
+    let server = server_after(EXISTING);
+    let mut leader = connect(&server);
+    let outcomes = [4, 5, 6, 5].map(|number| write(&mut leader, fence(number)));
+    assert_eq!(outcomes, [REFUSED, WRITTEN, WRITTEN, REFUSED]);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_wrong_fence_is_refused_or_can_be_reset() {
+    let server = server_after("");
+    let mut leader = connect(&server);
+    let can_write = |fence| match &*write(&mut leader, fence) {
+        WRITTEN => true,
+        REFUSED => false,
+        error => panic!("{error}"),
     };
-    assert_eq!(old.ask("EXECUTE enter ('orders', 1)"), "INSERT 0 1");
-    assert_eq!(new.ask("BEGIN"), "BEGIN");
-    assert_eq!(new.ask("EXECUTE enter ('orders', 2)"), "INSERT 0 1");
-    old.say("EXECUTE enter ('orders', 1)");
-    let waits = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock'";
-    wait_for("the old leader waits", || {
-        server.psql().args(["-c", waits]).output().unwrap().stdout.starts_with(b"1")
-    });
-    assert_eq!(new.ask("COMMIT"), "COMMIT");
-    assert_eq!(old.hear(), "INSERT 0 0", "a newer leader has written");
-    assert_eq!(new.ask("EXECUTE enter ('orders', 2)"), "INSERT 0 1");
+    wrong_fences_lock_nobody_out(can_write, |statement| drop(server.query(statement)));
 }

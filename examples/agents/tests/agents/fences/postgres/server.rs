@@ -1,0 +1,119 @@
+//! A PostgreSQL server, and `psql` processes as its clients.
+
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::fs::chown;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, ChildStdout, Command, Stdio};
+
+use crate::support::process::find;
+use crate::support::waiting::wait_for;
+
+/// PostgreSQL refuses to run as root. This one is `nobody`.
+const NOBODY: u32 = 65534;
+
+pub(super) struct Server {
+    programs: PathBuf,
+    process: Child,
+    folder: tempfile::TempDir,
+}
+
+impl Server {
+    pub(super) fn start() -> Server {
+        // Debian keeps the server's programs off PATH.
+        let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+        let debian =
+            versions.map(|version| version.path().join("bin/initdb")).filter(|file| file.is_file());
+        let programs = debian.max().unwrap_or_else(|| find("initdb")).with_file_name("");
+        let folder = tempfile::tempdir().unwrap();
+        let is_root = rustix::process::geteuid().is_root();
+        if is_root {
+            chown(folder.path(), Some(NOBODY), Some(NOBODY)).unwrap();
+        }
+        let run = |program: &str| {
+            let mut command = Command::new(programs.join(program));
+            command.stdout(Stdio::null()).stderr(Stdio::null()).current_dir(folder.path());
+            if is_root {
+                command.uid(NOBODY).gid(NOBODY);
+            }
+            command
+        };
+        let data = folder.path().join("data");
+        let made = run("initdb")
+            .args(["--username=test", "--auth=trust", "--no-sync", "-D"])
+            .arg(&data)
+            .status();
+        assert!(made.unwrap().success());
+        let mut server = run("postgres");
+        server.arg("-D").arg(&data).args(["-c", "listen_addresses=", "-c", "fsync=off", "-k"]);
+        let process = server.arg(folder.path()).spawn().unwrap();
+        let server = Server { programs, process, folder };
+        wait_for("it answers", || {
+            let ask =
+                server.psql().args(["-c", "SELECT 1"]).stderr(Stdio::null()).output().unwrap();
+            ask.status.success()
+        });
+        server
+    }
+
+    fn psql(&self) -> Command {
+        let mut psql = Command::new(self.programs.join("psql"));
+        psql.args(["-X", "-A", "-t", "-U", "test", "-d", "postgres", "-h"])
+            .arg::<&Path>(self.folder.path());
+        psql
+    }
+
+    /// Runs statements that must succeed, and returns the rows.
+    pub(super) fn query(&self, statements: &str) -> String {
+        let output = self.psql().args(["-q", "-c", statements]).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap().trim().to_owned()
+    }
+
+    pub(super) fn session(&self) -> Session {
+        let mut psql = self.psql();
+        psql.args(["-q", "-o", "/dev/null"]).stderr(Stdio::null());
+        let mut process = psql.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let output = BufReader::new(process.stdout.take().unwrap());
+        Session { process, output }
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        // An immediate shutdown, which also ends the server's children.
+        super::signal(&self.process, rustix::process::Signal::QUIT);
+        let _ = self.process.wait();
+    }
+}
+
+pub(super) struct Session {
+    pub(super) process: Child,
+    output: BufReader<ChildStdout>,
+}
+
+impl Session {
+    pub(super) fn say(&mut self, script: &str) {
+        let input = self.process.stdin.as_mut().unwrap();
+        input.write_all(format!("{script}\n").as_bytes()).unwrap();
+    }
+
+    /// The next `\echo`; empty if the server has ended the session.
+    pub(super) fn hear(&mut self) -> String {
+        let mut line = String::new();
+        self.output.read_line(&mut line).unwrap();
+        line.trim().to_owned()
+    }
+
+    pub(super) fn ask(&mut self, script: &str) -> String {
+        self.say(script);
+        self.hear()
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
