@@ -1,5 +1,5 @@
 //! One member as a process of its own: gRPC, a data folder, and the story of its elections on
-//! standard output.
+//! standard output. Warnings go to standard error.
 //!
 //! ```text
 //! cargo run --example node -- --id a --listen 127.0.0.1:7301 --peer b=127.0.0.1:7302 --peer c=127.0.0.1:7303 --data DIR
@@ -25,6 +25,8 @@ use hustings::elector::{BoxError, Cause, Elector, LeadError, Leadership};
 use hustings::event::notation::Line;
 use hustings::event::{Event, StopCause};
 use hustings::observer::journal::Journal;
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::prelude::*;
 
 use exporter::Exporter;
 use options::Options;
@@ -65,8 +67,10 @@ pub(crate) async fn main_with(arguments: impl Iterator<Item = String>) -> ExitCo
 
 async fn run(options: Options) -> Result<StopCause, BoxError> {
     let exporter = exporter::from_env("node")?;
-    if let Some(exporter) = &exporter {
-        print_line(&exporter.resolved());
+    match &exporter {
+        // The exporter has installed a subscriber that logs to standard error.
+        Some(exporter) => print_line(&exporter.resolved()),
+        None => log_to_stderr(),
     }
     let elector = start(&options, exporter.as_ref()).await?;
     let asked_to_stop = async {
@@ -110,13 +114,17 @@ async fn start(options: &Options, exporter: Option<&Exporter>) -> Result<Elector
     if options.trust_connection_refused {
         builder = builder.trust_connection_refused();
     }
+    if options.join {
+        builder = builder.join_existing();
+    }
     if options.insecure {
         builder = builder.insecure();
     }
     if let Some(directory) = &options.tls {
         #[cfg(feature = "tls")]
         {
-            builder = builder.tls(hustings::transport::grpc::Tls::from_directory(directory)?);
+            let tls = hustings::transport::grpc::Tls::from_directory(directory)?;
+            builder = builder.tls(tls.operators(&options.operators));
         }
         #[cfg(not(feature = "tls"))]
         return Err(format!(
@@ -162,6 +170,22 @@ async fn asked_to_stop() {
         }
     }
     let _ = interrupted.await;
+}
+
+/// Logs what `RUST_LOG` selects, or else WARN and ERROR.
+fn log_to_stderr() {
+    let warnings = Targets::new().with_default(LevelFilter::WARN);
+    let selected = std::env::var("RUST_LOG").ok().filter(|text| !text.is_empty());
+    let filter = match selected.map(|text| text.parse::<Targets>()) {
+        Some(Ok(filter)) => filter,
+        Some(Err(error)) => {
+            let _ = writeln!(io::stderr(), "node: RUST_LOG is ignored: {error}");
+            warnings
+        }
+        None => warnings,
+    };
+    let lines = tracing_subscriber::fmt::layer().with_ansi(false).log_internal_errors(false);
+    tracing_subscriber::registry().with(lines.with_writer(io::stderr)).with(filter).init();
 }
 
 /// A reader that has gone away does not stop a member.

@@ -8,6 +8,7 @@ pub(crate) const USAGE: &str = "usage: node --id ID --listen HOST:PORT --peer ID
   --listen HOST:PORT   where it listens
   --peer ID=HOST:PORT  another member; once for each
   --data DIR           where its vote and term live; created if missing
+  --join               never bootstrap a cluster; wait for `hustings add-member`. --peer lists the present members
   --cluster NAME       the cluster's name (default: demo)
   --heartbeat MS       between two heartbeats (default: 50); timeouts follow; give all members the same
   --fastest-heartbeat MS  what a leader may go to while nothing is late (default: a fifth, at least 10)
@@ -15,14 +16,18 @@ pub(crate) const USAGE: &str = "usage: node --id ID --listen HOST:PORT --peer ID
   --journal FILE       append every event as a JSON line
   --clock-ahead MS     the wall clock of its traces is that far ahead: shows what a viewer makes of it
   --tls DIR            speak TLS with the certificate and the authority in that directory (needs --features tls)
+  --operator NAME      accept admin commands from the certificate with this DNS name or URI; once for each (needs --tls)
   --insecure           plaintext beyond loopback
-  --all                print writes and single requests too";
+  --all                print writes and single requests too
+
+WARN and ERROR lines go to standard error. RUST_LOG=hustings=info adds admin commands and certificate reloads.";
 
 pub(crate) struct Options {
     pub(crate) id: String,
     pub(crate) listen: String,
     pub(crate) peers: Vec<(String, String)>,
     pub(crate) data: PathBuf,
+    pub(crate) join: bool,
     pub(crate) cluster: String,
     pub(crate) heartbeat_ms: u64,
     pub(crate) fastest_heartbeat_ms: Option<u64>,
@@ -30,6 +35,7 @@ pub(crate) struct Options {
     pub(crate) clock_ahead_ms: u64,
     pub(crate) journal: Option<PathBuf>,
     pub(crate) tls: Option<PathBuf>,
+    pub(crate) operators: Vec<String>,
     pub(crate) insecure: bool,
     pub(crate) all: bool,
 }
@@ -46,6 +52,7 @@ impl Options {
             listen: String::new(),
             peers: Vec::new(),
             data: PathBuf::new(),
+            join: false,
             cluster: "demo".into(),
             heartbeat_ms: 50,
             fastest_heartbeat_ms: None,
@@ -53,6 +60,7 @@ impl Options {
             clock_ahead_ms: 0,
             journal: None,
             tls: None,
+            operators: Vec::new(),
             insecure: false,
             all: false,
         };
@@ -66,6 +74,8 @@ impl Options {
                 "--cluster" => options.cluster = value()?,
                 "--journal" => options.journal = Some(PathBuf::from(value()?)),
                 "--tls" => options.tls = Some(PathBuf::from(value()?)),
+                "--operator" => options.operators.push(value()?),
+                "--join" => options.join = true,
                 "--peer" => options.peers.push(peer(&value()?)?),
                 "--heartbeat" => options.heartbeat_ms = milliseconds(&flag, &value()?)?,
                 "--fastest-heartbeat" => {
@@ -83,6 +93,9 @@ impl Options {
         options.id = id.ok_or_else(|| missing("--id"))?;
         options.listen = listen.ok_or_else(|| missing("--listen"))?;
         options.data = data.ok_or_else(|| missing("--data"))?;
+        if !options.operators.is_empty() && options.tls.is_none() {
+            return Err("--operator names a certificate, so it needs --tls DIR".to_owned());
+        }
         Ok(Some(options))
     }
 
