@@ -25,18 +25,31 @@ impl Address {
         if text.starts_with("https://") {
             return Err(wrong("write host:port; .tls(..) encrypts all connections or none"));
         }
-        let plain = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
-        let (host, port) =
-            plain.rsplit_once(':').ok_or_else(|| wrong("a port is missing: host:port"))?;
-        let port = port.parse().map_err(|_| wrong("its port is not a number up to 65535"))?;
+        if text.contains(char::is_whitespace) {
+            return Err(wrong(&format!("remove the white space from {text:?}")));
+        }
+        let plain = text.strip_prefix("http://").unwrap_or(text);
+        if let Some((scheme, _)) = plain.split_once("://") {
+            return Err(wrong(&format!("write host:port, without the scheme {scheme:?}")));
+        }
+        let plain = plain.trim_end_matches('/');
+        let fine = |c: char| c.is_ascii_alphanumeric() || "-_.:%".contains(c);
+        if let Some(stray) = plain.chars().find(|c| !fine(*c) && !"[]+".contains(*c)) {
+            return Err(wrong(&format!("it contains {stray:?}: write one host:port alone")));
+        }
+        let split = plain.rsplit_once(':').filter(|_| !plain.ends_with([']', ':']));
+        let (host, port) = split.ok_or_else(|| wrong("a port is missing: host:port"))?;
         let bracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
         let host = bracketed.unwrap_or(host);
         if bracketed.is_none() && host.contains(':') {
-            return Err(wrong("an IPv6 address is written in brackets: [::1]:7300"));
+            return Err(wrong(match host.matches(':').count() {
+                1 if !plain.contains("::") => "it has two colons: write host:port",
+                _ => "an IPv6 address is written in brackets: [::1]:7300",
+            }));
         }
-        let fine = |c: char| c.is_ascii_alphanumeric() || "-_.:%".contains(c);
+        let port = port.parse().map_err(|_| wrong("its port is not a number up to 65535"))?;
         if host.is_empty() || !host.chars().all(fine) {
-            return Err(wrong("its host is not a name or an IP address"));
+            return Err(wrong("its host is not a name or an IP address: write host:port"));
         }
         Ok(Address { host: host.to_owned(), port })
     }
@@ -101,6 +114,26 @@ mod tests {
             Address::parse("http://[::1]:7300").expect("an address").authority(),
             "[::1]:7300"
         );
+    }
+
+    #[test]
+    fn a_refusal_names_its_cause() {
+        for (text, cause) in [
+            ("tcp://a:1", "without the scheme \"tcp\""),
+            ("dns:///a:1", "without the scheme \"dns\""),
+            ("a:1 ", "white space from \"a:1 \""),
+            ("a:1\r", "white space from \"a:1\\r\""),
+            ("\u{feff}a:1", "contains '\\u{feff}'"),
+            ("a:1,b:2", "contains ','"),
+            ("http://a:1/status", "contains '/'"),
+            ("a:1:1", "two colons"),
+            ("[::1]", "port is missing"),
+            ("a:", "port is missing"),
+            ("fe80::a", "in brackets"),
+        ] {
+            let said = Address::parse(text).expect_err(text).to_string();
+            assert!(said.contains(cause) && !said.contains(char::is_control), "{said}");
+        }
     }
 
     #[test]
