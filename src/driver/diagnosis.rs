@@ -2,6 +2,7 @@
 //! the inputs and outputs of its core.
 
 mod anomalies;
+mod certificates;
 mod conditions;
 mod contacts;
 mod outsiders;
@@ -19,13 +20,14 @@ use tokio::sync::watch;
 use crate::event::{Event, EventKind};
 use crate::message::{Reason, Reply, Verdict};
 use crate::node::{Input, Node, Output};
-use crate::observer::ClockOffset;
 use crate::observer::condition::{
     Condition, ConditionKind, ConditionNews, PeerCause, PeerState, same_founding,
 };
+use crate::observer::{ClockOffset, DriverGauges};
 use crate::transport::Unready;
 use crate::types::{ClusterHash, NodeId, Time};
 use anomalies::Anomalies;
+use certificates::Certificates;
 use conditions::Conditions;
 use contacts::Contacts;
 use outsiders::Outsiders;
@@ -42,6 +44,7 @@ pub(super) struct Diagnosis {
     anomalies: Anomalies,
     outsiders: Outsiders,
     symptoms: Symptoms,
+    certificates: Certificates,
     readiness: Readiness,
     conditions: Conditions,
     /// Something may have begun or ended since the conditions were found last.
@@ -57,6 +60,7 @@ impl Diagnosis {
             anomalies: Anomalies::default(),
             outsiders: Outsiders::default(),
             symptoms: Symptoms::default(),
+            certificates: Certificates::default(),
             readiness: Readiness::default(),
             conditions: Conditions::new(),
             is_stale: true,
@@ -77,7 +81,7 @@ impl Diagnosis {
     /// When it must be asked again though nothing happens.
     pub(super) fn next_at(&self, node: &Node) -> Time {
         let probe_at = self.outsiders.next_probe_at(node, &self.contacts);
-        self.next_at.min(self.readiness.next_probe_at(node)).min(probe_at)
+        self.next_at.min(self.readiness.next_at(node)).min(probe_at)
     }
 
     pub(super) fn set_addresses(&mut self, addresses: &Arc<BTreeMap<NodeId, Arc<str>>>) {
@@ -224,6 +228,11 @@ impl Diagnosis {
         self.is_stale |= self.symptoms.record_work(stalled_since);
     }
 
+    /// Records what the transport reports about this node's certificates.
+    pub(super) fn record_certificates(&mut self, gauges: &DriverGauges) {
+        self.is_stale |= self.certificates.record(gauges);
+    }
+
     /// Whether [`Diagnosis::unready`] may have another answer than before. A node that was ready
     /// costs a heartbeat this question alone.
     pub(super) fn may_change_readiness(&self) -> bool {
@@ -231,10 +240,10 @@ impl Diagnosis {
     }
 
     /// What this node lacks to be ready; `None` if nothing.
-    pub(super) fn unready(&mut self, node: &Node) -> Option<Unready> {
+    pub(super) fn unready(&mut self, now: Time, node: &Node) -> Option<Unready> {
         let other_timing = node.config().volatile && self.anomalies.has(ConditionKind::OtherTiming);
         let is_disowned = self.symptoms.is_disowned();
-        let lacks = self.readiness.update(node, &self.contacts, is_disowned, other_timing);
+        let lacks = self.readiness.update(now, node, &self.contacts, is_disowned, other_timing);
         let exists = self.knows_record_holder();
         self.readiness.update_rollout(node, &self.contacts, is_disowned, exists);
         lacks
@@ -262,8 +271,9 @@ impl Diagnosis {
         self.anomalies.expire(now);
         self.contacts.expire(now);
         self.symptoms.record_idleness(now, leads_idly);
-        let findings =
+        let mut findings =
             self.symptoms.findings(node, &self.contacts, &self.anomalies, self.outsiders.holders());
+        findings.extend(self.certificates.findings());
         let reports = self.conditions.update(now, node.identity(), findings);
         let expires_at = self.anomalies.expires_at().min(self.contacts.expires_at());
         self.next_at = self.conditions.next_at().min(expires_at);

@@ -1,6 +1,7 @@
 //! Setting up an elector. Settings that are dangerous to forget have no default: they are required.
 
 mod members;
+mod warnings;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -176,8 +177,8 @@ impl ElectorBuilder {
     /// [`ElectorBuilder::members`].
     ///
     /// The cluster is founded with these names at its first start. After that the stored record
-    /// determines the members, and this list only supplies addresses. After [`Elector::add_member`]
-    /// or [`Elector::remove_member`], update it on every member for the next start.
+    /// determines the members, and this list only supplies addresses that [`Elector::add_member`] has
+    /// not replaced. A member with an empty disk accepts only a leader that is on it.
     pub fn peers<N: Into<String>, A: Into<String>>(
         mut self,
         peers: impl IntoIterator<Item = (N, A)>,
@@ -298,8 +299,9 @@ impl ElectorBuilder {
     ///
     /// Required for the first start of a new member. Once the members of a cluster have changed,
     /// set it on every node: otherwise a node that lost its disk, and still has the list of the
-    /// first start, could found a second cluster if no other node on that list holds a record. It
-    /// has no effect on a node that holds a record.
+    /// first start, could found a second cluster while every node that holds a record is
+    /// unreachable. It has no effect on a node that holds a record, nor on a new group beside groups
+    /// that do.
     pub fn join_existing(mut self) -> Self {
         self.joins = true;
         self
@@ -353,8 +355,11 @@ impl ElectorBuilder {
     /// Treats a refused connection as proof that the leader's process is dead, so that its
     /// successor is exclusive at once.
     ///
-    /// Do not set this where a firewall answers with REJECT, or where a service name refuses
-    /// connections while it has no ready endpoints.
+    /// Set this only where members connect directly to each other's processes. Anything else that
+    /// can refuse a connection while the leader runs causes two exclusive leaders: a proxy, a
+    /// service mesh's sidecar, a published container port, a port forward, a firewall that answers
+    /// with REJECT, or a service name without ready endpoints. Fencing tokens still order their
+    /// writes. The member logs a warning about this at start.
     pub fn trust_connection_refused(mut self) -> Self {
         self.trust_connection_refused = true;
         self
@@ -500,7 +505,7 @@ impl ElectorBuilder {
     /// directory, the connections and the thread of this member, and each elects a leader of its
     /// own.
     ///
-    /// All members start the same groups. In each another member campaigns first, so that no member
+    /// All members start the same groups; a rolling restart adds or removes one. In each another member campaigns first, so that no member
     /// leads them all: [`ElectorBuilder::priority`] weighs less here than the number of members.
     /// [`balance`](super::balance) evens out what failovers have left.
     ///
@@ -592,6 +597,7 @@ impl ElectorBuilder {
             on_current_runtime: self.on_current_runtime,
             sample_every: self.sample_every.into(),
         };
+        warnings::log(&setup.configs[0]);
         let handles = driver::start(setup).await?;
         if let Some(policy) = policy {
             members::look_after(policy, &handles, &clock);

@@ -79,6 +79,8 @@ unready! {
     QuorumUnreached "quorum_unreached" "it has not reached a quorum of the members itself since its start: look at its list of peers",
     /// Its work panicked, and no call has waited for leadership since.
     WorkPanicked "work_panicked" "its work panicked and was not started again: restart it",
+    /// It may have given promises before its start, and does not vote until they are over.
+    RestartQuarantine "restart_quarantine" "it has just started, and does not vote before its longest promise has passed",
 }
 
 impl fmt::Display for Unready {

@@ -19,12 +19,7 @@ impl GroupMut<'_> {
             self.step(Input::Tick)?;
         }
         match command {
-            Command::Lead { when, caller } => {
-                self.io.inbox.condition().set_panicked(self.group.index, false);
-                self.group.wait(Waiter::Lead { when, caller });
-                self.drive_willingness()?;
-                self.drive_work()
-            }
+            Command::Lead { when, caller } => self.lead(Waiter::Lead { when, caller }),
             Command::Verify { term, caller } => self.verify(term, caller),
             Command::Proclaim { value, mut caller } => match self.group.lease_in(None) {
                 None => {
@@ -86,6 +81,13 @@ impl GroupMut<'_> {
                 Ok(())
             }
         }
+    }
+
+    fn lead(&mut self, waiter: Waiter) -> Result<(), HasLeft> {
+        self.io.inbox.condition().set_panicked(self.group.index, false);
+        self.group.wait(waiter);
+        self.drive_willingness()?;
+        self.drive_work()
     }
 
     fn verify(

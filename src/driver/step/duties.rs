@@ -81,12 +81,13 @@ impl GroupMut<'_> {
     pub(in crate::driver) fn drive_diagnosis(&mut self, now: Time) {
         let GroupMut { group, io } = self;
         if group.diagnosis.may_change_readiness() {
-            let lacks = group.diagnosis.unready(&group.node);
+            let lacks = group.diagnosis.unready(now, &group.node);
             io.inbox.condition().waive(group.index, group.diagnosis.awaits_rollout());
             io.inbox.condition().lack(group.index, lacks);
         }
         let leads_idly = group.leads_idly();
         group.diagnosis.record_work(group.heartbeats.gauges().running_work().stalled_since());
+        group.diagnosis.record_certificates(&io.gauges);
         for news in group.diagnosis.news(now, &group.node, leads_idly) {
             io.observers.show_condition(news);
         }
