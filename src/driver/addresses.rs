@@ -250,7 +250,11 @@ mod tests {
         }
         let mut edited = restarted(&a, &[("c", "c:4")]);
         tell(&a, &mut edited);
-        assert_eq!(edited.to_tell(|_| true).0, "b=b:1,c=c:4", "the old order is not taken up again");
+        assert_eq!(
+            edited.to_tell(|_| true).0,
+            "b=b:1,c=c:4",
+            "the old order is not taken up again"
+        );
     }
 
     #[test]

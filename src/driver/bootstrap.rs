@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use super::addresses::Addresses;
 use super::group::Group;
 use crate::config::Timing;
 use crate::node::{Consent, Node};
@@ -64,11 +65,13 @@ impl Bootstrap {
     }
 
     /// Whether a group without a record takes part in a bootstrap now.
-    pub(super) fn consent(&self, now: Time, group: &Group) -> Consent {
-        if now < self.listens_until || self.has_holder || group.diagnosis.knows_record_holder() {
-            return Consent::Withheld;
+    pub(super) fn consent(&self, now: Time, group: &Group, addresses: &Addresses) -> Consent {
+        let (config, holders) = (group.node.config(), group.diagnosis.record_holders());
+        if now < self.listens_until || self.has_holder || !holders.is_empty() {
+            let is_known =
+                |node: &&NodeId| !config.members.contains(node) && addresses.of(node).is_some();
+            return Consent::Withheld(holders.iter().filter(is_known).cloned().collect());
         }
-        let config = group.node.config();
         let is_as_listed = |voters: &[NodeId]| {
             voters.len() == config.members.len()
                 && voters.iter().all(|voter| config.members.contains(voter))
@@ -77,7 +80,7 @@ impl Bootstrap {
             Some(sibling) if config.join_existing || !is_as_listed(&sibling.voters) => {
                 match sibling.is_committed {
                     true => Consent::With(sibling.voters.clone()),
-                    false => Consent::Withheld,
+                    false => Consent::Withheld(Vec::new()),
                 }
             }
             _ => Consent::Given { keeps_quarantine: self.has_rule },
@@ -102,6 +105,6 @@ impl Bootstrap {
             Sibling { voters, is_committed: !is_unknown }
         });
         self.has_holder = self.sibling.is_none()
-            && groups.any(|group| is_blank(group) && group.diagnosis.knows_record_holder());
+            && groups.any(|group| is_blank(group) && !group.diagnosis.record_holders().is_empty());
     }
 }

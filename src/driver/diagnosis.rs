@@ -88,9 +88,9 @@ impl Diagnosis {
         self.contacts.set_addresses(addresses);
     }
 
-    /// Whether another node has shown a record while this one has none.
-    pub(super) fn knows_record_holder(&self) -> bool {
-        !self.outsiders.holders().is_empty()
+    /// The nodes that have shown a record while this one had none.
+    pub(super) fn record_holders(&self) -> &[NodeId] {
+        self.outsiders.holders()
     }
 
     /// The address of a node, and the outcome of the newest attempt to speak with it.
@@ -244,7 +244,7 @@ impl Diagnosis {
         let other_timing = node.config().volatile && self.anomalies.has(ConditionKind::OtherTiming);
         let is_disowned = self.symptoms.is_disowned();
         let lacks = self.readiness.update(now, node, &self.contacts, is_disowned, other_timing);
-        let exists = self.knows_record_holder();
+        let exists = !self.record_holders().is_empty();
         self.readiness.update_rollout(node, &self.contacts, is_disowned, exists);
         lacks
     }

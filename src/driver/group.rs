@@ -8,13 +8,13 @@ use tokio::sync::watch;
 
 use super::advertisement::Advertisement;
 use super::applicants::Applicants;
-use super::bootstrap::Bootstrap;
 use super::calls::Asker;
 use super::command::StartWhen;
 use super::diagnosis::Diagnosis;
 use super::error::LossCause;
 use super::guard::{Delivery, Guard};
 use super::heartbeats::HeartbeatSampler;
+use super::io::Io;
 use super::lease_cell::LeaseCell;
 use super::mailbox::MailSender;
 use super::members::Members;
@@ -59,6 +59,8 @@ pub(super) struct Group {
     pub(super) advertisement: Advertisement,
     pub(super) applicants: Applicants,
     pub(super) pace: Option<Pace>,
+    /// Work has panicked, and no call has waited for leadership since.
+    pub(super) has_panicked: bool,
     /// The core has heard of the current pause.
     pub(super) pause_told: bool,
     /// Until then a follower does not act on its deadline: see [`Group::notice_pause`].
@@ -114,6 +116,7 @@ impl Group {
             diagnosis,
             advertisement,
             applicants: Applicants::default(),
+            has_panicked: false,
             pause_told: false,
             listens_until: Time::ZERO,
             published,
@@ -207,9 +210,9 @@ impl Group {
     }
 
     /// Tells a core without a record whether it takes part in a bootstrap.
-    pub(super) fn update_consent(&mut self, now: Time, bootstrap: &Bootstrap) {
+    pub(super) fn update_consent(&mut self, now: Time, io: &Io) {
         if self.node.hard_state().record.is_none() {
-            self.node.set_consent(now, bootstrap.consent(now, self));
+            self.node.set_consent(now, io.bootstrap.consent(now, self, &io.addresses));
         }
     }
 

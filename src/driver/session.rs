@@ -87,6 +87,10 @@ impl OwnedSession {
 
 impl Drop for OwnedSession {
     fn drop(&mut self) {
+        // Here, and not with the guard: the driver's thread may hold the last share of that.
+        if std::thread::panicking() {
+            self.0.send(Command::WorkPanicked);
+        }
         self.0.end(LossCause::WorkEnded);
     }
 }

@@ -71,7 +71,7 @@ impl GroupMut<'_> {
             group.advertisement.record_reply(reply);
         }
         let said = Advertisement::said(&input);
-        group.update_consent(now, &io.bootstrap);
+        group.update_consent(now, io);
         // A command that waited during a pause asks for its tick before the pause is noticed.
         if !(matches!(input, Input::Tick) && group.is_listening(now)) {
             group.node.step(now, input, &mut io.out);

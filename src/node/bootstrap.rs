@@ -23,8 +23,9 @@ const ROUNDS: usize = 8;
 /// Whether a node without a record takes part in a bootstrap.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Consent {
-    /// It only asks for the record of a cluster that exists.
-    Withheld,
+    /// It only asks for the record of a cluster that exists: the nodes on its list, and these, whose
+    /// addresses are configured in another way.
+    Withheld(Vec<NodeId>),
     /// With the configured list, unless it only joins.
     Given {
         /// Nodes beyond the list may have joined a former cluster, whose leader may still count on
@@ -67,11 +68,11 @@ impl Bootstrap {
     }
 
     pub(super) fn held() -> Bootstrap {
-        Bootstrap { consent: Consent::Withheld, ..Bootstrap::new() }
+        Bootstrap { consent: Consent::Withheld(Vec::new()), ..Bootstrap::new() }
     }
 
     pub(super) fn is_held(&self, common: &Common) -> bool {
-        self.consent == Consent::Withheld && common.hard.record.is_none()
+        matches!(self.consent, Consent::Withheld(_)) && common.hard.record.is_none()
     }
 
     pub(super) fn begin(&mut self, common: &mut Common) {
@@ -145,7 +146,9 @@ impl Bootstrap {
         if reply.id < self.first_request.max(self.rounds[0]) {
             return;
         }
-        if reply.verdict == Verdict::Refused(Reason::NotAMember) {
+        // A node without a record has only its list, and excludes nobody.
+        let has_record = reply.from.cluster_hash != ClusterHash(0);
+        if has_record && reply.verdict == Verdict::Refused(Reason::NotAMember) {
             common.alarm(Alarm::NotAMember, Some(common.config.node.clone()));
         }
         match &reply.body {
@@ -269,6 +272,10 @@ impl Node {
             self.common.config.members.clone_from(members);
             self.common.config.join_existing = false;
         }
+        self.common.unlisted = match &consent {
+            Consent::Withheld(unlisted) => unlisted.clone(),
+            Consent::Given { .. } | Consent::With(_) => Vec::new(),
+        };
         self.bootstrap.consent = consent;
         self.bootstrap.blank.clear();
         self.bootstrap.next_round = now;

@@ -161,7 +161,7 @@ impl Common {
     pub(super) fn expects(&self, node: &NodeId) -> bool {
         match &self.hard.record {
             Some(record) => record.member(node).is_some(),
-            None => self.config.members.contains(node),
+            None => self.config.members.contains(node) || self.unlisted.contains(node),
         }
     }
 

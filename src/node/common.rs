@@ -29,6 +29,8 @@ const PATIENCE_MAX: u32 = 16;
 #[derive(Debug)]
 pub(super) struct Common {
     pub(super) config: Config,
+    /// Before there is a record: nodes beyond the list whose record this node would take.
+    pub(super) unlisted: Vec<NodeId>,
     /// The timing in force: that of the leader of the term, or else the configured one (E10).
     /// Heartbeats that tell of it share it.
     pub(super) timing: Arc<Timing>,
@@ -157,6 +159,7 @@ impl Common {
         Common {
             identity: Arc::new(Identity::of(&config, &hard, start_id(seed))),
             storage: Storage::holding(&hard),
+            unlisted: Vec::new(),
             committed: None,
             promises: Promises::after_start(now, longest),
             voted_instance: None,
@@ -285,7 +288,14 @@ impl Common {
                 let nodes = record.members.iter().map(|member| &member.node);
                 nodes.filter(|node| *node != me).cloned().collect()
             }
-            None => self.config.members.iter().filter(|node| *node != me).cloned().collect(),
+            None => self
+                .config
+                .members
+                .iter()
+                .chain(&self.unlisted)
+                .filter(|node| *node != me)
+                .cloned()
+                .collect(),
         }
     }
 

@@ -300,7 +300,8 @@ impl MemoryTransport {
                 .clock
                 .spawn(async move { drop(inbox.handle(request, context, Some(peer)).await) });
         }
-        let told = self.network.lock().listeners.get(&self.node).and_then(|me| me.inbox.addresses());
+        let told =
+            self.network.lock().listeners.get(&self.node).and_then(|me| me.inbox.addresses());
         let told = told.and_then(|text| str::from_utf8(&text).ok().map(Arc::from));
         match listener.inbox.handle_with(arrived()?, context, Some(self.node.clone()), told).await {
             Ok(reply) => Ok(codec::encode_reply(&reply)),

@@ -84,7 +84,10 @@ async fn a_wrong_address_for_a_member_changes_nothing() {
         ("nowhere", "not an address"),
     ] {
         let refused = exclusively(async || all[0].add_member(node(2), address).await).await;
-        assert!(matches!(&refused, Err(MembershipError::Address(why)) if why.contains(cause)), "{refused:?}");
+        assert!(
+            matches!(&refused, Err(MembershipError::Address(why)) if why.contains(cause)),
+            "{refused:?}"
+        );
     }
     assert_eq!(address_of(&all[0], 2).await.as_ref(), Some(&site.addresses[2]));
     all[0].proclaim("still here").await.expect("a quorum answers");
@@ -123,7 +126,8 @@ async fn the_stored_addresses_of_version_1_open_and_damaged_ones_are_named() {
     let fixture = include_str!("../storage/formats/addresses-v1/addresses.json");
     let file = site.disk(0).join("addresses.json");
     std::fs::create_dir(site.disk(0)).expect("a directory");
-    let builder = || site.member(0, &[]).peers([("n0", &*site.addresses[0]), ("n1", "127.0.0.1:1")]);
+    let builder =
+        || site.member(0, &[]).peers([("n0", &*site.addresses[0]), ("n1", "127.0.0.1:1")]);
     for text in [fixture.to_owned(), format!("\u{feff}{}", fixture.replace('\n', "\r\n"))] {
         std::fs::write(&file, text).expect("a file");
         let elector = start_one(builder()).await;

@@ -9,20 +9,23 @@ use crate::support::electors::{node, steady};
 use crate::support::site::{Site, condition, lead, ready, start_one, stop};
 use crate::support::waiting::until;
 
-/// Restarts the first members with empty disks, and expects that they bootstrap no cluster.
-async fn wipe_founders(site: &Site, old: &[Elector], builder: impl Fn(usize) -> ElectorBuilder) -> Vec<Elector> {
+/// Restarts the first members with empty disks, and expects that they report this and elect nobody.
+async fn wipe_founders(
+    (site, old): (&Site, &[Elector]),
+    builder: impl Fn(usize) -> ElectorBuilder,
+    reported: ConditionKind,
+) -> Vec<Elector> {
     stop(old).await;
     let mut wiped = Vec::new();
     for at in 0..old.len() {
         site.wipe(at);
         wiped.push(start_one(builder(at)).await);
     }
-    let text = condition(&wiped[0], ConditionKind::ClusterExists).await;
-    assert!(text.contains("holds its record"), "{text}");
+    condition(&wiped[0], reported).await;
     // What must not happen takes an election timeout, or two seconds with a rule.
     tokio::time::sleep(steady().election_timeout_max).await;
     for elector in &wiped {
-        assert_eq!((elector.members(), elector.view().term.0), (vec![], 0));
+        assert_eq!((elector.leader(), elector.readiness().is_ready()), (None, false));
     }
     wiped
 }
@@ -32,7 +35,9 @@ async fn members_joined_by_a_rule(founders: usize, replicas: usize) {
     let list: Vec<usize> = (0..founders).collect();
     let builder = |at: usize| {
         let later = site.addresses.clone();
-        let rule = move |name: &NodeId| (founders..replicas).find(|at| node(*at) == *name).map(|at| later[at].clone());
+        let rule = move |name: &NodeId| {
+            (founders..replicas).find(|at| node(*at) == *name).map(|at| later[at].clone())
+        };
         let builder = site.member(at, &list).admit(rule);
         if at < founders { builder } else { builder.join_existing() }
     };
@@ -42,7 +47,7 @@ async fn members_joined_by_a_rule(founders: usize, replicas: usize) {
     }
     ready(&all).await;
     lead(&all[replicas - 1]).await;
-    wipe_founders(&site, &all[..founders], builder).await;
+    wipe_founders((&site, &all[..founders]), builder, ConditionKind::DiskNotAdmitted).await;
     let conditions = all[replicas - 1].conditions();
     let misleads = |kind| matches!(kind, ConditionKind::OtherBootstrap | ConditionKind::NotAMember);
     assert!(!conditions.iter().any(|found| misleads(found.kind)), "{conditions:?}");
@@ -65,12 +70,37 @@ async fn wiped_founders_with_their_first_list_wait_until_the_added_member_is_wip
     let founders = site.three().await;
     lead(&founders[0]).await;
     let added = site.add(&founders[0], 3, &[0, 1, 2]).await;
-    let wiped = wipe_founders(&site, &founders, |at| site.member(at, &[0, 1, 2])).await;
+    let wiped = wipe_founders(
+        (&site, &founders),
+        |at| site.member(at, &[0, 1, 2]),
+        ConditionKind::ClusterExists,
+    )
+    .await;
 
     stop([&added]).await;
     site.wipe(3);
     let _blank = start_one(site.member(3, &[0, 1, 2]).join_existing()).await;
     ready(&wiped).await;
+}
+
+#[tokio::test]
+async fn a_wiped_founder_is_added_by_a_recovered_member_that_only_its_rule_names() {
+    let site = Site::new();
+    let later = site.addresses[1].clone();
+    let builder = |at| {
+        let later = later.clone();
+        site.member(at, &[0]).admit(move |name| (*name == node(1)).then(|| later.clone()))
+    };
+    let all = [start_one(builder(0)).await, start_one(builder(1).join_existing()).await];
+    ready(&all).await;
+    stop(&all).await;
+    site.wipe(0);
+    recovery::recover(&site.disk(1), 0).expect("it is recovered");
+    let recovered = start_one(builder(1).join_existing()).await;
+    lead(&recovered).await;
+    let founder = start_one(builder(0)).await;
+    recovered.add_member(node(0), &site.addresses[0]).await.expect("it is added");
+    ready([&founder]).await;
 }
 
 #[tokio::test]

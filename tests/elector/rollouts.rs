@@ -32,7 +32,8 @@ async fn a_group_that_ended_elsewhere_disturbs_no_other() {
         tokio::time::sleep(steady().election_timeout_max).await;
         assert_eq!(fences.lock().expect("unpoisoned").len(), 1);
         assert!(all[0][main].leadership().is_some());
-        let kinds: Vec<_> = all[0].iter().flat_map(Elector::conditions).map(|found| found.kind).collect();
+        let kinds: Vec<_> =
+            all[0].iter().flat_map(Elector::conditions).map(|found| found.kind).collect();
         assert_eq!(kinds, [ConditionKind::NoQuorum]);
         assert!(all.iter().all(|member| member[main].readiness().is_ready()));
     }
@@ -72,7 +73,10 @@ async fn a_group_that_exists_and_has_not_admitted_the_member_keeps_it_unready() 
     all[0][0].add_member(node(3), &site.addresses[3]).await.expect("it is added to one group");
     until("it votes there", || voters(&newcomer[0]).len() == 4).await;
     condition(&newcomer[1], ConditionKind::NotAMember).await;
-    assert!(matches!(newcomer[0].readiness().reason, Some(Unready::NotAMember | Unready::WaitsForMembers)));
+    assert!(matches!(
+        newcomer[0].readiness().reason,
+        Some(Unready::NotAMember | Unready::WaitsForMembers)
+    ));
     assert_eq!(newcomer[1].members(), []);
 }
 
@@ -83,7 +87,9 @@ async fn an_order_without_a_group_changes_all_groups_or_none() {
     lead(&all[0][0]).await;
     lead(&all[1][1]).await;
     let order = Order::RemoveMember { node: node(2) };
-    let give = async || status::order(&site.addresses[0], None, &Security::Loopback, &order, PATIENCE).await;
+    let give = async || {
+        status::order(&site.addresses[0], None, &Security::Loopback, &order, PATIENCE).await
+    };
     let refused = give().await.expect_err("another member leads one group").to_string();
     assert!(refused.contains("does not lead job"), "{refused}");
     assert_eq!(voters(&all[0][0]).len(), 3);

@@ -97,7 +97,10 @@ pub(crate) async fn exclusively(
     change: impl AsyncFn() -> Result<(), MembershipError>,
 ) -> Result<(), MembershipError> {
     let early = Err(MembershipError::Refused(MembershipRefused::NotExclusive));
-    until_told("the leader is exclusive", async || Some(change().await).filter(|done| *done != early)).await
+    until_told("the leader is exclusive", async || {
+        Some(change().await).filter(|done| *done != early)
+    })
+    .await
 }
 
 /// Makes it the only member that is willing to lead, and waits until its work runs. Returns the

@@ -39,6 +39,7 @@ impl GroupMut<'_> {
             Command::Shutdown => self.shut_down(),
             Command::WorkEnded { term } => self.end_work(term),
             Command::WorkPanicked => {
+                self.group.has_panicked = true;
                 self.note_panic();
                 Ok(())
             }
@@ -84,6 +85,7 @@ impl GroupMut<'_> {
     }
 
     fn lead(&mut self, waiter: Waiter) -> Result<(), HasLeft> {
+        self.group.has_panicked = false;
         self.io.inbox.condition().set_panicked(self.group.index, false);
         self.group.wait(waiter);
         self.drive_willingness()?;
@@ -166,12 +168,13 @@ impl GroupMut<'_> {
         if let Some(lease) = self.group.lease_in(Some(term)) {
             lease.revoke(LossCause::WorkEnded);
         }
+        self.note_panic();
         self.give_up_work()
     }
 
     /// The member is not ready until a call waits for leadership again.
     fn note_panic(&mut self) {
-        if self.group.is_wanted() {
+        if self.group.is_wanted() || !std::mem::take(&mut self.group.has_panicked) {
             return;
         }
         self.io.inbox.condition().set_panicked(self.group.index, true);
