@@ -56,7 +56,7 @@ pub(crate) enum Command {
     Unclaimed { guard: Arc<Guard> },
     /// The last guard of this term was dropped.
     WorkEnded { term: Term },
-    /// That was in a panic.
+    /// Work has panicked.
     WorkPanicked,
     /// A guard has lapsed while the core still leads, or work has become stalled, or is no longer.
     Look,

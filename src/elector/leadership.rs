@@ -1,43 +1,14 @@
 //! The permission to act as leader, for as long as it is provable.
 
-use std::fmt;
 use std::future::Future;
 use std::sync::{Arc, OnceLock};
 
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::{TransferDone, TransferError, current_work};
+use super::{Fence, TransferDone, TransferError, current_work};
 use crate::driver::{Caller, Command, LossCause, OwnedSession, Session, StartWhen, Transfer};
 use crate::types::{ClusterId, GroupId, NodeId, Term, Time, TraceContext};
-
-/// A fencing token: strictly increasing from one leader to the next.
-///
-/// Send it with every write. A resource that stores the highest token it has seen, and refuses
-/// smaller ones, accepts no write of an old leader after one of a newer, however long the old one's
-/// process was suspended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Fence(pub(super) Term);
-
-impl Fence {
-    /// The number to send.
-    #[must_use]
-    pub fn get(self) -> u64 {
-        self.0.0
-    }
-
-    /// The term that it is.
-    #[must_use]
-    pub fn term(self) -> Term {
-        self.0
-    }
-}
-
-impl fmt::Display for Fence {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.get())
-    }
-}
 
 /// Asks work to end. Clones are the same token.
 #[derive(Debug, Clone)]
@@ -98,7 +69,7 @@ impl Leadership {
     /// The fencing token of this leadership.
     #[must_use]
     pub fn fence(&self) -> Fence {
-        Fence(self.session.lease.term)
+        Fence::new(self.cluster().as_str(), self.group().as_str(), self.session.lease.term)
     }
 
     /// Whether this node leads right now, by its own clock and its lease. Sends no messages, and

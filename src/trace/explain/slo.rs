@@ -116,7 +116,7 @@ impl Objective {
         let quoted = quoted.ok_or("a text in quotes")?;
         let each = |of: fn(&Stats) -> &Spread| {
             let limit = duration(quoted).ok_or("a duration such as \"2.5s\"")?;
-            Ok(Measure::Each(of, limit))
+            Ok::<_, &str>(Measure::Each(of, limit))
         };
         self.measure = match key {
             "leaderless" => each(|stats| &stats.leaderless)?,
