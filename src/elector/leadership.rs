@@ -8,7 +8,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Fence, TransferDone, TransferError, current_work};
 use crate::driver::{Caller, Command, LossCause, OwnedSession, Session, StartWhen, Transfer};
-use crate::types::{ClusterId, GroupId, NodeId, Term, Time, TraceContext};
+use crate::types::{ClusterId, GroupId, NodeId, Time, TraceContext};
 
 /// Asks work to end. Clones are the same token.
 #[derive(Debug, Clone)]
