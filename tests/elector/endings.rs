@@ -112,9 +112,9 @@ async fn giving_up_counts_after_the_loss_after_the_signal_and_as_a_cause() {
         let (elector, signal) = (alone().await, Notify::new());
         let work = async |lead: Leadership| -> Result<(), BoxError> {
             if signals {
-                signal.notify_one()
+                signal.notify_one();
             } else {
-                lead.resign()
+                lead.resign();
             }
             lead.lost().await;
             let error = GiveUp::new("corrupt");

@@ -14,6 +14,9 @@ use hustings::storage::{Storage, StorageError};
 use hustings::types::{ClusterHash, ClusterId, DiskId, GroupId, NodeId, Term};
 use tempfile::TempDir;
 
+use crate::support::waiting::wait_for;
+use crate::support::{log, process};
+
 fn node(name: &str) -> NodeId {
     NodeId::new(name).expect("a name")
 }
@@ -160,6 +163,10 @@ fn idle_files_stay_young() {
 /// The check leaves no file and changes no state, also where it cannot create its own.
 #[test]
 fn the_check_of_an_idle_disk_changes_nothing() {
+    if process::passed_in_child() {
+        return;
+    }
+    log::start();
     let dir = settled();
     let mut storage = open(dir.path());
     storage.load(&main_group()).expect("a sound disk");
@@ -170,6 +177,10 @@ fn the_check_of_an_idle_disk_changes_nothing() {
     fs::create_dir(&probe).expect("the file is gone");
     storage.verify().expect("the state file takes writes");
     assert!(fs::read(file_in(dir.path())).expect("a file") == before);
+    wait_for("the log warns", || log::all().contains("takes no new file"));
+    fs::remove_dir(&probe).expect("it is empty");
+    storage.verify().expect("nothing is wrong");
+    wait_for("the log says that it is over", || log::all().contains("takes new files again"));
 }
 
 /// The lock file alone would not do: a cleaner may have deleted it, and a directory may have been
