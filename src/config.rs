@@ -288,8 +288,8 @@ pub struct Config {
     pub fence_floor: u64,
 }
 
-/// The largest [`Config::fence_floor`]. A new disk begins at term 0, and a message that is 2^32
-/// terms ahead is refused as damaged (S11).
+/// The largest [`Config::fence_floor`]. A member at term 0 refuses a message that is 2^32 terms
+/// ahead as damaged (S11).
 pub const FENCE_FLOOR_MAX: u64 = 1 << 31;
 
 impl Config {

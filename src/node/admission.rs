@@ -12,6 +12,8 @@ use crate::types::{ClusterHash, NodeId, Term, TraceContext};
 
 /// How far a term may jump in one message: an honest one never does by 2^32.
 const TERM_JUMP_MAX: u64 = 1 << 32;
+/// The same for a node without a record: it joins at whatever term recoveries have led to.
+const FIRST_TERM_JUMP_MAX: u64 = 1 << 48;
 
 /// Why a request is not admitted, and what the operator is told.
 type Rejection = (Reason, Option<Alarm>);
@@ -147,7 +149,8 @@ impl Common {
 
     /// The last term that a message may name.
     fn term_max(&self) -> Term {
-        Term(self.hard.term.0.saturating_add(TERM_JUMP_MAX))
+        let jump = if self.hard.record.is_some() { TERM_JUMP_MAX } else { FIRST_TERM_JUMP_MAX };
+        Term(self.hard.term.0.saturating_add(jump))
     }
 
     /// A refused heartbeat is no event. If the reason will last, the operator is told.

@@ -97,7 +97,7 @@ async fn the_last_of_three_goes_on_alone() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_can_be_added_after_repeated_recoveries_above_the_highest_floor() {
-    recover_and_add_members(FENCE_FLOOR_MAX, 8).await;
+    recover_and_add_members(FENCE_FLOOR_MAX, 40).await;
 }
 
 async fn recover_and_add_members(floor: u64, recoveries: usize) {

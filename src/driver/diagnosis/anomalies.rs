@@ -87,7 +87,8 @@ impl Anomalies {
             let seen = self.look_into_timing(from.timing, &node.config().timing);
             return Some((ConditionKind::OtherTiming, PeerCause::OtherTiming(seen)));
         }
-        (request.term.0 > node.term().0.saturating_add(TERM_JUMP_MAX))
+        let has_record = node.hard_state().record.is_some();
+        (has_record && request.term.0 > node.term().0.saturating_add(TERM_JUMP_MAX))
             .then_some((ConditionKind::AbsurdTerm, PeerCause::AbsurdTerm))
     }
 

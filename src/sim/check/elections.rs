@@ -323,7 +323,8 @@ fn strangers(step: &Step<'_>) -> Held {
     let wrong_cluster =
         request.from.cluster != config.cluster || request.from.group != config.group;
     let unknown = !is_known(step, request) || request.to != config.node;
-    let absurd = request.term.0.saturating_sub(step.before.state.term.0) > ABSURD;
+    let limit = if step.before.state.record.is_some() { ABSURD } else { 1 << 48 };
+    let absurd = request.term.0.saturating_sub(step.before.state.term.0) > limit;
     if wrong_cluster || unknown || absurd {
         unchanged(step, "S11")?;
     }
