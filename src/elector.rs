@@ -315,14 +315,16 @@ impl Elector {
     /// cancelled. If it has not returned shortly before the lease ends, or at the drain limit, it
     /// is dropped. Then the node steps down, and the call waits again. The work of one term always
     /// ends before that of the next begins. Dropping this future, or a panic in the work, drops the
-    /// work first and then resigns.
+    /// work first and then resigns. After a panic the member is not ready
+    /// ([`Unready::WorkPanicked`]) until a call waits for leadership again.
     ///
     /// A future that blocks its thread cannot be dropped. In that case [`Leadership::is_valid`] is
     /// `false`, the fence protects what the work writes, and the overrun is logged.
     ///
     /// If the work returns `Ok` while this node leads, it has finished: the node resigns, and this
-    /// returns once the others have heard of that, or after [`FAREWELL_MAX`]. An error after
-    /// leadership was lost is only logged, and the call waits again.
+    /// returns once the others have heard of that, or after [`FAREWELL_MAX`]. Work that has
+    /// resigned or ordered a transfer has not finished. An error after leadership was lost is only
+    /// logged, and the call waits again, unless it is [`GiveUp`].
     ///
     /// **After this has returned, the member is not willing to lead:** it votes, campaigns last,
     /// and hands leadership to any member that is willing. Call this again, or shut down.
@@ -333,8 +335,8 @@ impl Elector {
     /// failed.
     ///
     /// # Errors
-    /// [`LeadError::Work`] with the error that the work returned while this node led; it has
-    /// resigned. [`LeadError::Stopped`].
+    /// [`LeadError::Work`] with the error that the work returned while this node led, or with
+    /// [`GiveUp`]; it has resigned. [`LeadError::Stopped`].
     pub async fn while_leader<F, Fut>(&self, work: F) -> Result<(), LeadError>
     where
         F: FnMut(Leadership) -> Fut,
@@ -367,15 +369,16 @@ impl Elector {
     /// ```
     ///
     /// `signal` is any future. When it completes, the work is asked to end, and polled until it
-    /// has; then leadership is handed over, and the member leaves. The result is `Ok`, however the
-    /// work ended. Run everything else, such as an HTTP server, in tasks of its own, until this has
-    /// returned.
+    /// has; then leadership is handed over, and the member leaves. The result is `Ok`, unless the
+    /// work returns [`GiveUp`]. Run everything else, such as an HTTP server, in tasks of its own,
+    /// until this has returned.
     ///
     /// The work runs as under [`Elector::while_leader`]. If it fails while this node leads, the
     /// node resigns, the error is logged at `WARN`, and the work begins again on a member that is
     /// willing. This member is willing again after [`RETRY_MIN`], and after twice as long with each
     /// further failure, up to [`RETRY_MAX`]. Work that should not begin again returns [`GiveUp`];
-    /// work that returns `Ok` has finished. In both cases this member leaves, and the others go on.
+    /// work that returns `Ok` has finished. In both cases this member leaves and stops voting. It
+    /// also leaves before a panic of the work continues in the caller.
     ///
     /// # Errors
     /// [`LeadError::Work`] with the error inside of [`GiveUp`]; [`LeadError::Stopped`] if the

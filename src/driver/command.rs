@@ -56,6 +56,8 @@ pub(crate) enum Command {
     Unclaimed { guard: Arc<Guard> },
     /// The last guard of this term was dropped.
     WorkEnded { term: Term },
+    /// That was in a panic.
+    WorkPanicked,
     /// A guard has lapsed while the core still leads, or work has become stalled, or is no longer.
     Look,
     /// Campaign at once. The context is the caller's.

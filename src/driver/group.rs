@@ -332,7 +332,7 @@ impl Group {
     }
 
     /// Whether work runs, or a call waits for leadership.
-    fn is_wanted(&self) -> bool {
+    pub(super) fn is_wanted(&self) -> bool {
         self.work.is_some() || self.waiters.iter().any(Waiter::wants_leadership)
     }
 

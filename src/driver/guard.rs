@@ -58,6 +58,9 @@ impl Drop for Guard {
         // first.
         let ended = Command::WorkEnded { term: self.lease.term };
         self.mail.send(Mail::Command(self.group, ended));
+        if std::thread::panicking() {
+            self.mail.send(Mail::Command(self.group, Command::WorkPanicked));
+        }
     }
 }
 

@@ -243,7 +243,7 @@ impl crate::clock::Simulated for Flies {
     }
 }
 
-/// Nothing is written for a minute: the storage is looked after, and every group hears what is
+/// Nothing is written for a while: the storage is looked after, and every group hears what is
 /// wrong with it.
 #[cfg(feature = "sim")]
 #[tokio::test]

@@ -252,7 +252,7 @@ impl ElectorBuilder {
     ///
     /// It must be on a local disk, and where no cleanup deletes it; a path below `/tmp` is warned
     /// of. If the directory is deleted while the member runs, that is noticed before the next save
-    /// counts, or within about a minute, and the state is written anew.
+    /// counts, or within ten seconds, and the state is written anew.
     pub fn data_dir(mut self, directory: impl Into<PathBuf>) -> Self {
         self.store = Some(Store::Directory(directory.into()));
         self

@@ -1,6 +1,6 @@
 //! The health and the readiness of a member: for probes, load balancers and supervisors.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -84,6 +84,8 @@ struct Said {
     health: Health,
     /// What each group lacks.
     lacks: BTreeMap<usize, Unready>,
+    /// Groups whose work panicked, and was not started again.
+    panicked: BTreeSet<usize>,
     /// Whether any group has spoken: before that nothing is known.
     known: bool,
 }
@@ -94,6 +96,7 @@ impl Default for Condition {
             said: watch::Sender::new(Said {
                 health: Health::Serving,
                 lacks: BTreeMap::new(),
+                panicked: BTreeSet::new(),
                 known: false,
             }),
             due: AtomicU64::new(Time::NEVER.0),
@@ -139,6 +142,14 @@ impl Condition {
         });
     }
 
+    /// Sets whether a panic has left a group without work.
+    pub(crate) fn set_panicked(&self, group: usize, panicked: bool) {
+        self.said.send_if_modified(|said| match panicked {
+            true => said.panicked.insert(group),
+            false => said.panicked.remove(&group),
+        });
+    }
+
     /// The loop waits until `due` at the latest, and may be late by `patience`.
     pub(crate) fn due(&self, due: Time) {
         self.due.store(due.0, Ordering::Relaxed);
@@ -165,7 +176,8 @@ impl Condition {
             Health::Serving => {
                 let said = self.said.borrow();
                 let unknown = (!said.known).then_some(Unready::NoLeaderHeard);
-                said.lacks.values().min().copied().or(unknown)
+                let panicked = (!said.panicked.is_empty()).then_some(Unready::WorkPanicked);
+                said.lacks.values().min().copied().or(unknown).or(panicked)
             }
         }
     }

@@ -74,6 +74,8 @@ unready! {
     RecordUnknown "record_unknown" "it does not know yet which record is committed",
     /// It has not reached a quorum itself since its start.
     QuorumUnreached "quorum_unreached" "it has not reached a quorum of the members itself since its start: look at its list of peers",
+    /// Its work panicked, and no call has waited for leadership since.
+    WorkPanicked "work_panicked" "its work panicked and was not started again: restart it",
 }
 
 impl fmt::Display for Unready {

@@ -3,7 +3,9 @@
 use std::future::{Future, pending, ready};
 use std::time::Duration;
 
-use hustings::elector::{BoxError, Elector, GiveUp, Health, LeadError, Leadership, LossCause};
+use hustings::elector::{
+    BoxError, Elector, GiveUp, Health, LeadError, Leadership, LossCause, Unready,
+};
 use hustings::event::{Event, EventKind};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::Time;
@@ -149,6 +151,25 @@ async fn a_member_whose_work_panics_has_left_when_the_panic_arrives() {
         });
         assert!(patiently(task).await.expect_err("it panics").is_panic());
         assert_eq!(elector.health(), Health::Stopped, "way {way}");
+    }
+}
+
+#[tokio::test]
+async fn a_member_whose_work_panicked_is_not_ready_until_it_works_again() {
+    for campaigns in [false, true] {
+        let elector = alone().await;
+        let member = elector.clone();
+        let task = tokio::spawn(async move {
+            if campaigns {
+                let _lead = member.campaign().await;
+                panic!("on purpose");
+            }
+            member.while_leader(|_| async { panic!("on purpose") }).await
+        });
+        assert!(patiently(task).await.expect_err("it panics").is_panic());
+        until("it says so", || elector.readiness().reason == Some(Unready::WorkPanicked)).await;
+        let _lead = patiently(elector.campaign()).await.expect("it leads again");
+        until("it is ready", || elector.readiness().is_ready()).await;
     }
 }
 

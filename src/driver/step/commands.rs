@@ -20,11 +20,7 @@ impl GroupMut<'_> {
             self.step(Input::Tick)?;
         }
         match command {
-            Command::Lead { when, caller } => {
-                self.group.wait(Waiter::Lead { when, caller });
-                self.drive_willingness()?;
-                self.drive_work()
-            }
+            Command::Lead { when, caller } => self.lead(Waiter::Lead { when, caller }),
             Command::Verify { term, caller } => self.verify(term, caller),
             Command::Proclaim { value, mut caller } => match self.group.lease_in(None) {
                 None => {
@@ -43,6 +39,10 @@ impl GroupMut<'_> {
             Command::Campaign { context } => self.campaign(context),
             Command::Shutdown => self.shut_down(),
             Command::WorkEnded { term } => self.end_work(term),
+            Command::WorkPanicked => {
+                self.note_panic();
+                Ok(())
+            }
             Command::Unclaimed { guard } => self.offer_again(guard),
             Command::WaiterGone => self.drive_willingness(),
             Command::SetFit { fit, why } => {
@@ -82,6 +82,13 @@ impl GroupMut<'_> {
                 Ok(())
             }
         }
+    }
+
+    fn lead(&mut self, waiter: Waiter) -> Result<(), HasLeft> {
+        self.io.inbox.condition().set_panicked(self.group.index, false);
+        self.group.wait(waiter);
+        self.drive_willingness()?;
+        self.drive_work()
     }
 
     fn verify(
@@ -183,6 +190,18 @@ impl GroupMut<'_> {
             lease.revoke(LossCause::WorkEnded);
         }
         self.give_up_work()
+    }
+
+    /// The member is not ready until a call waits for leadership again.
+    fn note_panic(&mut self) {
+        if self.group.is_wanted() {
+            return;
+        }
+        self.io.inbox.condition().set_panicked(self.group.index, true);
+        let group = self.group.id.clone();
+        self.io.observers.log(move || {
+            tracing::error!(target: "hustings::election", %group, "the work panicked: this member is not ready until its work is started again");
+        });
     }
 
     /// Whoever was to get this guard has gone. The next one who waits gets it; if nobody does,

@@ -8,7 +8,7 @@ use crate::observer::ConditionKind;
 use crate::quorum::quorum;
 use crate::record::{Record, RecordId};
 use crate::sim::stack::executor::lock;
-use crate::transport::Health;
+use crate::transport::{Health, Unready};
 use crate::types::{NodeId, Term};
 
 /// Conditions that end with the faults. The others are about strangers, or about users.
@@ -153,7 +153,8 @@ impl Claims {
                 continue;
             }
             let readiness = elector.readiness();
-            if !readiness.is_ready() {
+            // The last of all reasons, so that it hides no other.
+            if readiness.reason.is_some_and(|reason| reason != Unready::WorkPanicked) {
                 let reason = readiness.message.unwrap_or_default();
                 snapshot
                     .history
