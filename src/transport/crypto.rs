@@ -15,9 +15,9 @@ pub(crate) const NO_PROVIDER: &str = "no rustls crypto provider is installed: ca
 ///
 /// Never installs one, and never lets rustls choose: rustls panics unless exactly one is compiled in.
 pub(crate) fn provider() -> Option<Arc<CryptoProvider>> {
-    let installed = CryptoProvider::get_default().cloned();
     #[cfg(any(feature = "tls", feature = "otlp-tls"))]
-    let installed =
-        installed.or_else(|| Some(tokio_rustls::rustls::crypto::ring::default_provider().into()));
-    installed
+    let ring = || Some(Arc::new(tokio_rustls::rustls::crypto::ring::default_provider()));
+    #[cfg(not(any(feature = "tls", feature = "otlp-tls")))]
+    let ring = || None;
+    CryptoProvider::get_default().cloned().or_else(ring)
 }

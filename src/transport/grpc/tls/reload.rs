@@ -136,10 +136,10 @@ impl Store {
                 (state.rejected, state.pending) = (None, None);
             }
             Ok(Some(new)) if !members.is_empty() && current.is_cut_off_by(&new) => {
-                self.reject(UNRELATED_CA.to_owned(), Some(Arc::new(new)));
+                self.reject(UNRELATED_CA, Some(Arc::new(new)));
             }
             Ok(Some(new)) => self.adopt(Arc::new(new)),
-            Err(error) => self.reject(error.to_string(), None),
+            Err(error) => self.reject(&error.to_string(), None),
         }
     }
 
@@ -152,10 +152,10 @@ impl Store {
         tracing::info!(target: "hustings::tls", directory, "new certificates are in use");
     }
 
-    fn reject(&self, error: String, pending: Option<Arc<Session>>) {
+    fn reject(&self, error: &str, pending: Option<Arc<Session>>) {
         let mut state = self.state();
-        let is_new = state.rejected.as_ref() != Some(&error);
-        (state.rejected, state.pending) = (Some(error.clone()), pending);
+        let is_new = state.rejected.as_deref() != Some(error);
+        (state.rejected, state.pending) = (Some(error.to_owned()), pending);
         drop(state);
         if is_new {
             tracing::warn!(target: "hustings::tls", %error, "new certificates cannot be used: those before stay");
