@@ -11,6 +11,8 @@ use crate::types::{NodeId, TraceContext};
 
 mod addresses;
 pub mod contract;
+#[cfg(any(feature = "tls-no-provider", feature = "otlp-tls-no-provider"))]
+pub(crate) mod crypto;
 #[cfg(feature = "grpc")]
 pub mod grpc;
 mod health;
@@ -181,11 +183,11 @@ pub enum TransportError {
         address: String,
     },
     /// The certificate of this node cannot be used.
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     #[error(transparent)]
     Tls(#[from] grpc::tls::TlsError),
     /// An address cannot be understood.
-    #[error("{address} is not an address: {reason}")]
+    #[error("{} is not an address: {reason}", address.escape_debug())]
     Address {
         /// The address.
         address: String,

@@ -106,12 +106,13 @@ groups:
           summary: "{{ $labels.raft_node_id }} of {{ $labels.raft_cluster_id }} serves its deadlines {{ $value | humanizeDuration }} late"
           runbook: src/guide/alerts.md#raftdriverlag
 
+      # The threshold follows the lifetime of the chain. Members that export none get 14 days.
       - alert: RaftCertificateExpires
-        expr: min by (raft_cluster_id, raft_node_id) (raft_certificate_remaining_seconds) < 14 * 86400
+        expr: min by (raft_cluster_id, raft_node_id) (raft_certificate_remaining_seconds) < (min by (raft_cluster_id, raft_node_id) (raft_certificate_threshold_seconds) or min by (raft_cluster_id, raft_node_id) (raft_certificate_remaining_seconds) * 0 + 14 * 86400)
         labels:
           severity: ticket
         annotations:
-          summary: "The certificate of {{ $labels.raft_node_id }} of {{ $labels.raft_cluster_id }} is valid for {{ $value | humanizeDuration }} more"
+          summary: "The certificate chain of {{ $labels.raft_node_id }} of {{ $labels.raft_cluster_id }} is valid for {{ $value | humanizeDuration }} more"
           runbook: src/guide/alerts.md#raftcertificateexpires
 
       # How long agents work on a request themselves, without the time in which they wait for others.

@@ -258,3 +258,31 @@ tests:
         exp_samples:
           - labels: '{raft_cluster_id="planner"}'
             value: 1
+
+  # Certificates for a day, with 20 hours and 5 hours left; for a year, with 20 days and 10 days left.
+  - interval: 10s
+    input_series:
+      - series: 'raft_certificate_remaining_seconds{raft_cluster_id="planner", raft_node_id="day-fresh"}'
+        values: '72000x12'
+      - series: 'raft_certificate_threshold_seconds{raft_cluster_id="planner", raft_node_id="day-fresh"}'
+        values: '21600x12'
+      - series: 'raft_certificate_remaining_seconds{raft_cluster_id="planner", raft_node_id="day-near"}'
+        values: '18000x12'
+      - series: 'raft_certificate_threshold_seconds{raft_cluster_id="planner", raft_node_id="day-near"}'
+        values: '21600x12'
+      - series: 'raft_certificate_remaining_seconds{raft_cluster_id="planner", raft_node_id="year-fresh"}'
+        values: '1728000x12'
+      - series: 'raft_certificate_threshold_seconds{raft_cluster_id="planner", raft_node_id="year-fresh"}'
+        values: '1209600x12'
+      - series: 'raft_certificate_remaining_seconds{raft_cluster_id="planner", raft_node_id="year-near"}'
+        values: '864000x12'
+      - series: 'raft_certificate_threshold_seconds{raft_cluster_id="planner", raft_node_id="year-near"}'
+        values: '1209600x12'
+    promql_expr_test:
+      - expr: count by (raft_node_id) (ALERTS{alertname="RaftCertificateExpires", alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - labels: '{raft_node_id="day-near"}'
+            value: 1
+          - labels: '{raft_node_id="year-near"}'
+            value: 1

@@ -25,7 +25,7 @@ use hustings::elector::{BoxError, Cause, Elector, LeadError, Leadership};
 use hustings::event::notation::Line;
 use hustings::event::{Event, StopCause};
 use hustings::observer::journal::Journal;
-use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::filter::{FilterExt, LevelFilter, Targets, filter_fn};
 use tracing_subscriber::prelude::*;
 
 use exporter::Exporter;
@@ -121,12 +121,12 @@ async fn start(options: &Options, exporter: Option<&Exporter>) -> Result<Elector
         builder = builder.insecure();
     }
     if let Some(directory) = &options.tls {
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         {
             let tls = hustings::transport::grpc::Tls::from_directory(directory)?;
             builder = builder.tls(tls.operators(&options.operators));
         }
-        #[cfg(not(feature = "tls"))]
+        #[cfg(not(feature = "tls-no-provider"))]
         return Err(format!(
             "--tls {} needs this program built with --features tls",
             directory.display()
@@ -172,7 +172,7 @@ async fn asked_to_stop() {
     let _ = interrupted.await;
 }
 
-/// Logs what `RUST_LOG` selects, or else WARN and ERROR.
+/// Logs what `RUST_LOG` selects, or else WARN and ERROR. Admin commands are always logged.
 fn log_to_stderr() {
     let warnings = Targets::new().with_default(LevelFilter::WARN);
     let selected = std::env::var("RUST_LOG").ok().filter(|text| !text.is_empty());
@@ -185,7 +185,8 @@ fn log_to_stderr() {
         None => warnings,
     };
     let lines = tracing_subscriber::fmt::layer().with_ansi(false).log_internal_errors(false);
-    tracing_subscriber::registry().with(lines.with_writer(io::stderr)).with(filter).init();
+    let filter = filter.or(filter_fn(|line| line.fields().field("operator").is_some()));
+    tracing_subscriber::registry().with(lines.with_writer(io::stderr).with_filter(filter)).init();
 }
 
 /// A reader that has gone away does not stop a member.

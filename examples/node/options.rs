@@ -20,7 +20,7 @@ pub(crate) const USAGE: &str = "usage: node --id ID --listen HOST:PORT --peer ID
   --insecure           plaintext beyond loopback
   --all                print writes and single requests too
 
-WARN and ERROR lines go to standard error. RUST_LOG=hustings=info adds admin commands and certificate reloads.";
+WARN and ERROR lines go to standard error; RUST_LOG=hustings=info selects more.";
 
 pub(crate) struct Options {
     pub(crate) id: String,

@@ -2,6 +2,7 @@
 //! the inputs and outputs of its core.
 
 mod anomalies;
+mod certificates;
 mod conditions;
 mod contacts;
 mod readiness;
@@ -18,13 +19,14 @@ use tokio::sync::watch;
 use crate::event::{Event, EventKind};
 use crate::message::{Reason, Reply, Verdict};
 use crate::node::{Input, Node, Output};
-use crate::observer::ClockOffset;
 use crate::observer::condition::{
     Condition, ConditionKind, ConditionNews, PeerCause, PeerState, same_founding,
 };
+use crate::observer::{ClockOffset, DriverGauges};
 use crate::transport::Unready;
 use crate::types::{NodeId, Time};
 use anomalies::Anomalies;
+use certificates::Certificates;
 use conditions::Conditions;
 use contacts::Contacts;
 use readiness::Readiness;
@@ -39,6 +41,7 @@ pub(super) struct Diagnosis {
     contacts: Contacts,
     anomalies: Anomalies,
     symptoms: Symptoms,
+    certificates: Certificates,
     readiness: Readiness,
     conditions: Conditions,
     /// Something may have begun or ended since the conditions were found last.
@@ -53,6 +56,7 @@ impl Diagnosis {
             contacts: Contacts::new(addresses),
             anomalies: Anomalies::default(),
             symptoms: Symptoms::default(),
+            certificates: Certificates::default(),
             readiness: Readiness::default(),
             conditions: Conditions::new(),
             is_stale: true,
@@ -196,6 +200,11 @@ impl Diagnosis {
         self.is_stale |= self.symptoms.record_work(stalled_since);
     }
 
+    /// Records what the transport reports about this node's certificates.
+    pub(super) fn record_certificates(&mut self, gauges: &DriverGauges) {
+        self.is_stale |= self.certificates.record(gauges);
+    }
+
     /// Whether [`Diagnosis::unready`] may have another answer than before. A node that was ready
     /// costs a heartbeat this question alone.
     pub(super) fn may_change_readiness(&self) -> bool {
@@ -224,7 +233,8 @@ impl Diagnosis {
         self.anomalies.expire(now);
         self.contacts.expire(now);
         self.symptoms.record_idleness(now, leads_idly);
-        let findings = self.symptoms.findings(node, &self.contacts, &self.anomalies);
+        let mut findings = self.symptoms.findings(node, &self.contacts, &self.anomalies);
+        findings.extend(self.certificates.findings());
         let reports = self.conditions.update(now, node.identity(), findings);
         let expires_at = self.anomalies.expires_at().min(self.contacts.expires_at());
         self.next_at = self.conditions.next_at().min(expires_at);

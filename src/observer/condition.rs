@@ -82,6 +82,10 @@ kinds! {
     AbsurdTerm "absurd_term" "messages with terms out of all proportion come",
     /// The terms are used up.
     TermExhausted "term_exhausted" "the terms are used up: the cluster must be bootstrapped anew",
+    /// New certificate files failed validation.
+    CertificateRejected "certificate_rejected" "the new certificate files were rejected, and the previous ones stay in use",
+    /// A certificate in the chain of this node is near its expiry, or past it.
+    CertificateExpiring "certificate_expiring" "the certificate chain needs renewal",
 }
 
 impl ConditionKind {
@@ -376,6 +380,13 @@ impl fmt::Display for Condition {
         }
         if self.detail.is_empty() { Ok(()) } else { write!(f, " ({})", self.detail) }
     }
+}
+
+/// What is wrong with the certificates of this node: the details of their conditions.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct CertificateReport {
+    pub(crate) rejected: Option<String>,
+    pub(crate) expiring: Option<String>,
 }
 
 /// What is new of a condition.

@@ -1,10 +1,11 @@
 //! Gauges and counters that the driver updates with atomics on the heartbeat path. Metrics read them
 //! on demand.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use super::condition::CertificateReport;
 use super::peers::Peers;
 use super::work::RunningWork;
 use crate::event::Role;
@@ -51,6 +52,10 @@ pub struct DriverGauges {
     observers: ObserverBacklog,
     turned_away: AtomicU64,
     certificate_end: AtomicU64,
+    certificate_threshold_ns: AtomicU64,
+    certificate_report: Mutex<CertificateReport>,
+    /// Counts the changes of the report, so that a heartbeat takes no lock.
+    certificate_changes: AtomicU64,
 }
 
 /// How far the observers of a process are behind its driver. They have a thread of their own, so
@@ -267,7 +272,7 @@ impl DriverGauges {
         &self.observers
     }
 
-    /// How long the certificate of this node is still valid; `None` without TLS.
+    /// How long the whole certificate chain of this node is still valid; `None` without TLS.
     #[must_use]
     pub fn certificate_remaining(&self, now: Time) -> Option<Duration> {
         point(&self.certificate_end).map(|end| end.since(now))
@@ -276,6 +281,35 @@ impl DriverGauges {
     /// Sets when it ends: for a transport that has one.
     pub fn set_certificate_end(&self, end: Time) {
         self.certificate_end.store(end.0, Ordering::Relaxed);
+    }
+
+    /// The condition `certificate_expiring` lasts while less than this
+    /// [remains](DriverGauges::certificate_remaining); `None` without the built-in TLS.
+    #[must_use]
+    pub fn certificate_threshold(&self) -> Option<Duration> {
+        let threshold = self.certificate_threshold_ns.load(Ordering::Relaxed);
+        (threshold > 0).then(|| Duration::from_nanos(threshold))
+    }
+
+    #[cfg(feature = "tls-no-provider")]
+    pub(crate) fn set_certificate_threshold(&self, threshold: Duration) {
+        self.certificate_threshold_ns.store(nanos(threshold), Ordering::Relaxed);
+    }
+
+    #[cfg(feature = "tls-no-provider")]
+    pub(crate) fn report_certificate(&self, report: CertificateReport) {
+        let mut known = self.certificate_report.lock().unwrap_or_else(PoisonError::into_inner);
+        if *known != report {
+            *known = report;
+            self.certificate_changes.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// The report, if it has changed since the call that set `seen`.
+    pub(crate) fn certificate_news(&self, seen: &mut u64) -> Option<CertificateReport> {
+        let changes = self.certificate_changes.load(Ordering::Relaxed);
+        (std::mem::replace(seen, changes) != changes)
+            .then(|| self.certificate_report.lock().unwrap_or_else(PoisonError::into_inner).clone())
     }
 
     /// How many requests were refused before they reached a node: they came from another cluster, or

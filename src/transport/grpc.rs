@@ -51,11 +51,11 @@ mod server;
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
 mod service;
 pub mod status;
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 pub mod tls;
 
 pub use security::Security;
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 pub use tls::Tls;
 
 /// The metadata key of the trace context.
@@ -167,7 +167,7 @@ impl GrpcTransport {
 
 impl Transport for GrpcTransport {
     async fn start(&self, inbox: Inbox) -> Result<(), TransportError> {
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if let Security::Tls(tls) = &self.config.security {
             tls.check(&self.config.node)?;
         }
@@ -178,7 +178,7 @@ impl Transport for GrpcTransport {
             source,
         })?;
         let mut tasks = JoinSet::new();
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if let Security::Tls(tls) = &self.config.security {
             tasks.spawn(tls.clone().watch(inbox.driver_gauges().clone()));
         }

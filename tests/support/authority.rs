@@ -11,21 +11,85 @@ use rcgen::{
 };
 use time::OffsetDateTime;
 
-pub(crate) struct Authority(CertifiedIssuer<'static, KeyPair>);
+/// A root or an intermediate CA.
+pub(crate) struct Authority {
+    issuer: CertifiedIssuer<'static, KeyPair>,
+    root: String,
+    /// The certificates from this one up to the root, without the root.
+    pub(crate) intermediates: String,
+}
+
+/// The content of a TLS directory.
+#[derive(Clone)]
+pub(crate) struct Files {
+    pub(crate) ca: String,
+    pub(crate) certificate: String,
+    pub(crate) key: String,
+}
+
+impl Files {
+    /// Each file is replaced atomically, one after the other.
+    pub(crate) fn write(&self, directory: &Path) {
+        fs::create_dir_all(directory).expect("a directory");
+        let Files { ca, certificate, key } = self;
+        for (name, text) in [("ca.crt", ca), ("tls.crt", certificate), ("tls.key", key)] {
+            fs::write(directory.join("new"), text).expect("it can be written");
+            fs::rename(directory.join("new"), directory.join(name)).expect("it can be renamed");
+        }
+    }
+}
+
+/// Makes a certificate valid between these seconds from now.
+pub(crate) fn valid(begin: i64, end: i64) -> impl Fn(&mut CertificateParams) + Copy {
+    let now = SystemTime::UNIX_EPOCH.elapsed().expect("after 1970");
+    let at = move |seconds| date_time_ymd(1970, 1, 1) + now + time::Duration::seconds(seconds);
+    move |params| (params.not_before, params.not_after) = (at(begin), at(end))
+}
+
+fn ca_params(edit: impl FnOnce(&mut CertificateParams)) -> (CertificateParams, KeyPair) {
+    let mut params = CertificateParams::new([]).expect("no names");
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    // One name each: by it a certificate finds its authority.
+    let key = KeyPair::generate().expect("a key");
+    let name = format!("authority {:?}", &key.public_key_raw()[..8]);
+    params.distinguished_name.push(DnType::CommonName, name);
+    edit(&mut params);
+    (params, key)
+}
 
 impl Authority {
     pub(crate) fn new() -> Authority {
-        let mut params = CertificateParams::new([]).expect("no names");
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        // One name each: by it a certificate finds its authority.
-        let key = KeyPair::generate().expect("a key");
-        let name = format!("authority {:?}", &key.public_key_raw()[..8]);
-        params.distinguished_name.push(DnType::CommonName, name);
-        Authority(CertifiedIssuer::self_signed(params, key).expect("an authority"))
+        Authority::root(|_| {})
     }
 
+    pub(crate) fn root(edit: impl FnOnce(&mut CertificateParams)) -> Authority {
+        let (params, key) = ca_params(edit);
+        let issuer = CertifiedIssuer::self_signed(params, key).expect("an authority");
+        Authority { root: issuer.pem(), issuer, intermediates: String::new() }
+    }
+
+    pub(crate) fn intermediate(&self, edit: impl FnOnce(&mut CertificateParams)) -> Authority {
+        let (params, key) = ca_params(edit);
+        let issuer = CertifiedIssuer::signed_by(params, key, &self.issuer).expect("an authority");
+        let intermediates = issuer.pem() + &self.intermediates;
+        Authority { root: self.pem(), issuer, intermediates }
+    }
+
+    /// Another certificate for an intermediate CA, with its name and key.
+    pub(crate) fn recertify(
+        &self,
+        other: &Authority,
+        edit: impl FnOnce(&mut CertificateParams),
+    ) -> String {
+        let (mut params, _) = ca_params(edit);
+        let name = format!("authority {:?}", &other.issuer.key().public_key_raw()[..8]);
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.signed_by(other.issuer.key(), &self.issuer).expect("a signature").pem()
+    }
+
+    /// The root certificate.
     pub(crate) fn pem(&self) -> String {
-        self.0.pem()
+        self.root.clone()
     }
 
     /// A certificate for these names, and its key. One that begins like a URI is one.
@@ -43,6 +107,11 @@ impl Authority {
     }
 
     fn issue_until(&self, names: &[&str], end: OffsetDateTime) -> (String, String) {
+        let files = self.files(names, |params| params.not_after = end);
+        (files.certificate, files.key)
+    }
+
+    pub(crate) fn files(&self, names: &[&str], edit: impl FnOnce(&mut CertificateParams)) -> Files {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::new([]).expect("no names");
         let name = |name: &&str| {
@@ -50,8 +119,9 @@ impl Authority {
             if name.contains("://") { SanType::URI(text) } else { SanType::DnsName(text) }
         };
         params.subject_alt_names = names.iter().map(name).collect();
-        params.not_after = end;
-        (params.signed_by(&key, &self.0).expect("a signature").pem(), key.serialize_pem())
+        edit(&mut params);
+        let own = params.signed_by(&key, &self.issuer).expect("a signature").pem();
+        Files { ca: self.pem(), certificate: own + &self.intermediates, key: key.serialize_pem() }
     }
 
     pub(crate) fn tls(&self, names: &[&str]) -> Tls {
@@ -71,11 +141,6 @@ impl Authority {
 
     /// The files of a new certificate for that node.
     pub(crate) fn write(&self, directory: &Path, authorities: &str, node: &str) {
-        let (certificate, key) = self.issue(&[node], false);
-        fs::create_dir_all(directory).expect("a directory");
-        for (name, text) in [("ca.crt", authorities), ("tls.crt", &certificate), ("tls.key", &key)]
-        {
-            fs::write(directory.join(name), text).expect("it can be written");
-        }
+        Files { ca: authorities.to_owned(), ..self.files(&[node], |_| {}) }.write(directory);
     }
 }

@@ -1,5 +1,10 @@
 //! Members that speak TLS with each other: real sockets, and certificates that are made here.
 
+mod admin;
+mod expiry;
+mod files;
+mod renewal;
+
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
@@ -11,7 +16,7 @@ use hustings::event::Event;
 use hustings::message::{
     CallError, Identity, PROTOCOL_VERSION, Reason, Request, RequestBody, RequestId, Verdict,
 };
-use hustings::observer::{Gauges, Notice, Observer};
+use hustings::observer::{ConditionKind, Gauges, Notice, Observer};
 use hustings::status::Order;
 use hustings::transport::grpc::tls::Plaintext;
 use hustings::transport::grpc::{GrpcConfig, GrpcTransport, Security, Tls, status};
@@ -20,7 +25,7 @@ use hustings::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
 };
 
-use crate::support::authority::Authority;
+use crate::support::authority::{Authority, Files};
 use crate::support::electors::steady;
 use crate::support::log;
 use crate::support::ports;
@@ -78,6 +83,31 @@ impl Places {
             backoff_max: Duration::from_millis(50),
         })
     }
+}
+
+/// The cluster of one member `a` with the files in `directory`, and its address.
+async fn alone(directory: &Path) -> Result<(Elector, String), String> {
+    let tls = Tls::from_directory(directory).map_err(|error| error.to_string())?;
+    let address = ports::free();
+    let builder = Elector::builder().cluster("planner").node("a").listen(&address).volatile();
+    let started = builder.peers([("a", &address)]).timing(steady()).tls(tls).start().await;
+    Ok((started.map_err(|error| error.to_string())?, address))
+}
+
+/// The detail of that condition, while it lasts.
+fn detail(elector: &Elector, kind: ConditionKind) -> Option<String> {
+    elector.conditions().into_iter().find(|found| found.kind == kind).map(|found| found.detail)
+}
+
+/// The exit status and the output of `hustings status`, with the certificates of `client`.
+async fn hustings_status(address: &str, client: &Files, flags: &[&str]) -> (i32, String) {
+    let directory = tempfile::tempdir().expect("a directory");
+    client.write(directory.path());
+    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_hustings"));
+    command.args(["status", address, "--timeout", "60000", "--tls"]).arg(directory.path());
+    let output = command.args(flags).output().await.expect("it runs");
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    (output.status.code().expect("an exit status"), text)
 }
 
 /// Whom all of them call their leader.

@@ -1,7 +1,7 @@
 //! Asks the members of a cluster, beginning with those that are named.
 
 use std::collections::{BTreeMap, BTreeSet};
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use clap::Args;
 use hustings::NodeId;
 use hustings::message::CallError;
 use hustings::status::Status;
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 use hustings::transport::grpc::Tls;
 use hustings::transport::grpc::{Security, status};
 use hustings::types::GroupId;
@@ -22,7 +22,7 @@ pub(crate) struct Reach {
     #[arg(long, value_name = "MS", default_value_t = 2_000)]
     timeout: u64,
     /// Where `ca.crt`, `tls.crt` and `tls.key` are, for members that speak TLS.
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     #[arg(long, value_name = "DIR")]
     tls: Option<PathBuf>,
 }
@@ -37,7 +37,7 @@ impl Reach {
     /// # Errors
     /// Why the certificates cannot be used.
     pub(crate) fn security(&self) -> Result<Security, String> {
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if let Some(directory) = &self.tls {
             let tls = Tls::from_directory(directory).map_err(|error| error.to_string())?;
             return Ok(Security::Tls(tls));

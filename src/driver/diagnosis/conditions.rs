@@ -21,6 +21,8 @@ pub(super) struct Finding {
     kind: ConditionKind,
     since: Option<Time>,
     grace: Duration,
+    /// Replaces [`REPORT_EVERY`]. Such a finding is also reported when its detail changes.
+    every: Option<Duration>,
     peers: Vec<PeerState>,
     detail: String,
 }
@@ -32,6 +34,7 @@ impl Finding {
             kind,
             since: None,
             grace: Duration::ZERO,
+            every: None,
             peers: Vec::new(),
             detail: String::new(),
         }
@@ -44,6 +47,11 @@ impl Finding {
     /// Is reported once it has lasted so long.
     pub(super) fn after(self, grace: Duration) -> Finding {
         Finding { grace, ..self }
+    }
+
+    /// Is reported again when its detail changes, and otherwise at that interval.
+    pub(super) fn on_change_or_every(self, interval: Duration) -> Finding {
+        Finding { every: Some(interval), ..self }
     }
 
     pub(super) fn about(self, peers: Vec<PeerState>) -> Finding {
@@ -109,16 +117,20 @@ impl Conditions {
             .collect();
         self.next_at = Time::NEVER;
         for finding in findings {
-            let grace = finding.grace;
+            let (grace, every) = (finding.grace, finding.every.unwrap_or(REPORT_EVERY));
+            let differs = |open: &Open| {
+                open.condition.kind == finding.kind && open.condition.detail != finding.detail
+            };
+            let has_changed = finding.every.is_some() && self.open.iter().any(differs);
             let open = self.open(now, finding);
-            let due = open.reported_at.map_or(open.condition.since + grace, |at| at + REPORT_EVERY);
-            let next_at = if now >= due {
+            let due = open.reported_at.map_or(open.condition.since + grace, |at| at + every);
+            let next_at = if now >= due || has_changed {
                 let stage = match open.reported_at.replace(now) {
                     None => ConditionStage::Began,
                     Some(_) => ConditionStage::Lasts,
                 };
                 reports.push(news(&open.condition, stage));
-                now + REPORT_EVERY
+                now + every
             } else {
                 due
             };

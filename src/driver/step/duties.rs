@@ -85,6 +85,7 @@ impl GroupMut<'_> {
         }
         let leads_idly = group.leads_idly();
         group.diagnosis.record_work(group.heartbeats.gauges().running_work().stalled_since());
+        group.diagnosis.record_certificates(&io.gauges);
         for news in group.diagnosis.news(now, &group.node, leads_idly) {
             io.observers.show_condition(news);
         }

@@ -335,6 +335,15 @@ fn observe_driver(meter: &Meter, nodes: &Nodes) {
             }
         }),
     );
+    gauge(
+        meter,
+        "raft.certificate.threshold",
+        nodes.driver_reader(|driver, threshold| {
+            if let Some(seconds) = driver.certificate_threshold() {
+                threshold.put_seconds(seconds);
+            }
+        }),
+    );
     count(
         meter,
         "raft.rpc.bytes",

@@ -32,7 +32,7 @@ use crate::types::GroupId;
 mod http;
 mod news;
 mod stream;
-#[cfg_attr(not(feature = "otlp-tls"), path = "export/no_tls.rs")]
+#[cfg_attr(not(feature = "otlp-tls-no-provider"), path = "export/no_tls.rs")]
 mod tls;
 
 use http::Poster;

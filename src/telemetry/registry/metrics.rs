@@ -241,7 +241,14 @@ pub const METRICS: &[Metric] = {
             Gauge,
             "s",
             &[],
-            "how long this node's certificate is still valid; none without TLS",
+            "the time until the first certificate of this node's chain expires; none without TLS",
+        )),
+        of_driver(metric(
+            "raft.certificate.threshold",
+            Gauge,
+            "s",
+            &[],
+            "the remaining time below which the chain needs renewal; none without TLS",
         )),
         of_driver(metric(
             "raft.rpc.bytes",

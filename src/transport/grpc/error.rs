@@ -5,7 +5,7 @@ use std::io;
 
 use tonic::{Code, Status};
 
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 use super::tls::TlsFailure;
 use crate::message::CallError;
 use crate::transport::HandleError;
@@ -59,9 +59,9 @@ pub(super) fn call_error(status: &Status) -> CallError {
 
 /// The same failure as an error of the connection, if TLS is what failed.
 pub(super) fn tls_failure(error: &(dyn Error + 'static)) -> Option<io::Error> {
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     return TlsFailure::find(error).map(|reason| io::Error::other(TlsFailure(reason)));
-    #[cfg(not(feature = "tls"))]
+    #[cfg(not(feature = "tls-no-provider"))]
     {
         let _ = error;
         None

@@ -1,15 +1,19 @@
 //! How connections are protected, at both of their ends.
 
 use std::io;
+use std::sync::Arc;
 
 use tonic::Status;
 
 use super::address::Address;
 use super::net::Stream;
-#[cfg(feature = "tls")]
-use super::tls::{Certified, Tls, TlsFailure};
+#[cfg(feature = "tls-no-provider")]
+use super::tls::{Certified, Tls};
 use crate::transport::TransportError;
 use crate::types::NodeId;
+
+#[cfg(feature = "tls-no-provider")]
+const NO_CERTIFICATE: &str = "this member speaks TLS: show a certificate of its authority";
 
 /// How connections are protected.
 #[derive(Debug, Clone, Default)]
@@ -21,7 +25,7 @@ pub enum Security {
     /// Plaintext everywhere: anyone who reaches the port can vote.
     Insecure,
     /// Mutual TLS: only who has a certificate can ask anything but health.
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     Tls(Tls),
 }
 
@@ -30,37 +34,40 @@ pub(super) enum Caller {
     /// Whoever it says that it is.
     Unverified,
     /// Somebody without a certificate, who may ask for health alone.
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     Stranger,
     /// The owner of a certificate.
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     Certified(Certified),
 }
 
 /// What somebody may do who has connected.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Rights {
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     None,
     /// To ask how the members are. Says why not more.
     Ask(&'static str),
-    /// To give orders, too.
-    Order,
+    /// To give orders, too. Holds the operator's name, for the log.
+    Order(Arc<str>),
 }
 
 impl Rights {
-    pub(super) fn to_ask(self) -> Result<(), &'static str> {
+    pub(super) fn to_ask(&self) -> Result<(), &'static str> {
         match self {
-            #[cfg(feature = "tls")]
-            Rights::None => Err("this member speaks TLS: show a certificate of its authority"),
-            Rights::Ask(_) | Rights::Order => Ok(()),
+            #[cfg(feature = "tls-no-provider")]
+            Rights::None => Err(NO_CERTIFICATE),
+            Rights::Ask(_) | Rights::Order(_) => Ok(()),
         }
     }
 
-    pub(super) fn to_order(self) -> Result<(), &'static str> {
+    /// Returns the operator.
+    pub(super) fn to_order(&self) -> Result<&str, &'static str> {
         match self {
+            #[cfg(feature = "tls-no-provider")]
+            Rights::None => Err(NO_CERTIFICATE),
             Rights::Ask(reason) => Err(reason),
-            _ => self.to_ask(),
+            Rights::Order(operator) => Ok(operator),
         }
     }
 }
@@ -83,17 +90,11 @@ impl Security {
         address: &Address,
         node: &NodeId,
     ) -> io::Result<Stream> {
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if let Security::Tls(tls) = self
             && !tls.speaks_plaintext()
         {
-            let stream = tls.session().connect(&address.host, stream).await?;
-            let named = certified(tls, &stream)?;
-            if !named.speaks_for(node) {
-                let reason = format!("the certificate there names {named}, and not {node}");
-                return Err(io::Error::other(TlsFailure(reason)));
-            }
-            return Ok(Stream::Tls(Box::new(stream)));
+            return tls.connect(&address.host, stream, node).await;
         }
         let _ = (address, node);
         Ok(stream)
@@ -101,10 +102,9 @@ impl Security {
 
     /// Greets whichever member was dialled.
     pub(super) async fn greet(&self, stream: Stream, address: &Address) -> io::Result<Stream> {
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if let Security::Tls(tls) = self {
-            let stream = tls.session().connect(&address.host, stream).await?;
-            return Ok(Stream::Tls(Box::new(stream)));
+            return tls.greet(&address.host, stream).await;
         }
         let _ = address;
         Ok(stream)
@@ -113,26 +113,25 @@ impl Security {
     /// What that caller may do beside what members do.
     pub(super) fn rights(&self, caller: &Caller) -> Rights {
         match (self, caller) {
-            (Security::Loopback, _) => Rights::Order,
+            (Security::Loopback, _) => Rights::Order("(loopback client)".into()),
             (Security::Insecure, _) => Rights::Ask(
                 "orders are taken on loopback and with TLS: with .insecure() anyone could give them",
             ),
-            #[cfg(feature = "tls")]
-            (Security::Tls(tls), Caller::Certified(named)) if tls.trusts_operator(named) => {
-                Rights::Order
-            }
-            #[cfg(feature = "tls")]
-            (Security::Tls(_), Caller::Certified(_)) => Rights::Ask(
-                "this certificate is not that of an operator: name it with Tls::operators",
-            ),
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
+            (Security::Tls(tls), Caller::Certified(named)) => match tls.operator(named) {
+                Some(operator) => Rights::Order(operator.into()),
+                None => Rights::Ask(
+                    "this certificate is not that of an operator: name it with Tls::operators",
+                ),
+            },
+            #[cfg(feature = "tls-no-provider")]
             (Security::Tls(_), Caller::Stranger | Caller::Unverified) => Rights::None,
         }
     }
 
     /// Greets whoever has connected.
     pub(super) async fn accept(&self, stream: Stream) -> io::Result<(Stream, Caller)> {
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if let Security::Tls(tls) = self {
             if stream.is_plaintext().await? {
                 let is_believed = tls.accepts_plaintext();
@@ -141,34 +140,24 @@ impl Security {
                     if is_believed { Caller::Unverified } else { Caller::Stranger },
                 ));
             }
-            let stream = tls.session().accept(stream).await?;
-            let named = certified(tls, &stream)?;
-            return Ok((Stream::Tls(Box::new(stream)), Caller::Certified(named)));
+            let (stream, named) = tls.accept(stream).await?;
+            return Ok((stream, Caller::Certified(named)));
         }
         Ok((stream, Caller::Unverified))
     }
-}
-
-/// The nodes that the certificate of the other end names.
-#[cfg(feature = "tls")]
-fn certified(tls: &Tls, stream: &tokio_rustls::TlsStream<Stream>) -> io::Result<Certified> {
-    let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-    let shown = shown.ok_or_else(|| "it showed no certificate".to_owned());
-    let named = shown.and_then(|certificate| tls.certified(certificate));
-    named.map_err(|reason| io::Error::other(TlsFailure(reason)))
 }
 
 impl Caller {
     /// Whether it is one of those nodes. `None` if it is whoever it says.
     pub(super) fn is_one_of<'a>(&self, nodes: impl Iterator<Item = &'a NodeId>) -> Option<bool> {
         let mut nodes = nodes;
-        #[cfg(not(feature = "tls"))]
+        #[cfg(not(feature = "tls-no-provider"))]
         let _ = &mut nodes;
         match self {
             Caller::Unverified => None,
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Caller::Stranger => Some(false),
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Caller::Certified(named) => Some(nodes.any(|node| named.speaks_for(node))),
         }
     }
@@ -178,18 +167,18 @@ impl Caller {
     /// # Errors
     /// The status for somebody who may send none.
     pub(super) fn authenticate(&self, claimed: &NodeId) -> Result<Option<NodeId>, Status> {
-        #[cfg(not(feature = "tls"))]
+        #[cfg(not(feature = "tls-no-provider"))]
         let _ = claimed;
         match self {
             Caller::Unverified => Ok(None),
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Caller::Stranger => {
                 Err(Status::unauthenticated("this member speaks TLS with the others"))
             }
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Caller::Certified(named) if named.speaks_for(claimed) => Ok(Some(claimed.clone())),
             // The node refuses whoever poses as another, and raises an alarm.
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Caller::Certified(named) => match named.first() {
                 Some(node) => Ok(Some(node.clone())),
                 None => Err(Status::unauthenticated("the certificate names no node")),

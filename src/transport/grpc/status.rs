@@ -82,16 +82,17 @@ async fn carry_out(
     group: Option<String>,
     body: Incoming,
 ) -> Response<Body> {
-    if let Err(reason) = rights.to_order() {
-        return say(StatusCode::FORBIDDEN, reason);
-    }
+    let operator = match rights.to_order() {
+        Ok(operator) => operator,
+        Err(reason) => return say(StatusCode::FORBIDDEN, reason),
+    };
     let order = read(body, ORDER_LEN_MAX).await;
     let order = order.and_then(|text| Ok(serde_json::from_slice::<Order>(&text)?));
     let order = match order {
         Ok(order) => order,
         Err(error) => return say(StatusCode::BAD_REQUEST, format!("that is no order: {error}")),
     };
-    tracing::info!(target: "hustings::election", ?order, "an operator orders");
+    log_order(operator, group.as_deref(), &order);
     let done = match inbox.reception() {
         Some(reception) => reception.carry_out(group, order).await,
         None => None,
@@ -101,6 +102,10 @@ async fn carry_out(
         Some(Err(reason)) => say(StatusCode::CONFLICT, reason),
         None => nobody(),
     }
+}
+
+fn log_order(operator: &str, group: Option<&str>, order: &Order) {
+    tracing::info!(target: "hustings::election", operator, group, ?order, "admin command received");
 }
 
 fn nobody() -> Response<Body> {

@@ -3,7 +3,7 @@
 //!
 //! A certificate names a node by a DNS name that is the node's, or the node's followed by the
 //! [domain](Tls::domain), or by the URI `spiffe://TRUST-DOMAIN/CLUSTER/NODE`. It needs both
-//! extended key usages, `serverAuth` and `clientAuth`, or none.
+//! extended key usages, `serverAuth` and `clientAuth`, or none. Case does not matter in DNS names.
 //!
 //! ```no_run
 //! use hustings::Elector;
@@ -22,47 +22,36 @@
 //! # drop(elector); Ok(()) }
 //! ```
 
+mod chain;
 mod files;
 mod names;
+mod reload;
 mod session;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
 use std::{fmt, io};
+
+use tokio_rustls::TlsStream;
 
 use self::files::Pem;
 pub(super) use self::names::Certified;
-use self::session::Session;
+use self::names::Member;
+use self::reload::Store;
 pub(super) use self::session::TlsFailure;
-use crate::clock;
+use super::net::Stream;
 use crate::observer::DriverGauges;
+use crate::transport::crypto;
 use crate::types::{ClusterId, NodeId};
-
-/// How often a directory is looked at, at most.
-const LOOK: Duration = Duration::from_secs(1);
-/// How often it is looked at while nobody connects, and how often a certificate that ends soon is
-/// told.
-const WATCH: Duration = Duration::from_secs(60);
-const TELL: Duration = Duration::from_secs(24 * 3600);
-/// What is soon.
-const SOON: Duration = Duration::from_secs(14 * 24 * 3600);
 
 /// How this node shows who it is, and whom it believes. A clone shares its certificates.
 #[derive(Clone)]
 pub struct Tls {
-    directory: Option<PathBuf>,
     domain: Option<String>,
     cluster: Option<ClusterId>,
     operators: Vec<String>,
     plaintext: Plaintext,
-    current: Arc<Mutex<Current>>,
-}
-
-struct Current {
-    pem: Pem,
-    session: Arc<Session>,
-    looked: Instant,
+    store: Arc<Store>,
 }
 
 /// What becomes of members that do not speak TLS yet. A cluster in plaintext gets there without a
@@ -108,6 +97,9 @@ pub enum TlsError {
         /// Why.
         reason: String,
     },
+    /// The feature `tls-no-provider` is used without `tls`, and no rustls provider is installed.
+    #[error("{}", crypto::NO_PROVIDER)]
+    NoProvider,
 }
 
 impl Tls {
@@ -115,7 +107,7 @@ impl Tls {
     /// with its intermediate ones, and its key.
     ///
     /// # Errors
-    /// [`TlsError::Pem`].
+    /// [`TlsError::Pem`], [`TlsError::NoProvider`].
     pub fn from_pem(
         authorities: impl Into<Vec<u8>>,
         certificate: impl Into<Vec<u8>>,
@@ -131,11 +123,12 @@ impl Tls {
 
     /// From the files `ca.crt`, `tls.crt` and `tls.key`, as a secret of Kubernetes has them.
     ///
-    /// New files are used for the next connection, without a restart and without an election. While
-    /// they cannot be used, those before are, and a `WARN` line says why.
+    /// New files are used within a second, without a restart and without an election. If a start
+    /// would refuse them, the previous ones stay in use and the member raises the condition
+    /// `certificate_rejected`. See [the guide](crate::guide::encryption).
     ///
     /// # Errors
-    /// [`TlsError::Read`], [`TlsError::Pem`].
+    /// [`TlsError::Read`], [`TlsError::Pem`], [`TlsError::NoProvider`].
     pub fn from_directory(directory: impl AsRef<Path>) -> Result<Tls, TlsError> {
         let directory = directory.as_ref().to_owned();
         let pem = Pem::read(&directory)?;
@@ -143,15 +136,12 @@ impl Tls {
     }
 
     fn of(directory: Option<PathBuf>, pem: Pem) -> Result<Tls, TlsError> {
-        let session = Arc::new(Session::new(&pem)?);
-        let current = Arc::new(Mutex::new(Current { pem, session, looked: Instant::now() }));
         Ok(Tls {
-            directory,
             domain: None,
             cluster: None,
             operators: Vec::new(),
             plaintext: Plaintext::default(),
-            current,
+            store: Arc::new(Store::new(directory, pem)?),
         })
     }
 
@@ -178,8 +168,9 @@ impl Tls {
         self
     }
 
-    pub(super) fn trusts_operator(&self, named: &Certified) -> bool {
-        named.written().iter().any(|name| self.operators.contains(name))
+    /// The operator that a certificate names, if it names one.
+    pub(super) fn operator(&self, named: &Certified) -> Option<&str> {
+        self.operators.iter().map(String::as_str).find(|name| named.has_name(name))
     }
 
     /// What becomes of members that do not speak TLS yet. Default [`Plaintext::Refused`].
@@ -197,71 +188,63 @@ impl Tls {
         self.plaintext == Plaintext::Spoken
     }
 
-    /// Whether another member would accept this node's own certificate.
+    /// Checks that other members would accept this node's certificate, now and at each reload.
     ///
     /// # Errors
     /// [`TlsError::Own`].
     pub(super) fn check(&self, node: &NodeId) -> Result<(), TlsError> {
-        let own = |reason| TlsError::Own { node: node.clone(), reason };
-        let certificate = self.session().check_own().map_err(own)?;
-        let named = self.certified(&certificate).map_err(own)?;
-        match named.speaks_for(node) {
-            true => Ok(()),
-            false => Err(own(format!("it names {named}"))),
-        }
+        let (domain, cluster) = (self.domain.clone(), self.cluster.clone());
+        self.store.start(Member { node: node.clone(), domain, cluster })
     }
 
-    /// The certificates of this moment.
-    pub(super) fn session(&self) -> Arc<Session> {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(directory) = &self.directory
-            && current.looked.elapsed() >= LOOK
-        {
-            current.looked = Instant::now();
-            current.renew(directory);
-        }
-        current.session.clone()
-    }
-
-    /// Takes new files also while nobody connects, and warns once a day from two weeks before the
-    /// certificate of this node expires: connections that stand do not notice.
+    /// Reloads the files, and reports rejected files and a near expiry. Open connections notice
+    /// neither.
     pub(super) async fn watch(self, gauges: Arc<DriverGauges>) {
-        let mut told = None;
-        loop {
-            let remaining = self.session().remaining().unwrap_or_default();
-            gauges.set_certificate_end(clock::now() + remaining);
-            let is_new = told.is_none_or(|told: Instant| told.elapsed() >= TELL);
-            if remaining < SOON && is_new {
-                told = Some(Instant::now());
-                let days = remaining.as_secs() / (24 * 3600);
-                tracing::warn!(target: "hustings::tls", days, "the certificate of this node expires in {days} days: replace it");
-            }
-            tokio::time::sleep(WATCH).await;
-        }
+        self.store.watch(gauges).await;
     }
 
-    /// The nodes that the other side's certificate names.
-    pub(super) fn certified(&self, certificate: &[u8]) -> Result<Certified, String> {
-        Certified::read(certificate, self.domain.as_deref(), self.cluster.as_ref())
+    /// The handshake of a member that dials `peer`.
+    pub(super) async fn connect(
+        &self,
+        host: &str,
+        stream: Stream,
+        peer: &NodeId,
+    ) -> io::Result<Stream> {
+        let session = self.store.session_for(peer);
+        let stream = session.connect(host, stream).await.inspect_err(|error| {
+            if error.kind() == io::ErrorKind::InvalidData {
+                self.store.record_mismatch(peer, &session);
+            }
+        })?;
+        let named = self.certified(&stream)?;
+        if !named.speaks_for(peer) {
+            let reason = format!("the certificate there names {named}, and not {peer}");
+            return Err(io::Error::other(TlsFailure(reason)));
+        }
+        self.store.record_match(&session);
+        Ok(Stream::Tls(Box::new(stream)))
     }
-}
 
-impl Current {
-    fn renew(&mut self, directory: &Path) {
-        let found = Pem::read(directory);
-        if found.as_ref().is_ok_and(|pem| *pem == self.pem) {
-            return;
-        }
-        // A certificate and a key that are written one after the other do not match for a moment.
-        match found.and_then(|pem| Ok((Session::new(&pem)?, pem))) {
-            Ok((session, pem)) => {
-                (self.session, self.pem) = (Arc::new(session), pem);
-                tracing::info!(target: "hustings::tls", directory = %directory.display(), "new certificates are in use");
-            }
-            Err(error) => {
-                tracing::warn!(target: "hustings::tls", %error, "new certificates cannot be used: those before stay");
-            }
-        }
+    /// The handshake of a client that dials any member. No task reloads a client's files.
+    pub(super) async fn greet(&self, host: &str, stream: Stream) -> io::Result<Stream> {
+        self.store.reload_if_due();
+        Ok(Stream::Tls(Box::new(self.store.session().connect(host, stream).await?)))
+    }
+
+    /// The handshake of a member that was dialled.
+    pub(super) async fn accept(&self, stream: Stream) -> io::Result<(Stream, Certified)> {
+        let stream = self.store.session().accept(stream).await?;
+        let named = self.certified(&stream)?;
+        Ok((Stream::Tls(Box::new(stream)), named))
+    }
+
+    /// The nodes that the certificate of the other end names.
+    fn certified(&self, stream: &TlsStream<Stream>) -> io::Result<Certified> {
+        let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+        let shown = shown.ok_or_else(|| "it showed no certificate".to_owned());
+        let (domain, cluster) = (self.domain.as_deref(), self.cluster.as_ref());
+        let named = shown.and_then(|certificate| Certified::read(certificate, domain, cluster));
+        named.map_err(|reason| io::Error::other(TlsFailure(reason)))
     }
 }
 
@@ -269,7 +252,7 @@ impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Never the key.
         f.debug_struct("Tls")
-            .field("directory", &self.directory)
+            .field("directory", &self.store.directory)
             .field("domain", &self.domain)
             .field("plaintext", &self.plaintext)
             .finish_non_exhaustive()

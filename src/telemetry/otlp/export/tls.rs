@@ -7,14 +7,14 @@ use opentelemetry_http::HttpError;
 use opentelemetry_otlp::WithTonicConfig;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::crypto::ring;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use tonic::transport::{Certificate, ClientTlsConfig, Identity};
 
 use super::stream::Stream;
 use crate::telemetry::otlp::settings::{Route, Unusable};
+use crate::transport::crypto::pem::PemFile;
+use crate::transport::crypto::{NO_PROVIDER, provider};
 
 /// The certificates of one route, read once.
 pub(in crate::telemetry::otlp) struct Trust {
@@ -35,7 +35,7 @@ impl Trust {
             for certificate in certificates(setting, &pem)? {
                 roots.add(certificate).map_err(|error| unusable(setting, &error.to_string()))?;
             }
-            grpc = grpc.ca_certificate(Certificate::from_pem(pem));
+            grpc = grpc.ca_certificate(Certificate::from_pem(pem.to_string()));
         } else {
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
             if roots.is_empty() {
@@ -45,25 +45,25 @@ impl Trust {
             }
             grpc = grpc.with_native_roots();
         }
-        // Named, and not the process's: two providers in one tree leave none.
-        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        // tonic chooses its provider in the same order, but panics where there is none.
+        let endpoint = ("endpoint".to_owned(), route.endpoint.clone());
+        let provider = provider().ok_or_else(|| unusable(&endpoint, NO_PROVIDER))?;
+        let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
-            .map_err(|error| {
-                unusable(&("endpoint".to_owned(), route.endpoint.clone()), &error.to_string())
-            })?
+            .map_err(|error| unusable(&endpoint, &error.to_string()))?
             .with_root_certificates(roots);
         let config = match &route.identity {
             None => config.with_no_client_auth(),
             Some([shown, secret]) => {
                 let (certificate_pem, key_pem) = (read(shown)?, read(secret)?);
-                let key = PrivateKeyDer::from_pem_slice(&key_pem)
-                    .map_err(|_| unusable(secret, "holds no private key in PEM"))?;
+                let key = key_pem.key().map_err(|reason| unusable(secret, &reason))?;
                 let config = config
                     .with_client_auth_cert(certificates(shown, &certificate_pem)?, key)
                     .map_err(|error| {
                         unusable(secret, &format!("does not fit {}: {error}", shown.1))
                     })?;
-                grpc = grpc.identity(Identity::from_pem(certificate_pem, key_pem));
+                grpc = grpc
+                    .identity(Identity::from_pem(certificate_pem.to_string(), key_pem.to_string()));
                 config
             }
         };
@@ -88,16 +88,16 @@ impl Trust {
 
 type Setting = (String, String);
 
-fn read(setting: &Setting) -> Result<Vec<u8>, Unusable> {
-    fs::read(&setting.1).map_err(|error| unusable(setting, &format!("cannot be read: {error}")))
+fn read(setting: &Setting) -> Result<PemFile, Unusable> {
+    let bytes = fs::read(&setting.1).map_err(|error| format!("cannot be read: {error}"));
+    bytes.and_then(|bytes| PemFile::parse(&bytes)).map_err(|reason| unusable(setting, &reason))
 }
 
-fn certificates(setting: &Setting, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Unusable> {
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    found
-        .ok()
-        .filter(|found| !found.is_empty())
-        .ok_or_else(|| unusable(setting, "holds no certificate in PEM"))
+fn certificates(
+    setting: &Setting,
+    pem: &PemFile,
+) -> Result<Vec<CertificateDer<'static>>, Unusable> {
+    pem.certificates().map_err(|reason| unusable(setting, &reason))
 }
 
 fn unusable((name, value): &Setting, reason: &str) -> Unusable {

@@ -1,12 +1,20 @@
 //! Certificates and keys as they are given.
 
+use std::io;
 use std::path::Path;
 
-use tokio_rustls::rustls::RootCertStore;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::crypto::CryptoProvider;
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::sign::CertifiedKey;
+use webpki::EndEntityCert;
 
 use super::TlsError;
+use super::chain::explain;
+use crate::transport::crypto::pem::PemFile;
+
+pub(super) const AUTHORITIES: &str = "the authorities";
+pub(super) const CERTIFICATE: &str = "the certificate";
+const KEY: &str = "the key";
 
 /// PEM texts.
 #[derive(Clone, PartialEq, Eq)]
@@ -17,41 +25,68 @@ pub(super) struct Pem {
 }
 
 impl Pem {
-    /// Reads them from files that are named as in a secret of Kubernetes.
+    /// Reads them from files that are named as in a secret of Kubernetes. Without `tls.key`, the
+    /// key may be in `tls.crt`.
     pub(super) fn read(directory: &Path) -> Result<Pem, TlsError> {
         let read = |name| {
             let path = directory.join(name);
             std::fs::read(&path).map_err(|source| TlsError::Read { path, source })
         };
         let (authorities, certificate) = (read("ca.crt")?, read("tls.crt")?);
-        Ok(Pem { authorities, certificate, key: read("tls.key")? })
+        let key = match read("tls.key") {
+            Err(TlsError::Read { source, .. })
+                if source.kind() == io::ErrorKind::NotFound
+                    && PemFile::parse(&certificate).is_ok_and(|file| file.key().is_ok()) =>
+            {
+                certificate.clone()
+            }
+            key => key?,
+        };
+        Ok(Pem { authorities, certificate, key })
     }
 
-    pub(super) fn roots(&self) -> Result<RootCertStore, TlsError> {
-        let mut roots = RootCertStore::empty();
-        for authority in certificates("the authorities", &self.authorities)? {
-            roots.add(authority).map_err(|error| wrong("the authorities", &error))?;
+    pub(super) fn authorities(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+        let found = PemFile::parse(&self.authorities).and_then(|file| file.certificates());
+        found.map_err(|reason| wrong(AUTHORITIES, &format_args!("ca.crt {reason}")))
+    }
+
+    /// The key with its chain. The key's own certificate comes first, wherever the file has it.
+    pub(super) fn identity(&self, provider: &CryptoProvider) -> Result<CertifiedKey, TlsError> {
+        let chain = PemFile::parse(&self.certificate).and_then(|file| file.certificates());
+        let mut chain =
+            chain.map_err(|reason| wrong(CERTIFICATE, &format_args!("tls.crt {reason}")))?;
+        let key = PemFile::parse(&self.key).and_then(|file| file.key());
+        let key = key.map_err(|reason| wrong(KEY, &format_args!("tls.key {reason}")))?;
+        let key = provider.key_provider.load_private_key(key).map_err(|_| {
+            let reason = "tls.key is damaged or of an unsupported type: use ECDSA with the named \
+                          curve P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits";
+            wrong(KEY, &reason)
+        })?;
+        if let Some(public) = key.public_key() {
+            let own = position_of(&public, &chain)?;
+            chain[..=own].rotate_right(1);
         }
-        Ok(roots)
-    }
-
-    pub(super) fn chain(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-        certificates("the certificate", &self.certificate)
-    }
-
-    pub(super) fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
-        PrivateKeyDer::from_pem_slice(&self.key).map_err(|error| wrong("the key", &error))
+        Ok(CertifiedKey::new(chain, key))
     }
 }
 
-fn certificates(what: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
-    match found.map_err(|error| wrong(what, &error))? {
-        found if found.is_empty() => {
-            Err(TlsError::Pem { what, reason: "there is no BEGIN CERTIFICATE in it".to_owned() })
+/// Where the certificate of that public key is.
+fn position_of(public: &[u8], chain: &[CertificateDer<'_>]) -> Result<usize, TlsError> {
+    let mut unreadable = None;
+    for (at, certificate) in chain.iter().enumerate() {
+        match EndEntityCert::try_from(certificate) {
+            Ok(parsed) if *parsed.subject_public_key_info() == *public => return Ok(at),
+            Ok(_) => {}
+            Err(error) => unreadable = unreadable.or(Some(error)),
         }
-        found => Ok(found),
     }
+    Err(match unreadable {
+        Some(error) => wrong(CERTIFICATE, &explain(&error)),
+        None => wrong(
+            "the certificate and its key",
+            &"tls.key does not match any certificate in tls.crt: replace both files together",
+        ),
+    })
 }
 
 pub(super) fn wrong(what: &'static str, error: &dyn std::fmt::Display) -> TlsError {

@@ -8,12 +8,44 @@ use webpki::EndEntityCert;
 
 use crate::types::{ClusterId, NodeId};
 
+/// A member, with the settings by which a certificate names it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Member {
+    pub(super) node: NodeId,
+    pub(super) domain: Option<String>,
+    pub(super) cluster: Option<ClusterId>,
+}
+
 /// The nodes for which the owner of a certificate may speak.
 #[derive(Debug, Clone)]
 pub(in crate::transport::grpc) struct Certified {
-    nodes: BTreeSet<NodeId>,
-    /// As the certificate has them, for whoever must find out why a node is not among them.
-    written: Vec<String>,
+    /// Named by DNS names, in which case does not matter.
+    by_dns: BTreeSet<NodeId>,
+    by_uri: BTreeSet<NodeId>,
+    /// As the certificate has them.
+    dns_names: Vec<String>,
+    uris: Vec<String>,
+}
+
+impl Member {
+    /// Whether the certificate names this member; if not, what it names and what it needs.
+    pub(super) fn check_name(&self, certificate: &[u8]) -> Result<(), String> {
+        let named = Certified::read(certificate, self.domain.as_deref(), self.cluster.as_ref())?;
+        if named.speaks_for(&self.node) {
+            return Ok(());
+        }
+        let node = self.node.as_str();
+        let mut labels = named.dns_names.iter().filter_map(|name| name.split_once('.'));
+        let hint = match labels.find(|(label, _)| *label == "*" || label.eq_ignore_ascii_case(node))
+        {
+            Some(("*", _)) => " (a wildcard names no member)".to_owned(),
+            Some((_, domain)) => format!(", or set Tls::domain({domain:?}) on every member"),
+            None => " (the common name and IP addresses do not count)".to_owned(),
+        };
+        Err(format!(
+            "it names {named}: issue one with the subject alternative name DNS:{node}{hint}"
+        ))
+    }
 }
 
 impl Certified {
@@ -24,33 +56,35 @@ impl Certified {
     ) -> Result<Certified, String> {
         let certificate = CertificateDer::from(certificate);
         let certificate = EndEntityCert::try_from(&certificate).map_err(|e| e.to_string())?;
-        let (mut nodes, mut written) = (BTreeSet::new(), Vec::new());
-        for name in certificate.valid_dns_names() {
-            written.push(name.to_owned());
-            nodes.extend(NodeId::new(name));
-            let label = domain.and_then(|domain| name.strip_suffix(domain)?.strip_suffix('.'));
-            nodes.extend(label.and_then(|label| NodeId::new(label).ok()));
-        }
-        for uri in certificate.valid_uri_names() {
-            written.push(uri.to_owned());
-            nodes.extend(of_spiffe(uri, cluster));
-        }
-        Ok(Certified { nodes, written })
+        let dns_names: Vec<String> = certificate.valid_dns_names().map(str::to_owned).collect();
+        let uris: Vec<String> = certificate.valid_uri_names().map(str::to_owned).collect();
+        let labels = dns_names.iter().filter_map(|name| without_domain(name, domain?));
+        let names = dns_names.iter().map(String::as_str).chain(labels);
+        let by_dns = names.filter_map(|name| NodeId::new(name).ok()).collect();
+        let by_uri = uris.iter().filter_map(|uri| of_spiffe(uri, cluster)).collect();
+        Ok(Certified { by_dns, by_uri, dns_names, uris })
     }
 
     pub(in crate::transport::grpc) fn speaks_for(&self, node: &NodeId) -> bool {
-        self.nodes.contains(node)
+        let is_same = |named: &NodeId| named.as_str().eq_ignore_ascii_case(node.as_str());
+        self.by_dns.iter().any(is_same) || self.by_uri.contains(node)
     }
 
-    /// The names as the certificate has them.
-    pub(in crate::transport::grpc) fn written(&self) -> &[String] {
-        &self.written
+    /// Whether the certificate has that DNS name or URI.
+    pub(super) fn has_name(&self, name: &str) -> bool {
+        self.dns_names.iter().any(|own| own.eq_ignore_ascii_case(name))
+            || self.uris.iter().any(|own| own == name)
     }
 
     /// Any of them.
     pub(in crate::transport::grpc) fn first(&self) -> Option<&NodeId> {
-        self.nodes.first()
+        self.by_dns.iter().chain(&self.by_uri).min()
     }
+}
+
+fn without_domain<'a>(name: &'a str, domain: &str) -> Option<&'a str> {
+    let (label, suffix) = name.split_at_checked(name.len().checked_sub(domain.len())?)?;
+    label.strip_suffix('.').filter(|_| suffix.eq_ignore_ascii_case(domain))
 }
 
 /// `spiffe://TRUST-DOMAIN/CLUSTER/NODE`. Whose trust domain it may be, the authorities decide.
@@ -62,9 +96,11 @@ fn of_spiffe(uri: &str, cluster: Option<&ClusterId>) -> Option<NodeId> {
 
 impl fmt::Display for Certified {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.written.is_empty() {
+        let names: Vec<&str> =
+            self.dns_names.iter().chain(&self.uris).map(String::as_str).collect();
+        match names.is_empty() {
             true => f.write_str("nobody"),
-            false => f.write_str(&self.written.join(", ")),
+            false => write!(f, "{}", names.join(", ").escape_debug()),
         }
     }
 }

@@ -2,8 +2,7 @@
 //! is judged by the certificates of its own day.
 
 use std::error::Error;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, OnceLock};
 use std::{fmt, io};
 
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -12,65 +11,98 @@ use tokio_rustls::rustls::client::danger::{
 };
 use tokio_rustls::rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
 use tokio_rustls::rustls::crypto::{
-    CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls12_signature, verify_tls13_signature,
+    CryptoProvider, verify_tls12_signature, verify_tls13_signature,
 };
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{
-    self, AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore,
-    ServerConfig, SignatureScheme,
+    self, AlertDescription, CertificateError, ClientConfig, ClientConnection, Connection,
+    DigitallySignedStruct, ServerConfig, ServerConnection, SignatureScheme,
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+use webpki::KeyUsage;
 
 use super::TlsError;
-use super::files::{Pem, wrong};
+use super::chain::{Authorities, Expiry};
+use super::files::{AUTHORITIES, CERTIFICATE, Pem, wrong};
+use super::names::Member;
+use crate::transport::crypto;
 
 /// The certificates of one moment, ready for connections.
 pub(in crate::transport::grpc) struct Session {
+    pub(super) pem: Pem,
     client: Arc<ClientConfig>,
     server: Arc<ServerConfig>,
-    own: Vec<CertificateDer<'static>>,
+    own: Arc<CertifiedKey>,
     authorities: Arc<Authorities>,
+    /// Known once the chain has been valid.
+    expiry: OnceLock<Expiry>,
 }
 
-/// The first day of the year 10,000: no certificate lasts so long.
-const FAR: UnixTime = UnixTime::since_unix_epoch(Duration::from_secs(253_402_300_800));
-
 impl Session {
-    pub(super) fn new(pem: &Pem) -> Result<Session, TlsError> {
-        let provider = Arc::new(ring::default_provider());
-        let (roots, own) = (pem.roots()?, pem.chain()?);
-        let authorities =
-            Arc::new(Authorities { roots, known: provider.signature_verification_algorithms });
-        let server = server(&provider, &authorities, &own, pem)?;
-        let client = client(&provider, &authorities, &own, pem)?;
-        Ok(Session { client: Arc::new(client), server: Arc::new(server), own, authorities })
+    pub(super) fn new(pem: Pem) -> Result<Session, TlsError> {
+        let provider = crypto::provider().ok_or(TlsError::NoProvider)?;
+        let algorithms = provider.signature_verification_algorithms;
+        let authorities = Arc::new(Authorities::new(pem.authorities()?, algorithms)?);
+        let own = Arc::new(pem.identity(&provider)?);
+        let server = Arc::new(server(&provider, &authorities, &own)?);
+        let client = Arc::new(client(&provider, &authorities, &own)?);
+        Ok(Session { pem, client, server, own, authorities, expiry: OnceLock::new() })
     }
 
-    /// The certificate of this node, if its authorities vouch for it now.
-    pub(super) fn check_own(&self) -> Result<CertificateDer<'static>, String> {
-        let (certificate, others) = self.own.split_first().ok_or("there is none")?;
-        self.authorities
-            .vouch_for(certificate, others, UnixTime::now())
-            .map_err(|error| sentence(&error))?;
-        Ok(certificate.clone())
-    }
-
-    /// For how long the certificate of this node is valid; `None` if it is not now.
-    ///
-    /// The verifier names the end of a certificate that has expired. So it is asked about a day far
-    /// off.
-    pub(super) fn remaining(&self) -> Option<Duration> {
-        let (certificate, others) = self.own.split_first()?;
-        match self.authorities.vouch_for(certificate, others, FAR) {
-            Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
-                not_after,
-                ..
-            })) => not_after.as_secs().checked_sub(UnixTime::now().as_secs()),
-            _ => None,
+    /// Checks all that a peer with the same CAs will check, whichever side dials. Start and reload
+    /// both use it.
+    pub(super) fn validate(&self, member: &Member) -> Result<(), TlsError> {
+        let own = |reason| TlsError::Own { node: member.node.clone(), reason };
+        for usage in [KeyUsage::server_auth(), KeyUsage::client_auth()] {
+            self.authorities.verify(&self.own.cert, usage).map_err(own)?;
         }
-        .map(Duration::from_secs)
+        member.check_name(&self.own.cert[0]).map_err(own)?;
+        self.rehearse().map_err(|error| own(format!("a handshake with it fails: {error}")))?;
+        self.expiry.get_or_init(|| self.authorities.expiry(&self.own.cert));
+        Ok(())
+    }
+
+    /// The part of [`Session::validate`] that concerns a client that is no member.
+    pub(super) fn validate_client(&self) -> Result<(), TlsError> {
+        let verified = self.authorities.verify(&self.own.cert, KeyUsage::client_auth());
+        verified.map_err(|reason| wrong(CERTIFICATE, &reason))
+    }
+
+    /// A handshake with itself, in memory. It finds what the chain does not show, such as a key
+    /// that cannot sign in TLS 1.3.
+    fn rehearse(&self) -> Result<(), Box<dyn Error>> {
+        let client = ClientConnection::new(self.client.clone(), "localhost".try_into()?)?;
+        let mut from = Connection::from(client);
+        let mut to = Connection::from(ServerConnection::new(self.server.clone())?);
+        while from.wants_write() {
+            let mut flight = Vec::new();
+            while from.wants_write() {
+                from.write_tls(&mut flight)?;
+            }
+            let mut flight = flight.as_slice();
+            while !flight.is_empty() {
+                to.read_tls(&mut flight)?;
+                to.process_new_packets()?;
+            }
+            std::mem::swap(&mut from, &mut to);
+        }
+        Ok(())
+    }
+
+    /// Whether these certificates still work, and neither they nor `new` trust the other's CA.
+    pub(super) fn is_cut_off_by(&self, new: &Session) -> bool {
+        let trusts = |one: &Session, other: &Session| {
+            one.authorities.verify(&other.own.cert, KeyUsage::client_auth()).is_ok()
+        };
+        trusts(self, self) && !trusts(self, new) && !trusts(new, self)
+    }
+
+    /// When the chain expires that was [validated](Session::validate).
+    pub(super) fn expiry(&self) -> Expiry {
+        self.expiry.get().cloned().unwrap_or_default()
     }
 
     /// Greets as whoever connects. `host` only tells a proxy where to go.
@@ -100,19 +132,17 @@ impl Session {
 fn server(
     provider: &Arc<CryptoProvider>,
     authorities: &Authorities,
-    own: &[CertificateDer<'static>],
-    pem: &Pem,
+    own: &Arc<CertifiedKey>,
 ) -> Result<ServerConfig, TlsError> {
     let roots = Arc::new(authorities.roots.clone());
     let members = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
         .build()
-        .map_err(|error| wrong("the authorities", &error))?;
+        .map_err(|error| wrong(AUTHORITIES, &error))?;
     let mut server = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&TLS13])
-        .map_err(|error| wrong("the certificate", &error))?
+        .map_err(|error| wrong(CERTIFICATE, &error))?
         .with_client_cert_verifier(members)
-        .with_single_cert(own.to_vec(), pem.key()?)
-        .map_err(|error| wrong("the certificate and its key", &error))?;
+        .with_cert_resolver(Arc::new(SingleCertAndKey::from(own.clone())));
     server.alpn_protocols = vec![b"h2".to_vec()];
     server.send_tls13_tickets = 0;
     Ok(server)
@@ -121,16 +151,14 @@ fn server(
 fn client(
     provider: &Arc<CryptoProvider>,
     authorities: &Arc<Authorities>,
-    own: &[CertificateDer<'static>],
-    pem: &Pem,
+    own: &Arc<CertifiedKey>,
 ) -> Result<ClientConfig, TlsError> {
     let mut client = ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&TLS13])
-        .map_err(|error| wrong("the certificate", &error))?
+        .map_err(|error| wrong(CERTIFICATE, &error))?
         .dangerous()
         .with_custom_certificate_verifier(authorities.clone())
-        .with_client_auth_cert(own.to_vec(), pem.key()?)
-        .map_err(|error| wrong("the certificate and its key", &error))?;
+        .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own.clone())));
     client.alpn_protocols = vec![b"h2".to_vec()];
     client.resumption = Resumption::disabled();
     Ok(client)
@@ -138,25 +166,6 @@ fn client(
 
 /// Holds a certificate against the authorities. Which node it names is looked at after the
 /// handshake: a member is dialled at an address, and expected by its name.
-#[derive(Debug)]
-struct Authorities {
-    roots: RootCertStore,
-    known: WebPkiSupportedAlgorithms,
-}
-
-impl Authorities {
-    fn vouch_for(
-        &self,
-        certificate: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<(), rustls::Error> {
-        let certificate = ParsedCertificate::try_from(certificate)?;
-        let (roots, known) = (&self.roots, self.known.all);
-        verify_server_cert_signed_by_trust_anchor(&certificate, roots, others, now, known)
-    }
-}
-
 impl ServerCertVerifier for Authorities {
     fn verify_server_cert(
         &self,
@@ -166,7 +175,10 @@ impl ServerCertVerifier for Authorities {
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        self.vouch_for(certificate, others, now).map(|()| ServerCertVerified::assertion())
+        let certificate = ParsedCertificate::try_from(certificate)?;
+        let (roots, algorithms) = (&self.roots, self.algorithms.all);
+        verify_server_cert_signed_by_trust_anchor(&certificate, roots, others, now, algorithms)?;
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -175,7 +187,7 @@ impl ServerCertVerifier for Authorities {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(message, certificate, signed, &self.known)
+        verify_tls12_signature(message, certificate, signed, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -184,11 +196,11 @@ impl ServerCertVerifier for Authorities {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(message, certificate, signed, &self.known)
+        verify_tls13_signature(message, certificate, signed, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.known.supported_schemes()
+        self.algorithms.supported_schemes()
     }
 }
 

@@ -1,0 +1,37 @@
+//! The conditions that the transport reports about this node's certificates.
+
+use std::time::Duration;
+
+use super::conditions::{Finding, REPORT_EVERY};
+use crate::observer::DriverGauges;
+use crate::observer::condition::{CertificateReport, ConditionKind};
+
+/// A near expiry may last for two weeks, which is too long for a line every few seconds.
+const EXPIRY_REPORT_EVERY: Duration = Duration::from_secs(3600);
+
+#[derive(Debug, Default)]
+pub(super) struct Certificates {
+    seen: u64,
+    report: Option<Box<CertificateReport>>,
+}
+
+impl Certificates {
+    /// Returns whether the report has changed.
+    pub(super) fn record(&mut self, gauges: &DriverGauges) -> bool {
+        let Some(report) = gauges.certificate_news(&mut self.seen) else { return false };
+        self.report = Some(Box::new(report));
+        true
+    }
+
+    pub(super) fn findings(&self) -> impl Iterator<Item = Finding> {
+        let CertificateReport { rejected, expiring } =
+            self.report.as_deref().cloned().unwrap_or_default();
+        let findings = [
+            (ConditionKind::CertificateRejected, rejected, REPORT_EVERY),
+            (ConditionKind::CertificateExpiring, expiring, EXPIRY_REPORT_EVERY),
+        ];
+        findings.into_iter().filter_map(|(kind, detail, every)| {
+            Some(Finding::new(kind).with_detail(detail?).on_change_or_every(every))
+        })
+    }
+}

@@ -1,0 +1,23 @@
+//! What TLS between members and TLS to a collector share: the crypto provider and the PEM reader.
+
+use std::sync::Arc;
+
+use tokio_rustls::rustls::crypto::CryptoProvider;
+
+pub(crate) mod pem;
+
+/// The error text for when [`provider`] has none.
+pub(crate) const NO_PROVIDER: &str = "no rustls crypto provider is installed: call \
+    `rustls::crypto::aws_lc_rs::default_provider().install_default()` first, or use the feature \
+    `tls` or `otlp-tls`, which bring ring";
+
+/// The provider that the application has installed, or else ring if a feature brings it.
+///
+/// Never installs one, and never lets rustls choose: rustls panics unless exactly one is compiled in.
+pub(crate) fn provider() -> Option<Arc<CryptoProvider>> {
+    #[cfg(any(feature = "tls", feature = "otlp-tls"))]
+    let ring = || Some(Arc::new(tokio_rustls::rustls::crypto::ring::default_provider()));
+    #[cfg(not(any(feature = "tls", feature = "otlp-tls")))]
+    let ring = || None;
+    CryptoProvider::get_default().cloned().or_else(ring)
+}

@@ -1,0 +1,228 @@
+//! Verifies a certificate chain as a peer would, and finds when it expires.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use tokio_rustls::rustls::RootCertStore;
+use tokio_rustls::rustls::crypto::WebPkiSupportedAlgorithms;
+use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
+use webpki::{EndEntityCert, Error, KeyUsage, VerifiedPath};
+
+use super::TlsError;
+use super::files::{AUTHORITIES, wrong};
+
+const DAY: u64 = 24 * 3600;
+/// A certificate is near its expiry in the last quarter of its lifetime: cert-manager renews with a
+/// third left.
+const NEAR_DIVISOR: u64 = 4;
+/// However long it lives, it is not near before this many seconds are left.
+const NEAR_MAX: u64 = 14 * DAY;
+/// The first second of the year 10,000: no certificate lasts so long.
+const FAR: u64 = 253_402_300_800;
+
+/// The CAs that a node trusts.
+#[derive(Debug)]
+pub(super) struct Authorities {
+    pub(super) roots: RootCertStore,
+    pub(super) algorithms: WebPkiSupportedAlgorithms,
+    /// In the order of `roots`.
+    certificates: Vec<CertificateDer<'static>>,
+}
+
+/// When the certificates from a leaf up to its CA expire.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Expiry(Vec<Link>);
+
+/// One certificate of a chain. Times are Unix seconds.
+#[derive(Debug, Clone, Copy)]
+struct Link {
+    name: &'static str,
+    near: u64,
+    end: u64,
+}
+
+impl Authorities {
+    pub(super) fn new(
+        certificates: Vec<CertificateDer<'static>>,
+        algorithms: WebPkiSupportedAlgorithms,
+    ) -> Result<Authorities, TlsError> {
+        let mut roots = RootCertStore::empty();
+        for (number, certificate) in (1..).zip(&certificates) {
+            roots.add(certificate.clone()).map_err(|_| {
+                let reason = format!("certificate {number} in ca.crt is damaged: copy it again");
+                wrong(AUTHORITIES, &reason)
+            })?;
+        }
+        Ok(Authorities { roots, algorithms, certificates })
+    }
+
+    /// Whether a peer with these CAs accepts `chain` now, for that usage. The leaf comes first.
+    pub(super) fn verify(
+        &self,
+        chain: &[CertificateDer<'_>],
+        usage: KeyUsage,
+    ) -> Result<(), String> {
+        self.find_path(chain, usage, &|_| Ok(())).map_err(|error| {
+            let is_in_date = |(begin, end)| (begin..=end).contains(&UnixTime::now().as_secs());
+            let is_about_time =
+                matches!(error, Error::CertExpired { .. } | Error::CertNotValidYet { .. });
+            let of_issuer =
+                is_about_time && chain.first().and_then(validity).is_some_and(is_in_date);
+            let prefix = if of_issuer { "an intermediate certificate in tls.crt: " } else { "" };
+            format!("{prefix}{}", explain(&error))
+        })
+    }
+
+    /// The expiry of the longest-lived path from `chain` to one of these CAs. During a renewal the
+    /// files may hold an issuer twice, and peers then use whichever is valid.
+    pub(super) fn expiry(&self, chain: &[CertificateDer<'_>]) -> Expiry {
+        let paths = RefCell::new(Vec::new());
+        // Refusing each path makes the verifier offer the next.
+        let _ = self.find_path(chain, KeyUsage::client_auth(), &|path| {
+            paths.borrow_mut().push(self.expiry_of(path));
+            Err(Error::UnknownIssuer)
+        });
+        paths
+            .into_inner()
+            .into_iter()
+            .max_by_key(|path| (path.end(), path.near()))
+            .unwrap_or_default()
+    }
+
+    fn find_path(
+        &self,
+        chain: &[CertificateDer<'_>],
+        usage: KeyUsage,
+        accept: &dyn Fn(&VerifiedPath<'_>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let (leaf, others) = chain.split_first().ok_or(Error::BadDer)?;
+        let (algorithms, roots, now) = (self.algorithms.all, &self.roots.roots, UnixTime::now());
+        EndEntityCert::try_from(leaf)?
+            .verify_for_usage(algorithms, roots, others, now, usage, None, Some(accept))
+            .map(drop)
+    }
+
+    fn expiry_of(&self, path: &VerifiedPath<'_>) -> Expiry {
+        let leaf = validity(&path.end_entity().der());
+        let lifetime = |(begin, end): (u64, u64)| end.saturating_sub(begin);
+        // Renewals follow the leaf's lifetime, so an issuer needs at least as much notice.
+        let link = |name, dates: Option<(u64, u64)>| {
+            let (end, longer) = (dates?.1, lifetime(dates?).max(leaf.map_or(0, lifetime)));
+            Some(Link { name, near: end.saturating_sub(NEAR_MAX.min(longer / NEAR_DIVISOR)), end })
+        };
+        let intermediates = path
+            .intermediate_certificates()
+            .map(|issuer| link("an intermediate certificate in tls.crt", validity(&issuer.der())));
+        let roots = self.roots.roots.iter().zip(&self.certificates);
+        let roots = roots.filter(|(root, _)| *root == path.anchor());
+        let root = roots.filter_map(|(_, root)| validity(root)).max_by_key(|(_, end)| *end);
+        let ends = [
+            link("the certificate of this node", leaf),
+            link("the CA certificate in ca.crt", root),
+        ];
+        Expiry(ends.into_iter().chain(intermediates).flatten().collect())
+    }
+}
+
+/// The first and the last second of a certificate; `None` unless it is X.509 v3. The verifier has no
+/// getters for them, but names them when it is asked about a time outside.
+fn validity(certificate: &CertificateDer<'_>) -> Option<(u64, u64)> {
+    let certificate = EndEntityCert::try_from(certificate).ok()?;
+    let error_at = |seconds| {
+        let time = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
+        certificate.verify_for_usage(&[], &[], &[], time, KeyUsage::client_auth(), None, None).err()
+    };
+    let Some(Error::CertExpired { not_after, .. }) = error_at(FAR) else { return None };
+    let begin = match error_at(0) {
+        Some(Error::CertNotValidYet { not_before, .. }) => not_before.as_secs(),
+        _ => 0,
+    };
+    Some((begin, not_after.as_secs()))
+}
+
+impl Expiry {
+    fn end(&self) -> u64 {
+        self.0.iter().map(|link| link.end).min().unwrap_or(FAR)
+    }
+
+    fn near(&self) -> u64 {
+        self.0.iter().map(|link| link.near).min().unwrap_or(FAR)
+    }
+
+    /// The time until the first certificate expires.
+    pub(super) fn remaining(&self) -> Duration {
+        Duration::from_secs(self.end()).saturating_sub(since_epoch())
+    }
+
+    /// There is a [warning](Expiry::warning) once less than this [remains](Expiry::remaining).
+    pub(super) fn threshold(&self) -> Duration {
+        Duration::from_secs(self.end().saturating_sub(self.near()))
+    }
+
+    /// Which certificate is near its expiry, if one is.
+    pub(super) fn warning(&self) -> Option<String> {
+        let now = since_epoch().as_secs();
+        let near = self.0.iter().filter(|link| link.near <= now);
+        let Link { name, end, .. } = near.min_by_key(|link| link.end)?;
+        Some(match end.checked_sub(now) {
+            Some(left) => format!("{name} expires in {}: replace it", roughly(left)),
+            None => format!("{name} has expired: replace it"),
+        })
+    }
+}
+
+fn since_epoch() -> Duration {
+    std::time::UNIX_EPOCH.elapsed().unwrap_or_default()
+}
+
+/// In the largest unit of which there are two. A condition is logged again when its text changes.
+fn roughly(seconds: u64) -> String {
+    let units = [(DAY, "days"), (3600, "hours"), (60, "minutes")];
+    match units.into_iter().find(|(unit, _)| seconds >= 2 * unit) {
+        Some((unit, name)) => format!("{} {name}", seconds / unit),
+        None => "less than 2 minutes".to_owned(),
+    }
+}
+
+/// The cause and the remedy.
+pub(super) fn explain(error: &Error) -> String {
+    let text = match error {
+        Error::CertExpired { .. } => "it has expired: renew it",
+        Error::CertNotValidYet { time, not_before } => {
+            let wait = roughly(not_before.as_secs().saturating_sub(time.as_secs()));
+            return format!("it is not valid yet: wait {wait}, or correct this host's clock");
+        }
+        Error::UnknownIssuer | Error::InvalidSignatureForPublicKey => {
+            "it is from an authority that this node does not know: append the missing \
+             intermediate certificates to tls.crt, or add its CA to ca.crt"
+        }
+        Error::RequiredEkuNotFoundContext(_) | Error::EmptyEkuExtension => {
+            "it or an intermediate certificate lacks an extended key usage: a member needs both \
+             serverAuth and clientAuth"
+        }
+        Error::CaUsedAsEndEntity => {
+            "it is a CA certificate: issue one with basicConstraints CA:FALSE"
+        }
+        Error::EndEntityUsedAsCa | Error::PathLenConstraintViolated => {
+            "the basicConstraints of an intermediate certificate do not allow this chain: reissue \
+             it with CA:TRUE and a sufficient pathlen"
+        }
+        Error::NameConstraintViolation => {
+            "it has a name that the nameConstraints of its CA exclude: reissue it with allowed names"
+        }
+        Error::UnsupportedCertVersion => {
+            "it is not X.509 version 3: reissue it with a DNS subject alternative name \
+             (`openssl x509 -req` needs `-copy_extensions copy`)"
+        }
+        Error::UnsupportedSignatureAlgorithmContext(_)
+        | Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
+            "its chain has an unsupported signature, such as SHA-1 or P-521, or ca.crt holds \
+             another CA of the same name: use SHA-256 or SHA-384 with P-256, P-384 or RSA"
+        }
+        Error::UnsupportedCriticalExtension => {
+            "its chain has an unknown critical extension: reissue it without"
+        }
+        other => return format!("it is damaged or malformed ({other}): copy or issue it again"),
+    };
+    text.to_owned()
+}

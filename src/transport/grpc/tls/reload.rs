@@ -1,0 +1,183 @@
+//! The certificates in use, and how new files replace them.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use super::TlsError;
+use super::files::Pem;
+use super::names::Member;
+use super::session::Session;
+use crate::clock;
+use crate::observer::DriverGauges;
+use crate::observer::condition::CertificateReport;
+use crate::types::NodeId;
+
+/// How often the files are read.
+const RELOAD_EVERY: Duration = Duration::from_millis(500);
+
+const UNRELATED_CA: &str = "they replace the CA in one step, and members with the previous CA \
+    would refuse them: put both CAs in ca.crt first. If all members have the new files, restart one, \
+    and the others follow";
+
+/// What the clones of a [`Tls`](super::Tls) share.
+pub(super) struct Store {
+    pub(super) directory: Option<PathBuf>,
+    state: Mutex<State>,
+}
+
+struct State {
+    session: Arc<Session>,
+    /// Who has started with these certificates. New ones must be valid for each.
+    members: Vec<Member>,
+    read_at: Instant,
+    /// Why the files are not in use.
+    rejected: Option<String>,
+    /// Valid files of an unrelated CA. They are used once a peer turns out to have that CA.
+    pending: Option<Arc<Session>>,
+    /// The peers to dial with `pending` next, since a handshake with `session` failed.
+    mismatched: BTreeSet<NodeId>,
+}
+
+impl Store {
+    pub(super) fn new(directory: Option<PathBuf>, pem: Pem) -> Result<Store, TlsError> {
+        let state = State {
+            session: Arc::new(Session::new(pem)?),
+            members: Vec::new(),
+            read_at: Instant::now(),
+            rejected: None,
+            pending: None,
+            mismatched: BTreeSet::new(),
+        };
+        Ok(Store { directory, state: Mutex::new(state) })
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn session(&self) -> Arc<Session> {
+        self.state().session.clone()
+    }
+
+    /// Validates the certificates for a member that starts, and later ones for it too.
+    pub(super) fn start(&self, member: Member) -> Result<(), TlsError> {
+        self.reload_if_due();
+        let mut state = self.state();
+        state.session.validate(&member)?;
+        if !state.members.contains(&member) {
+            state.members.push(member);
+        }
+        Ok(())
+    }
+
+    /// The certificates to dial that peer with.
+    pub(super) fn session_for(&self, peer: &NodeId) -> Arc<Session> {
+        let mut state = self.state();
+        let is_mismatched = state.mismatched.remove(peer);
+        state.pending.as_ref().filter(|_| is_mismatched).unwrap_or(&state.session).clone()
+    }
+
+    /// TLS itself refused a handshake with that peer.
+    pub(super) fn record_mismatch(&self, peer: &NodeId, used: &Arc<Session>) {
+        let mut state = self.state();
+        if state.pending.is_some() && Arc::ptr_eq(used, &state.session) {
+            state.mismatched.insert(peer.clone());
+        }
+    }
+
+    /// A peer has proved its name under these certificates.
+    pub(super) fn record_match(&self, used: &Arc<Session>) {
+        let is_pending = self.state().pending.as_ref().is_some_and(|it| it.pem == used.pem);
+        if is_pending {
+            self.adopt(used.clone());
+        }
+    }
+
+    /// Reloads the files and publishes the state of the certificates, for as long as a member runs.
+    pub(super) async fn watch(self: Arc<Store>, gauges: Arc<DriverGauges>) {
+        loop {
+            let (session, rejected) = {
+                let state = self.state();
+                (state.session.clone(), state.rejected.clone())
+            };
+            let expiry = session.expiry();
+            gauges.set_certificate_threshold(expiry.threshold());
+            gauges.set_certificate_end(clock::now() + expiry.remaining());
+            gauges.report_certificate(CertificateReport { rejected, expiring: expiry.warning() });
+            tokio::time::sleep(RELOAD_EVERY).await;
+            if self.directory.is_some() {
+                // This thread also sends heartbeats, and a read may stall.
+                let store = self.clone();
+                let _ = tokio::task::spawn_blocking(move || store.reload()).await;
+            }
+        }
+    }
+
+    pub(super) fn reload_if_due(&self) {
+        let is_due = self.state().read_at.elapsed() >= RELOAD_EVERY;
+        if is_due {
+            self.reload();
+        }
+    }
+
+    /// Rejected files are validated again each time: a certificate may become valid by waiting.
+    fn reload(&self) {
+        let Some(directory) = &self.directory else { return };
+        let (current, members) = {
+            let mut state = self.state();
+            state.read_at = Instant::now();
+            (state.session.clone(), state.members.clone())
+        };
+        match load(directory, &current, &members) {
+            Ok(None) => {
+                let mut state = self.state();
+                (state.rejected, state.pending) = (None, None);
+            }
+            Ok(Some(new)) if !members.is_empty() && current.is_cut_off_by(&new) => {
+                self.reject(UNRELATED_CA, Some(Arc::new(new)));
+            }
+            Ok(Some(new)) => self.adopt(Arc::new(new)),
+            Err(error) => self.reject(&error.to_string(), None),
+        }
+    }
+
+    fn adopt(&self, session: Arc<Session>) {
+        let mut state = self.state();
+        (state.session, state.rejected, state.pending) = (session, None, None);
+        state.mismatched.clear();
+        drop(state);
+        let directory = self.directory.as_ref().map(|path| tracing::field::display(path.display()));
+        tracing::info!(target: "hustings::tls", directory, "new certificates are in use");
+    }
+
+    fn reject(&self, error: &str, pending: Option<Arc<Session>>) {
+        let mut state = self.state();
+        let is_new = state.rejected.as_deref() != Some(error);
+        (state.rejected, state.pending) = (Some(error.to_owned()), pending);
+        drop(state);
+        if is_new {
+            tracing::warn!(target: "hustings::tls", %error, "new certificates cannot be used: those before stay");
+        }
+    }
+}
+
+/// The files, validated; `None` if they are those in use.
+fn load(
+    directory: &Path,
+    current: &Session,
+    members: &[Member],
+) -> Result<Option<Session>, TlsError> {
+    let pem = Pem::read(directory)?;
+    if pem == current.pem {
+        return Ok(None);
+    }
+    let new = Session::new(pem)?;
+    members.iter().try_for_each(|member| new.validate(member))?;
+    // A client need not trust its own CA. One that did must go on doing so.
+    if members.is_empty() && current.validate_client().is_ok() {
+        new.validate_client()?;
+    }
+    Ok(Some(new))
+}

@@ -1,0 +1,44 @@
+//! Admin commands over TLS.
+
+use std::fs::File;
+
+use hustings::status::Order;
+use hustings::transport::grpc::{Security, status};
+use hustings::types::GroupId;
+
+use super::{NAMES, Places, leader};
+use crate::support::authority::Authority;
+use crate::support::process;
+use crate::support::waiting::{PATIENCE, patiently};
+
+#[tokio::test]
+async fn a_command_is_logged_with_its_operator_and_group_and_names_ignore_case() {
+    if process::passed_in_child() {
+        return;
+    }
+    let (authority, places) = (Authority::new(), Places::new());
+    let disk = tempfile::tempdir().expect("a directory");
+    let log = disk.path().join("log");
+    tracing_subscriber::fmt().json().with_writer(File::create(&log).expect("a file")).init();
+    let mut electors = Vec::new();
+    for (name, certified) in NAMES.into_iter().zip(["A", "B.Planner.SVC", "c"]) {
+        let tls = authority.tls(&[certified]).domain("planner.svc").operators(["ann", "bob"]);
+        let builder = places.builder(name, disk.path(), Some(tls)).group("billing");
+        electors.push(builder.start().await.expect("it starts"));
+    }
+    leader(&electors.iter().collect::<Vec<_>>()).await;
+    let billing = GroupId::new("billing").expect("a name");
+    for (certified, group) in [("Bob", Some(&billing)), ("ann", Some(&billing))] {
+        let operator = Security::Tls(authority.tls(&["laptop", certified]));
+        let done =
+            status::order(&places.of("a"), group, &operator, &Order::Campaign, PATIENCE).await;
+        done.expect("it is an operator");
+        let name = certified.to_lowercase();
+        let fields = format!(r#""operator":"{name}","group":"billing","order":"Campaign""#);
+        let lines = std::fs::read_to_string(&log).expect("the log");
+        assert!(lines.contains(&fields), "{lines}");
+    }
+    for elector in &electors {
+        patiently(elector.shutdown()).await;
+    }
+}
