@@ -60,6 +60,8 @@ pub struct Status {
     pub unready: Option<String>,
     /// Whether work runs under its leadership: `no`, `yes`, `stalled`.
     pub working: String,
+    /// In how many milliseconds the first certificate of its chain expires; `None` without TLS.
+    pub certificate_remaining_ms: Option<u64>,
     /// The members as it has seen them last. Empty if its driver does not answer.
     pub members: Vec<MemberStatus>,
     /// What lasts and should not.

@@ -25,7 +25,7 @@ use crate::observer::{Observer, Propagator};
 use crate::storage::file::FileStorage;
 use crate::storage::memory::VolatileStorage;
 use crate::storage::{Storage, StorageError};
-#[cfg(feature = "tls")]
+#[cfg(feature = "tls-no-provider")]
 use crate::transport::grpc::Tls;
 #[cfg(feature = "grpc")]
 use crate::transport::grpc::net::Net;
@@ -56,7 +56,7 @@ pub struct ElectorBuilder {
     trust_connection_refused: bool,
     joins: bool,
     insecure: bool,
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     tls: Option<Tls>,
     store: Option<Store>,
     transport: Option<Arc<dyn AnyTransport>>,
@@ -127,7 +127,7 @@ impl ElectorBuilder {
             trust_connection_refused: false,
             joins: false,
             insecure: false,
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             tls: None,
             store: None,
             transport: None,
@@ -280,7 +280,7 @@ impl ElectorBuilder {
 
     /// Encrypts what members say to each other, and believes nobody without a certificate of the
     /// cluster's authority.
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     pub fn tls(mut self, tls: Tls) -> Self {
         self.tls = Some(tls);
         self
@@ -681,7 +681,7 @@ impl ElectorBuilder {
 
     #[cfg(feature = "grpc")]
     fn security(&self, config: &Config) -> Security {
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         if let Some(tls) = &self.tls {
             return Security::Tls(tls.clone().cluster(config.cluster.clone()));
         }

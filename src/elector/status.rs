@@ -47,6 +47,11 @@ impl Elector {
             ready: readiness.is_ready(),
             unready: readiness.message.map(str::to_owned),
             working: readiness.working.to_owned(),
+            certificate_remaining_ms: handle
+                .gauges
+                .driver_gauges()
+                .certificate_remaining(now)
+                .map(millis),
             members: known.iter().flat_map(|known| &known.members).map(member).collect(),
             other_clusters: other_clusters(&conditions),
             conditions: conditions.iter().map(|found| condition(found, now)).collect(),

@@ -92,6 +92,11 @@ fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io::Result<()
         if let Some((heartbeat, promise)) = pace {
             writeln!(out, "  heartbeats every {heartbeat} ms, promises of {promise} ms")?;
         }
+        let answers = group.answers.values();
+        let expiries = answers.filter_map(|it| Some((it.certificate_remaining_ms?, &it.node)));
+        if let Some((ms, node)) = expiries.min() {
+            writeln!(out, "  first certificate expiry: {node}, {} left", age(ms))?;
+        }
         writeln!(out)?;
         table(&rows(group), out)?;
         for trouble in troubles(group) {

@@ -31,9 +31,9 @@ impl ElectorBuilder {
     /// Who comes and goes, if anybody does.
     pub(super) fn policy(&self) -> Option<Policy> {
         let of_set = self.statefulset.as_ref().map(StatefulSet::rule);
-        #[cfg(feature = "tls")]
+        #[cfg(feature = "tls-no-provider")]
         let has_certificates = self.tls.is_some();
-        #[cfg(not(feature = "tls"))]
+        #[cfg(not(feature = "tls-no-provider"))]
         let has_certificates = false;
         Some(Policy {
             highest_first: self.admitted.is_none(),

@@ -152,7 +152,7 @@ pub(super) enum Stream {
     #[cfg(feature = "sim")]
     Simulated(Box<dyn Connection>),
     /// One of those, encrypted.
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     Tls(Box<tokio_rustls::TlsStream<Stream>>),
 }
 
@@ -162,7 +162,7 @@ impl Stream {
             Stream::System(stream) => stream.set_nodelay(true),
             #[cfg(feature = "sim")]
             Stream::Simulated(_) => Ok(()),
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Stream::Tls(stream) => stream.get_ref().0.set_nodelay(),
         }
     }
@@ -173,13 +173,13 @@ impl Stream {
             Stream::System(stream) => Some(stream.peer_addr().ok()?.ip().to_canonical()),
             #[cfg(feature = "sim")]
             Stream::Simulated(_) => None,
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Stream::Tls(stream) => stream.get_ref().0.peer_ip(),
         }
     }
 
     /// Waits for the first byte, and leaves it there: that of a handshake of TLS is 22.
-    #[cfg(feature = "tls")]
+    #[cfg(feature = "tls-no-provider")]
     pub(super) async fn is_plaintext(&self) -> io::Result<bool> {
         const HANDSHAKE: u8 = 22;
         let Stream::System(stream) = self else { return Ok(false) };
@@ -196,7 +196,7 @@ macro_rules! whichever {
             Stream::System($one) => $call,
             #[cfg(feature = "sim")]
             Stream::Simulated($one) => $call,
-            #[cfg(feature = "tls")]
+            #[cfg(feature = "tls-no-provider")]
             Stream::Tls($one) => $call,
         }
     };

@@ -92,7 +92,7 @@ async fn carry_out(
         Ok(order) => order,
         Err(error) => return say(StatusCode::BAD_REQUEST, format!("that is no order: {error}")),
     };
-    log_order(operator, group.as_deref(), &order);
+    log_order(inbox, operator, group.as_deref(), &order);
     let done = match inbox.reception() {
         Some(reception) => reception.carry_out(group, order).await,
         None => None,
@@ -104,7 +104,9 @@ async fn carry_out(
     }
 }
 
-fn log_order(operator: &str, group: Option<&str>, order: &Order) {
+fn log_order(inbox: &Inbox, operator: &str, group: Option<&str>, order: &Order) {
+    let first = inbox.admission().first_group();
+    let group = group.or(first.as_ref().map(GroupId::as_str));
     tracing::info!(target: "hustings::election", operator, group, ?order, "admin command received");
 }
 

@@ -128,6 +128,12 @@ impl Admission {
         self.clock.now()
     }
 
+    /// The group of a request that names none.
+    #[cfg(feature = "grpc")]
+    pub(in crate::transport) fn first_group(&self) -> Option<GroupId> {
+        self.known().first.as_ref().map(|who| who.group.clone())
+    }
+
     /// Serves a group.
     pub(crate) fn serve(&self, who: &Identity) {
         let served = Served { who: Arc::new(stranger_s_view(who)), members: Vec::new() };

@@ -28,7 +28,7 @@ async fn a_command_is_logged_with_its_operator_and_group_and_names_ignore_case()
     }
     leader(&electors.iter().collect::<Vec<_>>()).await;
     let billing = GroupId::new("billing").expect("a name");
-    for (certified, group) in [("Bob", Some(&billing)), ("ann", Some(&billing))] {
+    for (certified, group) in [("Bob", Some(&billing)), ("ann", None)] {
         let operator = Security::Tls(authority.tls(&["laptop", certified]));
         let done =
             status::order(&places.of("a"), group, &operator, &Order::Campaign, PATIENCE).await;
