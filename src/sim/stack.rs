@@ -29,8 +29,8 @@
 //!
 //! The operator follows the guide, except for mistakes that must be safe:
 //! - Lists of peers are not updated when members come, go or move.
-//! - A wiped member starts without `join_existing` if a peer on its list, or a later pod that it can
-//!   reach, holds a record.
+//! - A wiped member starts with its stale list and without `join_existing`, if that list has the
+//!   address of a member that holds a record, or if it is a pod that can reach such a member.
 //! - A healthy follower is removed right after another one has crashed.
 //!
 //! E1, F1, F2 and S1 are checked in each group. After each action every member must become ready

@@ -113,7 +113,10 @@ impl Search {
             for simpler in Options::SIMPLER {
                 let mut plan = self.plan.clone();
                 simpler(&mut plan.options.usage[at]);
-                self.accept(plan);
+                // An operator waits for work, and would wait in vain for another reason.
+                if plan.schedule.is_none() || plan.options.usage[at].work.is_some() {
+                    self.accept(plan);
+                }
             }
         }
     }

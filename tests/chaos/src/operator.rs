@@ -1,8 +1,8 @@
 //! An operator, who changes the cluster between faults by the steps of the operations guide.
 //!
 //! Members speak TLS, and take commands from the operator's certificate. Its mistakes are those that
-//! must be safe: it never updates a list of peers, starts a wiped member without `join_existing` if a
-//! peer on its list holds a record, removes a healthy member right after another has crashed, and
+//! must be safe: it leaves lists of peers stale, starts a wiped member as it was configured if its list
+//! still leads to a record, removes a healthy member right after another has crashed, and
 //! renews certificates with files that cannot be used.
 
 mod certificates;
@@ -276,14 +276,17 @@ impl Session<'_> {
         self.cluster.wipe(at);
     }
 
-    /// A member is given `join_existing` only if nobody on its list keeps a record.
+    /// A member keeps its configuration if its list has the address of a member that keeps a record.
+    /// Otherwise it gets the current list and `join_existing`: it believes nobody who is not on its list.
     fn restart_wiped(&mut self, wiped: &[usize]) -> io::Result<()> {
         let kept = self.members().into_iter().filter(|at| !wiped.contains(at));
-        let kept: Vec<&str> = kept.map(|at| self.cluster.name(at)).collect();
+        let kept: Vec<_> =
+            kept.map(|at| (self.cluster.name(at), self.cluster.address(at))).collect();
         wiped.iter().for_each(|at| self.wipe(*at));
         wiped.iter().try_for_each(|at| {
-            let configuration = self.cluster.configuration(*at);
-            configuration.joins |= !configuration.peers.iter().any(|(name, _)| kept.contains(name));
+            if !self.cluster.configuration(*at).peers.iter().any(|peer| kept.contains(peer)) {
+                self.configure(*at, true);
+            }
             self.cluster.start(*at)
         })
     }

@@ -230,7 +230,13 @@ fn lacks(snapshot: &Snapshot<'_>, at: usize, started_with: Option<RecordId>) -> 
         disk_of_voter.is_some_and(|(_, at)| at.knew(me, disk))
     };
     let (known, needed) = (voters_that(&record, knew), quorum(record.voters()));
-    if known < needed {
+    // The newest record may be a change of members that is not committed yet.
+    let is_known = |record: &Record| voters_that(record, knew) >= quorum(record.voters());
+    let by_former = snapshot.disks[at]
+        .records()
+        .iter()
+        .any(|former| former.id == record.parent && former.has_voter(me, disk) && is_known(former));
+    if known < needed && !by_former {
         return Some(format!(
             "{known} disks have ever known that its disk has a vote: {needed} are a quorum"
         ));

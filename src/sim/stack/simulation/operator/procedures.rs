@@ -194,17 +194,20 @@ impl Session<'_> {
         self.simulation.disks[at].replace();
     }
 
-    /// Kills these members, and starts them with empty disks. Their lists may be stale. They are
-    /// given `join_existing` only if nobody on the list keeps a record; pods never are.
+    /// Kills these members, and starts them with empty disks. A member keeps its configuration
+    /// if it is a pod, or if its list has the address of a member that keeps a record. Otherwise it
+    /// gets the current list and `join_existing`: it believes nobody who is not on its list.
     fn restart_wiped(&mut self, wiped: &[usize]) {
         let kept: Vec<usize> =
             self.members().into_iter().filter(|at| !wiped.contains(at)).collect();
         wiped.iter().for_each(|at| self.wipe(*at));
         for at in wiped {
-            let operator = self.operator();
-            let host = &mut operator.hosts[*at];
-            let knows_a_record = host.peers.iter().any(|(peer, _)| kept.contains(peer));
-            host.joins |= operator.deployment != Deployment::Pods && !knows_a_record;
+            let listed = self.operator().hosts[*at].peers.clone();
+            let finds_a_record =
+                kept.iter().any(|peer| listed.contains(&(*peer, self.address(*peer))));
+            if self.operator().deployment != Deployment::Pods && !finds_a_record {
+                self.write_configuration(*at, true);
+            }
             self.simulation.start(*at);
         }
     }
