@@ -33,7 +33,9 @@ struct Host {
 
 impl Host {
     fn new(id: &'static str) -> Host {
-        Host { id, process: Cluster::untraced(&[id]), options: Vec::new() }
+        let mut process = Cluster::untraced(&[id]);
+        process.set("RUST_LOG", "error");
+        Host { id, process, options: Vec::new() }
     }
 
     fn address(&self) -> &str {
