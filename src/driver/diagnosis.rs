@@ -176,6 +176,8 @@ impl Diagnosis {
             PeerCause::OtherBootstrap => ConditionKind::OtherBootstrap,
             _ => ConditionKind::WrongAddress,
         };
+        // Only nodes that were asked get here, so that no flood of names does.
+        self.is_stale |= self.contacts.cause_of(asked) != cause;
         self.record_attempt(asked, cause.clone());
         self.record_anomaly(now, kind, asked, cause);
     }

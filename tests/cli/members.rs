@@ -1,13 +1,12 @@
 //! Admin commands against running members.
 
-use hustings::elector::ConditionKind;
 use hustings::storage::file::recovery;
 
 use super::commands::run;
-use crate::support::site::{Site, condition, lead, ready, start, start_one, stop, voters};
-use crate::support::waiting::until;
+use crate::support::site::{Site, lead, ready, start, start_one, stop, voters};
+use crate::support::waiting::{until, until_told};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn status_at_any_one_of_several_leaders_names_them_all() {
     let site = Site::new();
     stop(&site.three().await).await;
@@ -18,7 +17,10 @@ async fn status_at_any_one_of_several_leaders_names_them_all() {
     }
     for elector in &all {
         lead(elector).await;
-        condition(elector, ConditionKind::OtherBootstrap).await;
+        until_told("it has found the others", async || {
+            elector.status().await.other_clusters.len() == 2
+        })
+        .await;
     }
     let (status, out, _) = run(&["status", &site.addresses[1]]);
     assert_eq!(status, 1);
@@ -26,7 +28,7 @@ async fn status_at_any_one_of_several_leaders_names_them_all() {
     assert!(!out.contains("follows"), "{out}");
 }
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn membership_commands_name_their_groups_and_work_through_an_added_member() {
     let (site, groups) = (Site::new(), ["main", "job"]);
     let all = site.three_with(&groups).await;

@@ -137,9 +137,11 @@ impl Conditions {
             self.next_at = self.next_at.min(next_at);
         }
         self.open.shrink_to_fit();
-        if !reports.is_empty() {
-            let reported = self.open.iter().filter(|open| open.reported_at.is_some());
-            self.published.send_replace(reported.map(|open| open.condition.clone()).collect());
+        // Also between two reports: `status` shows what is known now.
+        let reported = self.open.iter().filter(|open| open.reported_at.is_some());
+        let reported = reported.map(|open| &open.condition);
+        if !reported.clone().eq(self.published.borrow().iter()) {
+            self.published.send_replace(reported.cloned().collect());
         }
         reports
     }

@@ -90,6 +90,15 @@ impl Transport for Recorder {
         self.transport.reach(node, address)
     }
 
+    fn call_at(
+        &self,
+        address: &str,
+        request: Request,
+        deadline: Duration,
+    ) -> impl Future<Output = Option<Result<Reply, CallError>>> + Send {
+        self.transport.call_at(address, request, deadline)
+    }
+
     fn forget(&self, node: &NodeId) {
         self.transport.forget(node);
     }
