@@ -38,6 +38,8 @@ struct Seen {
     incarnation: Incarnation,
     term: Term,
     role: Option<Role>,
+    /// A request of it has come, so that it has the right address of this node.
+    has_called: bool,
     durable: Option<RecordId>,
     disk: DiskState,
     disk_latency: Option<Duration>,
@@ -124,7 +126,7 @@ impl Members {
             RequestBody::TimeoutNow | RequestBody::Resign => (Role::Follower, Some(request.term)),
         };
         let Some(seen) = self.see(now, node, &request.from) else { return };
-        seen.role = Some(role);
+        (seen.role, seen.has_called) = (Some(role), true);
         seen.term = term.unwrap_or(seen.term);
     }
 
@@ -175,6 +177,7 @@ impl Members {
                 incarnation: from.incarnation,
                 term: Term::default(),
                 role: None,
+                has_called: false,
                 durable: None,
                 disk: DiskState::Unknown,
                 disk_latency: None,
@@ -221,6 +224,12 @@ impl Members {
             EventKind::StorageHealed { .. } => self.own.failed = false,
             _ => {}
         }
+    }
+
+    /// Whether every other member has reached this node since its start.
+    pub(super) fn all_have_called(&self, node: &Node) -> bool {
+        let has_called = |name| self.seen.get(name).is_some_and(|seen| seen.has_called);
+        members(node).all(|(name, _)| *name == node.config().node || has_called(name))
     }
 
     /// Sets the application's status.

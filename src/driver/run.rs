@@ -23,9 +23,11 @@ use super::step::{GroupMut, HasLeft};
 use super::writer::Writer;
 use super::{Handle, Setup, Started, Stopped};
 use crate::clock::{Clock, Timer};
+use crate::config::Config;
 use crate::message::Identity;
 use crate::node::{Input, Node};
 use crate::observer::Gauges;
+use crate::record::HardState;
 use crate::transport::{AnyTransport, InboundRequest, Inbox};
 use crate::types::{GroupId, NodeId, Time};
 
@@ -125,40 +127,45 @@ impl Driver {
         driver.io.restore_addresses();
         let addresses = Arc::new(driver.io.addresses.all());
         let has_records = states.iter().any(|state| state.record.is_some());
-        for (index, (config, state)) in configs.into_iter().zip(states).enumerate() {
-            let now = clock.now();
-            let io = &mut driver.io;
-            io.inbox.condition().allow(config.timing.election_timeout_max);
-            driver.by_name.insert(config.group.clone(), index);
+        for (config, state) in configs.into_iter().zip(states) {
             let is_new = has_records && state.record.is_none();
-            let node = Node::held(config, state, clock.random(), now, &mut io.out);
-            let gauges = Arc::new(Gauges::new(node.identity().clone(), io.gauges.clone()));
-            gauges.set_leader_contact(now);
-            io.observers.attach(&gauges);
-            io.inbox.admission().serve(node.identity());
-            let asker = Asker { mail: io.mail.clone(), group: index, gauges: gauges.clone() };
-            let heartbeats = HeartbeatSampler::new(gauges, setup.sample_every);
             let diagnosis = Diagnosis::new(addresses.clone()).of_new_group(is_new);
             let advertisement = Advertisement::new(setup.advertised.clone());
-            let group = Group::new(
-                asker,
-                node,
-                (heartbeats, diagnosis),
-                advertisement,
-                setup.drain_limit,
-                clock.clone(),
-            );
-            driver.groups.push(Some(group));
-            driver.with_group(index, |group| {
-                group.process_output(now)?;
-                group.list_members();
-                group.drive_willingness()
-            });
+            let limits = (setup.sample_every, setup.drain_limit);
+            driver.add_group((config, state), diagnosis, advertisement, limits);
         }
         for node in driver.io.addresses.learned() {
             driver.forget(&node);
         }
         Ok(driver)
+    }
+
+    fn add_group(
+        &mut self,
+        (config, state): (Config, HardState),
+        diagnosis: Diagnosis,
+        advertisement: Advertisement,
+        (sample_every, drain_limit): (u64, Duration),
+    ) {
+        let (index, io) = (self.groups.len(), &mut self.io);
+        let (clock, now) = (io.clock.clone(), io.clock.now());
+        io.inbox.condition().allow(config.timing.election_timeout_max);
+        self.by_name.insert(config.group.clone(), index);
+        let node = Node::held(config, state, clock.random(), now, &mut io.out);
+        let gauges = Arc::new(Gauges::new(node.identity().clone(), io.gauges.clone()));
+        gauges.set_leader_contact(now);
+        io.observers.attach(&gauges);
+        io.inbox.admission().serve(node.identity());
+        let asker = Asker { mail: io.mail.clone(), group: index, gauges: gauges.clone() };
+        let heartbeats = HeartbeatSampler::new(gauges, sample_every);
+        let group =
+            Group::new(asker, node, (heartbeats, diagnosis), advertisement, drain_limit, clock);
+        self.groups.push(Some(group));
+        self.with_group(index, |group| {
+            group.process_output(now)?;
+            group.list_members();
+            group.drive_willingness()
+        });
     }
 
     fn handle(&self, group: &Group) -> Handle {

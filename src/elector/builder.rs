@@ -553,11 +553,7 @@ impl ElectorBuilder {
     async fn run(mut self, mut configs: Vec<Config>) -> Result<Vec<Elector>, StartError> {
         configs.iter().try_for_each(Config::validate)?;
         groups::pace(&mut configs);
-        let advertised = self.advertised.take().filter(|text| !text.is_empty());
-        if let Some(text) = advertised.as_ref().filter(|text| text.len() > ADVERTISED_LEN_MAX) {
-            let (what, len) = ("what is advertised", text.len());
-            return Err(StartError::TooLong { what, len, max: ADVERTISED_LEN_MAX });
-        }
+        let advertised = self.take_advertised()?;
         let storage = self.open_storage(&configs[0]).await?;
         for config in &mut configs {
             config.volatile = storage.is_volatile();
@@ -620,6 +616,15 @@ impl ElectorBuilder {
             first.shared.handle.inbox.receive_outsiders(Desk::of(&electors));
         }
         Ok(electors)
+    }
+
+    fn take_advertised(&mut self) -> Result<Option<String>, StartError> {
+        let advertised = self.advertised.take().filter(|text| !text.is_empty());
+        if let Some(text) = advertised.as_ref().filter(|text| text.len() > ADVERTISED_LEN_MAX) {
+            let (what, len) = ("what is advertised", text.len());
+            return Err(StartError::TooLong { what, len, max: ADVERTISED_LEN_MAX });
+        }
+        Ok(advertised)
     }
 
     fn config(&self) -> Result<Config, StartError> {

@@ -55,6 +55,22 @@ async fn a_member_moves_and_one_that_was_away_learns_it() {
 }
 
 #[tokio::test]
+async fn a_member_that_has_moved_and_leads_tells_its_own_address() {
+    let mut site = Site::new();
+    let old = site.three().await;
+    lead(&old[2]).await;
+    let same = old[2].add_member(node(2), &site.addresses[2]).await;
+    assert_eq!(same, Err(MembershipError::Refused(MembershipRefused::AlreadyMember)));
+    stop(&old).await;
+    let stale = start_one(site.member(0, &[0, 1, 2])).await;
+    site.addresses[2] = ports::free();
+    let moved = start_one(site.member(2, &[0, 1, 2])).await;
+    lead(&moved).await;
+    moved.add_member(node(2), &site.addresses[2]).await.expect("it has moved");
+    assert_eq!(address_of(&stale, 2).await.as_ref(), Some(&site.addresses[2]));
+}
+
+#[tokio::test]
 async fn a_member_that_was_removed_is_added_at_another_address_than_the_listed_one() {
     let mut site = Site::new();
     let all = site.three().await;

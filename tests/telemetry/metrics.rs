@@ -20,6 +20,7 @@ use opentelemetry_sdk::metrics::exporter::PushMetricExporter;
 use opentelemetry_sdk::metrics::{PeriodicReader, SdkMeterProvider, Temporality};
 
 use super::stage::*;
+use crate::support::electors::steady;
 use crate::support::process;
 use crate::support::waiting::until;
 
@@ -143,12 +144,21 @@ fn member(at: usize) -> NodeId {
 }
 
 async fn start(network: &MemoryNetwork, at: usize, metrics: &Metrics) -> Elector {
+    start_with(network, at, metrics, Timing::of(Duration::from_millis(50))).await
+}
+
+async fn start_with(
+    network: &MemoryNetwork,
+    at: usize,
+    metrics: &Metrics,
+    timing: Timing,
+) -> Elector {
     Elector::builder()
         .cluster("planner")
         .node(member(at).as_str())
         .members((0..3).map(|at| member(at).to_string()))
         .volatile()
-        .timing(Timing::of(Duration::from_millis(50)))
+        .timing(timing)
         .transport(network.transport(&member(at)))
         .heartbeats_per_trace(2)
         .telemetry(Spans::builder().metrics(metrics.clone()).build())
@@ -305,7 +315,9 @@ async fn an_outage_shows_while_it_lasts() {
     let provider = measured.provider();
     let mut electors = Vec::new();
     for at in 0..3 {
-        electors.push(start(&network, at, &Metrics::with_provider(provider.clone())).await);
+        electors.push(
+            start_with(&network, at, &Metrics::with_provider(provider.clone()), steady()).await,
+        );
     }
     let leads = until("one leads", || leader(&electors, &[0, 1, 2])).await;
     let others: Vec<usize> = (0..3).filter(|at| *at != leads).collect();
@@ -365,7 +377,9 @@ async fn the_time_without_work_is_measured_apart_from_leadership() {
     let provider = measured.provider();
     let mut electors = Vec::new();
     for at in 0..3 {
-        electors.push(start(&network, at, &Metrics::with_provider(provider.clone())).await);
+        electors.push(
+            start_with(&network, at, &Metrics::with_provider(provider.clone()), steady()).await,
+        );
     }
     let first = until("one leads", || leader(&electors, &[0, 1, 2])).await;
     let idle = measured.read(&provider);

@@ -51,9 +51,13 @@ impl GroupMut<'_> {
 
     /// Whether the order gives a new address for a node that some group here depends on.
     fn moves(&self, order: &MemberChange) -> bool {
-        order.address.is_some()
-            && self.io.inbox.admission().lists(&order.node)
-            && self.io.addresses.of(&order.node) != order.address
+        let (Some(address), node) = (&order.address, &self.group.node) else { return false };
+        // A member that has moved may lead. Then only its own list has its new address.
+        let is_untold = order.node == node.config().node
+            && !self.group.members.all_have_called(node)
+            && self.io.addresses.order(&order.node, address, 0).is_some();
+        let is_new = self.io.addresses.of(&order.node).as_ref() != Some(address);
+        self.io.inbox.admission().lists(&order.node) && (is_new || is_untold)
     }
 
     /// Asks who is at the new address, and gives the order again if it is that member: a mistyped

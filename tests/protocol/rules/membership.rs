@@ -340,7 +340,7 @@ fn a_removal_needs_the_quorum_that_is_left() {
     a.lead();
     a.pass(MS);
     let heartbeats = requests(&remove(&mut a, "d"), RequestKind::AppendEntries);
-    let out = a.ack(to(&heartbeats, "b"));
+    let out = answer_cured(&mut a, to(&heartbeats, "b"));
     let appends = requests(&out, RequestKind::AppendEntries);
     assert_eq!(asked(&appends), ["b", "c"], "it counts for nothing, and is not asked");
     assert_eq!(members(&a), "abc");
