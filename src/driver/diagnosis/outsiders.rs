@@ -55,7 +55,7 @@ impl Outsiders {
         let known = self.holders.iter().position(|holder| *holder == from.node);
         match (known, from.cluster_hash != ClusterHash(0)) {
             (None, true) if self.holders.len() < MEMBERS_MAX => {
-                self.holders.push(from.node.clone())
+                self.holders.push(from.node.clone());
             }
             (Some(at), false) => drop(self.holders.remove(at)),
             _ => return false,

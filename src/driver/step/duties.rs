@@ -92,7 +92,7 @@ impl GroupMut<'_> {
             io.observers.show_condition(news);
         }
         for node in group.diagnosis.probes(now, &group.node) {
-            self.probe(node);
+            self.probe(&node);
         }
     }
 
@@ -103,7 +103,7 @@ impl GroupMut<'_> {
         let others =
             members(node).map(|(name, _)| name).filter(|name| **name != node.config().node);
         for other in others.cloned().collect::<Vec<_>>() {
-            self.probe(other);
+            self.probe(&other);
         }
     }
 
@@ -115,12 +115,12 @@ impl GroupMut<'_> {
         let lists_peer =
             node.hard_state().record.as_ref().is_some_and(|record| record.member(peer).is_some());
         if is_added && lists_peer && self.group.other_leader().is_none() {
-            self.probe(peer.clone());
+            self.probe(peer);
         }
     }
 
-    fn probe(&mut self, to: NodeId) {
-        if let Some(request) = self.probe_of(&to) {
+    fn probe(&mut self, to: &NodeId) {
+        if let Some(request) = self.probe_of(to) {
             self.io.calls.probe(self.group.index, request, self.group.node.timing());
         }
     }
