@@ -338,19 +338,16 @@ impl Session<'_> {
     }
 
     /// The group ends on all members but the last: by the rollout, or before it, as when its work
-    /// returns. The last one is asked to lead `main`, whose work must go on.
+    /// returns. The last one is asked to lead both groups, and the work of `main` must go on.
     fn remove_group(&mut self, last: usize, others: &[usize]) -> io::Result<()> {
-        self.operator.groups.remove(0);
+        let removed = self.operator.groups.remove(0);
+        self.transfer(&removed, last)?;
+        self.transfer(MAIN, last)?;
         let ends_first = self.operator.random.random_bool(0.5);
         match ends_first {
             true => others.iter().for_each(|at| self.cluster.end_group(*at)),
             false => self.roll_out(others)?,
         }
-        let transfer = Order::Transfer { to: Some(self.node(last)?) };
-        self.wait("a transfer to the last member", |session| {
-            let leader = session.leader(MAIN)?;
-            (leader == last || session.order(leader, MAIN, &transfer).is_ok()).then_some(())
-        })?;
         let end = monotonic::now() + monotonic::nanos(ALONE_FOR);
         let (mut looks, mut off) = (0, 0);
         while monotonic::now() < end {

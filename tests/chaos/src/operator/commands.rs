@@ -86,6 +86,15 @@ impl Session<'_> {
         Ok(())
     }
 
+    /// Has that member lead a group.
+    pub(super) fn transfer(&mut self, group: &str, to: usize) -> io::Result<()> {
+        let transfer = Order::Transfer { to: Some(self.node(to)?) };
+        self.wait(&format!("{transfer:?} in group {group}"), |session| {
+            let leader = session.leader(group)?;
+            (leader == to || session.order(leader, group, &transfer).is_ok()).then_some(())
+        })
+    }
+
     /// SIGTERM.
     pub(super) fn stop(&mut self, at: usize) -> io::Result<()> {
         self.cluster.terminate(at);
