@@ -88,7 +88,7 @@ impl Node {
     /// must be random and new for each start: the number that tells this start from any other is
     /// drawn from it, too (D1).
     pub fn new(config: Config, state: HardState, seed: u64, now: Time, out: &mut Output) -> Node {
-        Node::begun(Common::new(config, state, seed, now), Bootstrap::new(), out)
+        Node::begun(Bootstrap::new(), config, state, seed, now, out)
     }
 
     /// Like [`Node::new`], but it takes no part in a bootstrap before [`Node::set_consent`].
@@ -99,10 +99,18 @@ impl Node {
         now: Time,
         out: &mut Output,
     ) -> Node {
-        Node::begun(Common::new(config, state, seed, now), Bootstrap::held(), out)
+        Node::begun(Bootstrap::held(), config, state, seed, now, out)
     }
 
-    fn begun(common: Common, bootstrap: Bootstrap, out: &mut Output) -> Node {
+    fn begun(
+        bootstrap: Bootstrap,
+        config: Config,
+        state: HardState,
+        seed: u64,
+        now: Time,
+        out: &mut Output,
+    ) -> Node {
+        let common = Common::new(config, state, seed, now);
         let idle = Follower::waiting(&common, Wait::for_a_leader(Trigger::Startup));
         let mut node =
             Node { role: Role::Follower(idle), common, bootstrap, claims: Claims::default() };
