@@ -3,10 +3,12 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use super::OutdatedFence;
+use crate::clock::Clock;
+use crate::driver;
 use crate::elector::{FENCE_JUMP_MAX, Fence};
 
 #[derive(Debug)]
@@ -132,13 +134,8 @@ impl Drop for Pass {
     }
 }
 
-/// A gate works under any executor, so without tokio a thread keeps the time.
+/// A gate works under any executor, also under tokio without its timers.
 pub(crate) async fn sleep(duration: Duration) {
-    if tokio::runtime::Handle::try_current().is_ok() {
-        return tokio::time::sleep(duration).await;
-    }
-    let (_cancel, cancelled) = std::sync::mpsc::channel::<()>();
-    let (elapse, elapsed) = oneshot::channel();
-    std::thread::spawn(move || elapse.send(cancelled.recv_timeout(duration)));
-    let _ = elapsed.await;
+    let clock = Clock::default();
+    driver::until(clock.now() + duration, &clock).await;
 }
