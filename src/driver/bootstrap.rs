@@ -16,7 +16,7 @@ use crate::types::{NodeId, Time};
 /// A running member redials a peer within 0.4 election timeouts, and within half a second.
 const LISTENING_MAX: Duration = Duration::from_secs(1);
 /// Where nodes join by themselves, it takes a name server to find them.
-const LISTENING_WITH_RULE: Duration = Duration::from_secs(2);
+pub(super) const LISTENING_WITH_RULE: Duration = Duration::from_secs(2);
 
 /// What the groups of a member share about bootstrapping.
 #[derive(Debug)]

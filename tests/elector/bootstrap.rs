@@ -63,6 +63,17 @@ async fn three_wiped_founders_wait_beside_two_members_that_joined() {
     members_joined_by_a_rule(3, 5).await;
 }
 
+#[tokio::test]
+async fn a_member_that_listens_before_its_bootstrap_reports_nothing() {
+    let site = Site::new();
+    let alone = start_one(site.member(0, &[]).admit(|_| None)).await;
+    until("it is ready", || {
+        assert_eq!(alone.conditions(), []);
+        alone.readiness().is_ready()
+    })
+    .await;
+}
+
 /// No rule and no list tells the founders of `n3`.
 #[tokio::test]
 async fn wiped_founders_with_their_first_list_wait_until_the_added_member_is_wiped_too() {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::contacts::Contacts;
+use super::readiness::is_listed;
 use crate::message::{Identity, Reason, Verdict};
 use crate::node::{Input, Node};
 use crate::record::MEMBERS_MAX;
@@ -67,7 +68,9 @@ impl Outsiders {
     pub(super) fn next_probe_at(&self, node: &Node, contacts: &Contacts) -> Time {
         let asks = match &node.hard_state().record {
             None => !node.config().join_existing && contacts.unlisted(node).next().is_some(),
-            Some(record) => record.members.len() == 1 && node.config().members.len() > 1,
+            Some(record) => {
+                record.members.len() == 1 && is_listed(node) && node.config().members.len() > 1
+            }
         };
         if asks { self.asks_at } else { Time::NEVER }
     }

@@ -7,6 +7,7 @@ use super::conditions::Finding;
 use super::contacts::Contacts;
 use super::readiness::is_listed;
 use crate::config::Timing;
+use crate::driver::bootstrap::LISTENING_WITH_RULE;
 use crate::event::{Alarm, Event, EventKind, Outcome};
 use crate::node::Node;
 use crate::observer::condition::{ConditionKind, PeerCause, PeerState};
@@ -143,11 +144,15 @@ impl Symptoms {
                     Finding::new(ConditionKind::ClusterExists).after(timing.election_timeout_min);
                 Some(finding.about(peers.collect()))
             }
-            None => Some(
-                Finding::new(ConditionKind::WaitsForMembers)
-                    .after(timing.election_timeout_min / 2)
-                    .about(contacts.others(node)),
-            ),
+            None => {
+                // While all answer, they only listen for a cluster that exists.
+                let peers = contacts.others(node);
+                let grace = match peers.iter().all(|peer| peer.cause == PeerCause::Answers) {
+                    true => LISTENING_WITH_RULE + timing.election_timeout_max,
+                    false => timing.election_timeout_min / 2,
+                };
+                Some(Finding::new(ConditionKind::WaitsForMembers).after(grace).about(peers))
+            }
             Some(_) if !is_listed(node) || self.is_disowned => {
                 Some(Finding::new(ConditionKind::NotAMember))
             }

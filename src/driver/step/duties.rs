@@ -114,7 +114,11 @@ impl GroupMut<'_> {
         let is_added = node.config().join_existing || self.io.addresses.has_own();
         let lists_peer =
             node.hard_state().record.as_ref().is_some_and(|record| record.member(peer).is_some());
-        if is_added && lists_peer && self.group.other_leader().is_none() {
+        if is_added
+            && lists_peer
+            && is_member(node, &node.config().node)
+            && self.group.other_leader().is_none()
+        {
             self.probe(peer);
         }
     }

@@ -174,7 +174,9 @@ impl Totals {
             (commits, "committed records"),
             (wipes, "lost disks"),
         ];
-        for (count, what) in lines {
+        // Runs of the whole stack count neither records nor disks.
+        let counted = if commits == 0 && wipes == 0 { 4 } else { lines.len() };
+        for (count, what) in lines.into_iter().take(counted) {
             let _ = writeln!(text, "{:>15}  {what}", number(count));
         }
         let counts = self.counts.chains.all().into_iter().chain(self.counts.actions.all());
