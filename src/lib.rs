@@ -70,7 +70,8 @@
 //! | `agent` | no | spans and metrics of agents, work that outlives its leader, an HTTP door that obeys fences |
 //! | `otlp` | no | the OTLP exporter, and `telemetry::init` |
 //! | `otlp-tls` | no | TLS to the collector |
-//! | `tls-no-provider`, `otlp-tls-no-provider` | no | `tls` and `otlp-tls` without ring, for an application that installs a rustls provider |
+//! | `tls-no-provider` | no | `tls` without ring, for applications that install a rustls provider |
+//! | `otlp-tls-no-provider` | no | the same for `otlp-tls` |
 //! | `otel-sdk` | no | `ElectionSampler`, for tracer providers that you build yourself |
 //! | `sim` | no | the deterministic simulator |
 //! | `trace` | no | exported traces, read back, checked and explained |
