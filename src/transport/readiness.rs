@@ -64,7 +64,7 @@ unready! {
     /// The record of the members does not list it.
     NotAMember "not_a_member" "the record does not list it as a member: the leader must add it",
     /// The first record is not there yet.
-    WaitsForMembers "waits_for_members" "the cluster is not founded yet: it waits for all members of its list",
+    WaitsForMembers "waits_for_members" "it holds no record yet: it waits for all members of its list, or for a cluster that exists",
     /// A member refuses it, or is refused, for its timing, and no leader was heard.
     OtherTiming "other_timing" "another member has other timing, so that the two refuse each other",
     /// The record names another disk of it, or its own disk does not know yet that it is named.
