@@ -21,7 +21,6 @@ use super::error::call_error;
 use super::frames::{Decoder, Encoder, Framed, Head, Kind, SLOTS_MAX};
 use super::metered::Activity;
 use crate::message::{CallError, Reply, Request};
-use crate::observer::PeerCause;
 use crate::transport::PendingHeartbeat;
 use crate::types::TraceContext;
 
@@ -162,7 +161,7 @@ impl Calls {
         } else if let Some(heartbeat) = self.take_heartbeat(call) {
             if let Ok(reply) = &outcome {
                 let Request { from, to, .. } = heartbeat.request();
-                activity.judge(PeerCause::of_stranger(from, to, &reply.from).as_ref());
+                activity.judge(from, to, reply);
             }
             heartbeat.end(outcome);
         }

@@ -17,7 +17,7 @@ use super::metered::Activity;
 use super::names::Names;
 use super::race;
 use crate::message::{CallError, Reply, Request};
-use crate::observer::{PeerCause, Traffic};
+use crate::observer::Traffic;
 use crate::transport::{Inbox, PendingHeartbeat};
 use crate::types::TraceContext;
 
@@ -153,13 +153,7 @@ impl Peer {
         let call = pin!(protocol.call(request, context, added));
         let reply = self.answer(call, &activity, deadline).await?;
         // Whoever has answered may be another node than the one that was asked.
-        let stranger = PeerCause::of_stranger(&asker, &self.to.node, &reply.from);
-        // The groups of a member share the connection: one that was bootstrapped apart must not
-        // close it for those that are answered.
-        let is_of_one_group = stranger == Some(PeerCause::OtherBootstrap)
-            && activity.is_peer()
-            && self.inbox.admission().has_several_groups();
-        activity.judge(stranger.as_ref().filter(|_| !is_of_one_group));
+        activity.judge(&asker, &self.to.node, &reply);
         if activity.is_stranger() {
             self.doubt.notify_one();
         }
@@ -246,6 +240,9 @@ impl Peer {
         let since = Instant::now();
         *self.address.lock().unwrap_or_else(PoisonError::into_inner) =
             Some(link.path.address.ip().to_canonical());
+        if inbox.admission().has_several_groups() {
+            link.connection.activity.share();
+        }
         self.set(State::Up(link.connection.clone()));
         inbox.peer_connected(self.to.node.clone()).await;
         let activity = link.connection.activity.clone();
