@@ -57,9 +57,9 @@ pub use check::{
     Report, Verdict,
 };
 pub use clocks::{Clocks, Offset, Offsets};
-pub use fact::{Ballot, Fact, LogId, Role, Timeout};
+pub use fact::{Ballot, Fact, LogId, Peer, Role, SignOfLife, Timeout};
 pub use input::{Each, Evidence, Reader};
-pub use name::Name;
+pub use name::{Name, printable};
 
 /// One thing that a trace tells of one node.
 #[derive(Debug, Clone, PartialEq)]

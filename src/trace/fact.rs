@@ -83,6 +83,46 @@ pub struct Timeout {
     pub elapsed: Duration,
 }
 
+/// What a running member reports every few seconds, also while nothing happens.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct SignOfLife {
+    /// The next one is due within this time.
+    pub interval: Duration,
+    /// The role of the member.
+    pub role: Role,
+    /// The leader that it knows.
+    pub leader: Option<Name>,
+    /// Whether it leads and holds the exclusive lease.
+    pub is_exclusive: bool,
+    /// Whether work runs under its leadership.
+    pub is_working: bool,
+    /// The other voters, and the members without a vote if it leads.
+    pub peers: Box<[Peer]>,
+    /// The smallest election timeout in force.
+    pub election_timeout: Duration,
+    /// The longest delay of its timers since the previous sign of life.
+    pub stall: Duration,
+    /// The codes of the conditions that hold now.
+    pub conditions: Box<[Name]>,
+}
+
+/// What a member knows of another one.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct Peer {
+    /// The other member.
+    pub node: Name,
+    /// Whether it votes.
+    pub votes: bool,
+    /// Whether they are in contact. `None` if they have no reason to talk, as two followers.
+    pub in_contact: Option<bool>,
+    /// Why they are not in contact: `connection_refused`, `silent`.
+    pub cause: Option<Name>,
+    /// The median round trip since the previous sign of life, without the peer's processing time.
+    pub round_trip: Option<Duration>,
+}
+
 /// What happened on a node. Reasons, causes and outcomes are the words of the trace, as its registry
 /// lists them: `already_voted`, `lease_lapsed`.
 #[derive(Debug, Clone, PartialEq)]
@@ -445,6 +485,35 @@ pub enum Fact {
         status: Option<Name>,
         /// A line for each member.
         members: Box<[Name]>,
+    },
+
+    /// The member runs.
+    Alive(Box<SignOfLife>),
+    /// A peer that should answer does not: a follower of this leader, or a voter of this candidate.
+    /// Comes again when the cause changes.
+    PeerLost {
+        /// Which.
+        peer: Name,
+        /// The outcome of the newest attempt: `connection_refused`, `silent`, `tls`.
+        cause: Name,
+        /// Since its last answer; `None` if it has never answered this process.
+        silent_for: Option<Duration>,
+    },
+    /// A lost peer answers again.
+    PeerRegained {
+        /// Which.
+        peer: Name,
+    },
+    /// A condition that an operator must hear of began, changed or ended.
+    Condition {
+        /// Its code: `no_quorum`, `other_cluster`.
+        condition: Name,
+        /// `false` if it ended.
+        holds: bool,
+        /// The other nodes that it is about, each with the code of its cause.
+        peers: Box<[(Name, Name)]>,
+        /// The condition in words, with addresses and the names of other clusters.
+        text: Name,
     },
 
     /// Events that were left out of a journal, since each only repeated one before.

@@ -1,6 +1,6 @@
 //! Names, each kept once however often it is read.
 
-use std::borrow::Borrow;
+use std::borrow::{Borrow, Cow};
 use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::ops::Deref;
@@ -54,10 +54,27 @@ impl fmt::Debug for Name {
     }
 }
 
+/// Escapes control characters: a name comes from the input, and may reach a terminal.
 impl fmt::Display for Name {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&self.0)
+        f.pad(&printable(&self.0))
     }
+}
+
+/// The text with control characters, line separators and bidirectional overrides escaped.
+///
+/// ```
+/// assert_eq!(hustings::trace::printable("a\n\x1b[2J"), r"a\n\u{1b}[2J");
+/// ```
+#[must_use]
+pub fn printable(text: &str) -> Cow<'_, str> {
+    let is_unsafe =
+        |c: char| c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    if !text.contains(is_unsafe) {
+        return Cow::Borrowed(text);
+    }
+    let escape = |c: char| if is_unsafe(c) { c.escape_default().to_string() } else { c.into() };
+    Cow::Owned(text.chars().map(escape).collect())
 }
 
 /// More different names than any cluster has. Those beyond are not kept: hostile input must not fill

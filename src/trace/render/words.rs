@@ -163,6 +163,11 @@ fn event(fact: &Fact, term: Option<u64>) -> String {
             let peer = peer.as_ref().map(|peer| format!(" from {peer}")).unwrap_or_default();
             format!("no heartbeat{peer} for {}", time(*gap))
         }
+        Fact::Alive(sign) => format!("is alive as {}{in_term}", role(sign.role)),
+        Fact::PeerLost { peer, cause, .. } => format!("loses {peer}: {}", plain(cause)),
+        Fact::PeerRegained { peer } => format!("reaches {peer} again"),
+        Fact::Condition { holds: true, text, .. } => format!("warns: {text}"),
+        Fact::Condition { condition, .. } => format!("condition ended: {}", plain(condition)),
         Fact::Repeated { events, .. } => format!("{events} events like those before"),
         Fact::Dropped { events } => format!("{events} events had no room in the journal"),
         Fact::Other { name } => plain(name.trim_start_matches("raft.")).replace('.', " "),
