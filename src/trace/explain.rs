@@ -2,7 +2,7 @@
 //!
 //! ```
 //! use hustings::trace::Reader;
-//! use hustings::trace::explain::{Histories, Wanted, explain};
+//! use hustings::trace::explain::{Histories, Wanted, review};
 //!
 //! let (mut reader, mut histories) = (Reader::new(), Histories::default());
 //! reader.read("planner.journal", &b""[..], &mut |read| {
@@ -11,14 +11,16 @@
 //!     }
 //! });
 //! for history in histories.finish() {
-//!     match explain(&history, Wanted::Newest) {
-//!         Ok(explanation) => println!("{}", explanation.brief()),
+//!     match review(&history, Wanted::Newest) {
+//!         Ok(review) => println!("{}", review.brief()),
 //!         Err(reason) => println!("{reason}"),
 //!     }
 //! }
 //! ```
 //!
-//! A cause that the evidence does not carry stays [unknown](Cause::Unknown).
+//! A [`History`] is the one model under every command: its [eras](History::eras),
+//! [intervals](History::intervals) and [incidents](History::incidents). A cause is named only where
+//! the evidence excludes its rivals; otherwise it is [unknown](Cause::Unknown), with the candidates.
 
 mod account;
 mod agent_state;
@@ -26,26 +28,38 @@ mod campaign;
 mod cause;
 mod diagnose;
 mod eras;
+mod fate;
+mod health;
 mod history;
 mod impasse;
 mod incident;
+mod intervals;
+mod links;
 mod moment;
+mod phases;
+mod review;
+mod roster;
 mod scene;
 mod slo;
 mod spread;
 mod state;
 mod stats;
 
-use super::{Ballot, Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, Source};
+use super::{
+    Ballot, Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, SignOfLife, Source,
+};
 pub use account::{Explanation, Wanted, explain};
 pub use agent_state::AgentState;
-pub use cause::{Cause, Diagnosis};
+pub use cause::{Cause, Diagnosis, Finding};
 pub use eras::{Era, eras};
+pub use health::{Health, Status};
 pub use history::{Event, Histories, History};
 pub use impasse::{Impasse, ImpasseKind, impasses};
 pub use incident::{Incident, IncidentKind, incidents};
+pub use intervals::{Interval, IntervalKind, Outage};
 pub use moment::{Moment, spoken};
-pub use slo::{Judged, Objective};
+pub use review::{Review, review};
+pub use slo::{Judged, Objective, ObjectiveVerdict};
 pub use spread::Spread;
 pub use state::{MemberState, states};
 pub use stats::{Stats, stats};

@@ -6,19 +6,19 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::campaign::{Campaign, campaigns};
-use super::cause::{Cause, Diagnosis, list};
-use super::diagnose::diagnose;
-use super::eras::{Era, eras, iso, words};
+use super::cause::{Diagnosis, list};
+use super::eras::{Era, iso, words};
 use super::history::History;
-use super::incident::{self, Incident, IncidentKind, incidents};
+use super::incident::IncidentKind;
+use super::intervals::Outage;
 use super::moment::{Moment, spoken};
+use super::phases::{FORMER_LEASE, phases};
+use super::review::review;
 use super::scene::Scene;
 use super::{Fact, Name};
 
 /// How many failed elections are told one by one.
 const TOLD_MAX: usize = 3;
-
-const FORMER_LEASE: &str = "former lease";
 
 /// Which incident to explain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub struct Explanation {
     pub cluster: Name,
     /// The group.
     pub group: Name,
-    /// When the flow of heartbeats broke.
+    /// When it began.
     pub from: Moment,
     /// When it was over; `None` if it was not when the trace ends.
     pub until: Option<Moment>,
@@ -63,87 +63,50 @@ pub struct Explanation {
     pub trace: Option<u128>,
 }
 
-/// Explains an incident of a group.
+/// Explains an incident of a group. [`review`] adds the state at the end of the evidence, further
+/// faults, and the range of a duration that is partly unobserved.
 ///
 /// # Errors
 /// Nothing of that kind is in the trace.
 pub fn explain(history: &History, wanted: Wanted) -> Result<Explanation, String> {
-    let eras = eras(history);
-    let incidents = incidents(history, &eras);
-    let name = format!("{}/{}", history.cluster, history.group);
-    let none =
-        || format!("{name}: no election, no loss of a leader and no restart in what was read");
-    let at = match wanted {
-        Wanted::Newest => incident::newest(&incidents, &eras).ok_or_else(none)?,
-        Wanted::At(moment) => incident::nearest(&incidents, &eras, moment).ok_or_else(none)?,
-        Wanted::Trace(id) => {
-            let began = history.trace(id);
-            let began =
-                began.ok_or_else(|| format!("{name}: no trace {id:032x} in what was read"))?;
-            incident::nearest(&incidents, &eras, began).ok_or_else(none)?
-        }
-        Wanted::Term(term) => {
-            let era = eras.iter().find(|era| era.term == term);
-            let era = era.ok_or_else(|| format!("{name}: nobody led T{term} in what was read"))?;
-            incident::nearest(&incidents, &eras, era.since).ok_or_else(none)?
-        }
-    };
-    let chosen = incidents.get(at).ok_or_else(none)?;
-    let scene = Scene::new(history, &eras, chosen.from, chosen.until);
-    let (first, prolonged) = diagnose(&scene, &incidents, at);
-    let (cause, trigger) = match prolonged {
-        Some(prolonged) => {
-            let tells_more = ![prolonged.cause, Cause::Unknown].contains(&first.cause);
-            (prolonged, Some(first).filter(|_| tells_more))
-        }
-        None => (first, None),
-    };
-    let teller = Teller { scene, eras: &eras, incident: chosen };
-    Ok(Explanation {
-        cluster: history.cluster.clone(),
-        group: history.group.clone(),
-        from: chosen.from,
-        until: chosen.until,
-        trigger,
-        story: teller.story(&cause),
-        is_leaderless: matches!(chosen.kind, IncidentKind::Change { .. }),
-        phases: teller.phases(),
-        workless: teller.workless(),
-        notes: notes(history, chosen),
-        trace: teller.trace(),
-        cause,
+    review(history, wanted)?.explanation.ok_or_else(|| {
+        format!(
+            "{}/{}: no election and no member fault in the evidence",
+            history.cluster, history.group
+        )
     })
 }
 
-struct Teller<'h> {
-    scene: Scene<'h>,
-    eras: &'h [Era],
-    incident: &'h Incident,
-}
-
-impl<'h> Teller<'h> {
-    /// The eras before and after, if it is a change.
-    fn eras(&self) -> (Option<&'h Era>, Option<&'h Era>) {
-        let era = |at: &Option<usize>| at.and_then(|at| self.eras.get(at));
-        match &self.incident.kind {
-            IncidentKind::Change { before, after } => (era(before), era(after)),
-            _ => (None, None),
+impl Scene<'_> {
+    pub(super) fn explanation(&self, cause: Diagnosis, trigger: Option<Diagnosis>) -> Explanation {
+        Explanation {
+            cluster: self.history.cluster.clone(),
+            group: self.history.group.clone(),
+            from: self.incident.from,
+            until: self.incident.until,
+            story: self.story(),
+            cause,
+            trigger,
+            is_leaderless: self.is_change(),
+            phases: phases(self.history, self.incident),
+            workless: self.workless(),
+            notes: self.notes(),
+            trace: self.trace(),
         }
     }
 
     fn trace(&self) -> Option<u128> {
-        let mut elections = self.scene.events.iter().rev().filter(|event| {
+        let mut elections = self.events.iter().rev().filter(|event| {
             matches!(event.record.fact, Fact::Elected { .. } | Fact::ElectionEnded { .. })
         });
         elections.find_map(|event| event.record.source.span).map(|(trace, _)| trace)
     }
 
-    fn story(&self, cause: &Diagnosis) -> Vec<(Moment, String)> {
-        let mut story = vec![(self.incident.from, self.beginning(cause))];
-        let campaigns = campaigns(self.scene.events);
-        let (_, after) = self.eras();
+    fn story(&self) -> Vec<(Moment, String)> {
+        let mut story = vec![(self.incident.from, self.beginning())];
+        let campaigns = campaigns(self.events);
         let is_last = |campaign: &&Campaign<'_>| {
-            after.is_some_and(|era| {
+            self.after.is_some_and(|era| {
                 campaign.elected.is_some()
                     && *campaign.candidate == era.leader
                     && campaign.at <= era.since
@@ -151,27 +114,29 @@ impl<'h> Teller<'h> {
         };
         let winner = campaigns.iter().rev().find(is_last);
         let in_time = |campaign: &&Campaign<'_>| {
-            campaign.at <= self.scene.until && winner.is_none_or(|winner| winner.at != campaign.at)
+            campaign.at <= self.until && winner.is_none_or(|winner| winner.at != campaign.at)
         };
         let vain: Vec<&Campaign<'_>> = campaigns.iter().filter(in_time).collect();
         let how = |campaign: &Campaign<'_>| match campaign.outcome {
             Some(outcome) => format!("{}; {}", campaign.told(), words(outcome)),
             None => campaign.told(),
         };
-        let failed: u64 = self.scene.failures().values().sum();
+        let failed: u64 = self.failures().values().sum();
         let told = if vain.len().max(failed as usize) <= TOLD_MAX { vain.len() } else { 1 };
         story.extend(vain.iter().take(told).map(|campaign| (campaign.at, how(campaign))));
         if let Some(next) = vain.get(told) {
-            story.push((next.at, self.failures(vain.len() - told)));
+            story.push((next.at, self.failed(vain.len() - told)));
         }
         story.extend(winner.map(|winner| (winner.at, winner.told())));
         story.extend(self.ending());
-        story.sort_by_key(|(at, _)| *at);
+        story[1..].sort_by_key(|(at, _)| *at);
+        // A hand-over begins while its leader still leads.
+        story[0].0 = story.iter().map(|(at, _)| *at).min().unwrap_or(self.from);
         story
     }
 
-    fn failures(&self, more: usize) -> String {
-        let failures = self.scene.failures();
+    fn failed(&self, more: usize) -> String {
+        let failures = self.failures();
         let total: u64 = failures.values().sum();
         let ways: Vec<String> =
             failures.iter().map(|(outcome, count)| format!("{count} {}", words(outcome))).collect();
@@ -181,64 +146,64 @@ impl<'h> Teller<'h> {
         }
     }
 
-    fn beginning(&self, cause: &Diagnosis) -> String {
-        let member = match (&self.incident.kind, self.eras()) {
-            (IncidentKind::Change { .. }, (Some(leader), _)) => return self.loss(leader, cause),
-            (IncidentKind::Change { .. }, (None, _)) => return "no leader yet".to_owned(),
+    fn beginning(&self) -> String {
+        let member = match (&self.incident.kind, self.before) {
+            (IncidentKind::Change { .. }, Some(leader)) => return self.loss(leader),
+            (IncidentKind::Change { .. }, None) => return "no leader yet".to_owned(),
             (IncidentKind::Apart(member) | IncidentKind::Member(member), _) => member,
         };
-        let what =
-            self.scene.events.iter().filter(|event| event.node() == member).find_map(|event| {
-                Some(match &event.record.fact {
-                    Fact::LeaderLost { leader, contact_age, .. } => {
-                        let age = spoken(*contact_age);
-                        format!("{member} last heard leader {leader}, and missed it {age} later")
-                    }
-                    Fact::Paused { lag } => format!("{member} stood still for {}", spoken(*lag)),
-                    Fact::Started { .. } => format!("{member} started again"),
-                    _ => return None,
-                })
-            });
-        what.unwrap_or_else(|| format!("{member} lost its leader"))
+        let what = self.events.iter().find_map(|event| {
+            let (by, is_own) = (event.node(), event.node() == member);
+            let after = spoken(event.at.since(self.from));
+            Some(match &event.record.fact {
+                Fact::LeaderLost { leader, .. } if is_own => {
+                    format!("{member} last heard leader {leader}, and gave up on it {after} later")
+                }
+                Fact::PeerLost { peer, cause, .. } if peer == member => {
+                    format!(
+                        "last sign of {member}; leader {by} missed it {after} later ({})",
+                        words(cause)
+                    )
+                }
+                Fact::Paused { lag } if is_own => format!("{member} stalled for {}", spoken(*lag)),
+                Fact::Stopped { .. } if is_own => format!("{member} stopped"),
+                Fact::Started { .. } if is_own => format!("{member} restarted {after} later"),
+                _ => return None,
+            })
+        });
+        what.unwrap_or_else(|| format!("the trouble of {member} begins"))
     }
 
-    /// Who noticed first that the leader was gone, and how.
-    fn loss(&self, leader: &Era, cause: &Diagnosis) -> String {
-        let name = &leader.leader;
-        let led = spoken(self.incident.from.since(leader.since));
+    /// How the leadership ended, and who noticed first.
+    fn loss(&self, leader: &Era) -> String {
+        let (name, led) = (&leader.leader, spoken(self.incident.from.since(leader.since)));
         let who = format!("leader {name} of T{} (led for {led})", leader.term);
-        let noticed = self.scene.events.iter().find_map(|event| match &event.record.fact {
-            Fact::LeaderLost { leader, cause, .. } if leader == name && event.node() != name => {
-                Some((event.node(), event.at, cause))
+        if let Some(end) = &leader.end {
+            return format!("{who} stepped down ({})", words(end));
+        }
+        let noticed = self.events.iter().find_map(|event| match &event.record.fact {
+            Fact::LeaderLost { leader, cause, .. } if leader == name => {
+                let after = spoken(event.at.since(self.incident.from));
+                Some(format!(
+                    "; {} noticed the loss {after} later ({})",
+                    event.node(),
+                    words(cause)
+                ))
             }
             _ => None,
         });
-        let by_itself =
-            leader.until.filter(|until| leader.end.is_some() && *until <= self.scene.until);
-        match (noticed, by_itself) {
-            _ if cause.cause == Cause::Planned => format!("{who} gave leadership up in order"),
-            (Some((node, at, how)), own) if own.is_none_or(|own| at <= own) => {
-                let after = spoken(at.since(self.incident.from));
-                format!(
-                    "{who} lost: {node} noticed first, {after} after its last sign ({})",
-                    words(how)
-                )
-            }
-            (_, Some(at)) => {
-                let end = leader.end.as_deref().map(words).unwrap_or_default();
-                let after = spoken(at.since(self.incident.from));
-                format!("{who} lost: it stepped down itself after {after} ({end})")
-            }
-            _ => format!("{who} lost"),
-        }
+        format!("last sign of {who}{}", noticed.unwrap_or_default())
     }
 
     fn ending(&self) -> Option<(Moment, String)> {
-        if let (_, Some(era)) = self.eras() {
+        if let Some(era) = self.after {
             let mut text = format!("{} leads T{}", era.leader, era.term);
             if let Some(exclusive) = era.exclusive {
-                let wait = spoken(exclusive.since(era.since));
-                let _ = write!(text, ", alone {wait} after its election");
+                let _ = write!(
+                    text,
+                    ", exclusive {} after its election",
+                    spoken(exclusive.since(era.since))
+                );
             }
             if let Some(work) = era.work_began {
                 let _ = write!(text, ", work began at {}", work.clock());
@@ -246,132 +211,144 @@ impl<'h> Teller<'h> {
             return Some((era.established.unwrap_or(era.since), text));
         }
         match (&self.incident.kind, self.incident.until) {
-            (IncidentKind::Apart(member), Some(until)) => {
-                Some((until, format!("{member} hears its leader again")))
+            (_, None) => {
+                Some((self.history.span().1, "the evidence ends, and this is not over".to_owned()))
             }
-            (IncidentKind::Change { .. }, None) => {
-                Some((self.scene.until, "still no leader: the trace ends here".to_owned()))
+            (IncidentKind::Apart(member) | IncidentKind::Member(member), Some(until)) => {
+                Some((until, format!("{member} is back")))
             }
-            (_, None) => Some((self.scene.until, "not over yet: the trace ends here".to_owned())),
             _ => None,
         }
     }
 
-    /// The parts of the time without a leader, in their order.
-    fn phases(&self) -> Vec<(&'static str, Duration)> {
-        let (_, Some(era)) = self.eras() else { return Vec::new() };
-        let campaigns = campaigns(self.scene.events);
-        let Some(first) = campaigns.first() else { return Vec::new() };
-        let own = campaigns.iter().rev().filter(|own| *own.candidate == era.leader);
-        let mut own = own.filter(|own| own.at <= era.since);
-        let Some(winner) = own.next() else { return Vec::new() };
-        let voted_from = winner.pre_voted.unwrap_or(winner.at);
-        let voting = era.since.since(voted_from);
-        let disk = self.disk(winner.candidate, voted_from, era.since).min(voting);
-        let established = era.established.unwrap_or(era.since);
-        let phases = [
-            ("detection", first.at.since(self.incident.from)),
-            ("failed elections", winner.at.since(first.at)),
-            ("pre-vote", voted_from.since(winner.at)),
-            ("votes on disk", disk),
-            ("votes under way", voting.saturating_sub(disk)),
-            ("establishment", established.since(era.since)),
-            (FORMER_LEASE, era.exclusive.map_or(Duration::ZERO, |at| at.since(established))),
-        ];
-        phases.into_iter().filter(|(_, took)| !took.is_zero()).collect()
-    }
-
-    /// The longest write that the decisive votes waited for.
-    fn disk(&self, winner: &Name, from: Moment, until: Moment) -> Duration {
-        let events = self.scene.history.during(from, until).iter();
-        let took = events.filter(|event| event.node() == winner).filter_map(|event| {
-            match &event.record.fact {
-                Fact::PersistEnded { took, .. } => Some(*took),
-                Fact::VoteCounted { peer_took, granted: true, .. } => *peer_took,
-                _ => None,
-            }
-        });
-        took.max().unwrap_or_default()
-    }
-
     fn workless(&self) -> Option<Duration> {
-        let (before, after) = self.eras();
-        let before = before.filter(|era| era.work_began.is_some())?;
-        let ended = before.work_ended.or(before.until)?.min(self.incident.from.max(before.since));
-        after?.work_began.map(|began| began.since(ended))
+        Some(self.after?.work_began?.since(self.before?.work_ended?))
     }
-}
 
-/// What a reader must know of the trace itself.
-fn notes(history: &History, incident: &Incident) -> Vec<String> {
-    let mut notes = Vec::new();
-    let silent = history.silent();
-    if !silent.is_empty() {
-        notes.push(format!(
-            "nothing was read of {}: what it says may change the verdict",
-            list(&silent)
-        ));
+    /// What a reader must know of the evidence itself.
+    fn notes(&self) -> Vec<String> {
+        let (history, mut notes) = (self.history, Vec::new());
+        let outage = history.outage(self.incident).filter(|outage| !outage.unobserved.is_zero());
+        notes.extend(outage.map(|outage| {
+            let signs = self.roster.interval().map(|interval| {
+                format!(
+                    ", though a running member records a sign of life every {}",
+                    spoken(interval)
+                )
+            });
+            let (unobserved, signs) = (spoken(outage.unobserved), signs.unwrap_or_default());
+            format!("{unobserved} are unobserved: too few members recorded anything{signs}")
+        }));
+        let silent = history.silent();
+        if !silent.is_empty() {
+            notes.push(format!(
+                "there is no record of {}: it may change the verdict",
+                list(&silent)
+            ));
+        }
+        if let Some((node, offset)) = history.offsets(self.from).largest()
+            && offset.ahead.unsigned_abs() > 50_000_000
+        {
+            let off = spoken(Duration::from_nanos(offset.ahead.unsigned_abs()));
+            let side = if offset.ahead > 0 { "ahead" } else { "behind" };
+            notes
+                .push(format!("the clock of {node} is {off} {side}: its times are corrected here"));
+        }
+        if history.left_out > 0 {
+            notes.push(format!(
+                "{} records were left out: too old, or without a time",
+                history.left_out
+            ));
+        }
+        notes
     }
-    if let Some((node, offset)) = history.offsets(incident.from).largest()
-        && offset.ahead.unsigned_abs() > 50_000_000
-    {
-        let off = spoken(Duration::from_nanos(offset.ahead.unsigned_abs()));
-        let side = if offset.ahead > 0 { "ahead" } else { "behind" };
-        notes.push(format!("the clock of {node} is {off} {side}: its times are corrected here"));
-    }
-    if history.left_out > 0 {
-        notes.push(format!(
-            "{} records were left out: too old, or without a time",
-            history.left_out
-        ));
-    }
-    notes
 }
 
 impl Explanation {
-    /// For how long there was no leader, or for how long it lasted.
+    /// For how long there was no leader at most, or for how long it lasted.
     #[must_use]
     pub fn lasted(&self) -> Option<Duration> {
         self.until.map(|until| until.since(self.from))
     }
 
-    /// About six lines: what happened, the cause, the time, what to do.
+    /// A few lines: what happened, the cause, the time, what to do.
     #[must_use]
     pub fn brief(&self) -> String {
+        self.summary(None) + &self.closing(&self.cause.advice())
+    }
+
+    /// What happened, the cause, and the time.
+    pub(super) fn summary(&self, outage: Option<Outage>) -> String {
         let mut text = String::new();
-        let count = self.story.len();
         for (at, (when, what)) in self.story.iter().enumerate() {
             // The first failed election is like the others, which the next line counts.
-            if count <= 4 || at != 1 {
+            if self.story.len() <= 4 || at != 1 {
                 let _ = writeln!(text, "{}  {what}.", when.clock());
             }
         }
-        let _ = writeln!(text, "Cause: {}.", self.told());
-        let _ = writeln!(text, "{}", self.times());
-        let _ = write!(text, "Do: {}", self.cause.advice());
-        for note in &self.notes {
-            let _ = write!(text, "\nNote: {note}.");
-        }
-        text
-    }
-
-    fn told(&self) -> String {
-        let mut text = format!("{}: {}", self.cause.headline(), self.cause.support.join("; "));
-        if let Some(against) = self.cause.against.first() {
-            let _ = write!(text, "; but {against}");
-        }
+        let _ = writeln!(text, "Cause: {}.", self.cause.summary());
         if let Some(trigger) = &self.trigger {
-            let _ = write!(text, ". It began with: {}", trigger.headline());
+            let _ = writeln!(text, "It began with: {}.", trigger.summary());
         }
-        text
+        text + &self.duration(outage) + "\n"
     }
 
-    fn times(&self) -> String {
-        let mut text = match (self.lasted(), self.is_leaderless) {
-            (Some(lasted), true) => format!("No leader for {}", spoken(lasted)),
-            (Some(Duration::ZERO), false) => "The leader stayed".to_owned(),
-            (Some(lasted), false) => format!("It lasted {}, and the leader stayed", spoken(lasted)),
-            (None, _) => "It is not over".to_owned(),
+    /// The same with every step, all evidence, and the phases.
+    pub(super) fn details(&self, outage: Option<Outage>) -> String {
+        let mut text = "\nWhat happened\n".to_owned();
+        for (at, what) in &self.story {
+            let _ =
+                writeln!(text, "  {}  +{:<10} {what}.", at.clock(), spoken(at.since(self.from)));
+        }
+        for (title, verdict) in
+            [("Cause", Some(&self.cause)), ("It began with", self.trigger.as_ref())]
+        {
+            let Some(verdict) = verdict else { continue };
+            let _ = writeln!(text, "\n{title}: {}", verdict.headline());
+            text.extend(verdict.support.iter().map(|line| format!("  for      {line}\n")));
+            text.extend(verdict.against.iter().map(|line| format!("  against  {line}\n")));
+        }
+        let total: u128 = self.phases.iter().map(|(_, took)| took.as_nanos()).sum();
+        if total > 0 {
+            text += "\nWhere the time went\n";
+            for (phase, took) in &self.phases {
+                let width = usize::try_from((took.as_nanos() * 40).div_ceil(total));
+                let bar = "#".repeat(width.unwrap_or_default());
+                let _ = writeln!(text, "  {phase:<16} {:>9}  {bar}", spoken(*took));
+            }
+        }
+        text + "\n" + &self.duration(outage) + "\n"
+    }
+
+    /// The advice and the notes.
+    pub(super) fn closing(&self, advice: &str) -> String {
+        let notes = self.notes.iter().map(|note| format!("\nNote: {note}."));
+        format!("Do: {advice}{}", notes.collect::<String>())
+    }
+
+    pub(super) fn duration(&self, outage: Option<Outage>) -> String {
+        let is_partial = self.phases.iter().any(|(phase, _)| *phase == "unobserved");
+        let mut text = match (outage, self.lasted()) {
+            (Some(Outage { at_least, at_most, unobserved, is_over }), _) => {
+                let rest = if is_over { "" } else { " by the end of the evidence" };
+                match unobserved.is_zero() {
+                    true => format!("No leader for {}{rest}", spoken(at_most)),
+                    false => format!(
+                        "No leader for up to {}{rest}, and for at least {}",
+                        spoken(at_most),
+                        spoken(at_least)
+                    ),
+                }
+            }
+            (None, Some(lasted)) if self.is_leaderless => {
+                format!(
+                    "No leader for {}{}",
+                    if is_partial { "up to " } else { "" },
+                    spoken(lasted)
+                )
+            }
+            (None, Some(lasted)) => format!("It lasted {}, and the leader stayed", spoken(lasted)),
+            (None, None) => "It is not over".to_owned(),
         };
         // The wait for it comes after there is a leader.
         let (lease, led): (Vec<_>, Vec<_>) =
@@ -385,7 +362,12 @@ impl Explanation {
             let _ = write!(text, "; the former lease ran for another {}", spoken(*took));
         }
         if let Some(workless) = self.workless {
-            let _ = write!(text, "; no work for {}", spoken(workless));
+            let _ = write!(
+                text,
+                "; no work for {}{}",
+                if is_partial { "up to " } else { "" },
+                spoken(workless)
+            );
         }
         text + "."
     }
@@ -393,15 +375,6 @@ impl Explanation {
     /// For programs.
     #[must_use]
     pub fn to_json(&self) -> Value {
-        let verdict = |verdict: &Diagnosis| {
-            json!({
-                "cause": verdict.cause.code(),
-                "about": verdict.about.iter().map(|name| &**name).collect::<Vec<_>>(),
-                "for": verdict.support,
-                "against": verdict.against,
-                "advice": verdict.advice(),
-            })
-        };
         let story = self.story.iter().map(|(at, what)| json!({ "at": iso(*at), "what": what }));
         let phases = self.phases.iter().map(|(phase, took)| json!([phase, took.as_secs_f64()]));
         json!({
@@ -411,8 +384,8 @@ impl Explanation {
             "to": self.until.map(iso),
             "leaderless_s": self.lasted().filter(|_| self.is_leaderless).map(|d| d.as_secs_f64()),
             "workless_s": self.workless.map(|workless| workless.as_secs_f64()),
-            "cause": verdict(&self.cause),
-            "trigger": self.trigger.as_ref().map(verdict),
+            "cause": self.cause.to_json(),
+            "trigger": self.trigger.as_ref().map(Diagnosis::to_json),
             "story": story.collect::<Vec<_>>(),
             "phases_s": phases.collect::<Vec<_>>(),
             "notes": self.notes,
@@ -424,35 +397,6 @@ impl Explanation {
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}/{}, {} UTC", self.cluster, self.group, self.from)?;
-        writeln!(f, "\nWhat happened")?;
-        for (at, what) in &self.story {
-            let after = spoken(at.since(self.from));
-            writeln!(f, "  {}  +{after:<10} {what}.", at.clock())?;
-        }
-        for (title, verdict) in
-            [("Cause", Some(&self.cause)), ("It began with", self.trigger.as_ref())]
-        {
-            let Some(verdict) = verdict else { continue };
-            writeln!(f, "\n{title}: {}", verdict.headline())?;
-            verdict.support.iter().try_for_each(|text| writeln!(f, "  for      {text}"))?;
-            verdict.against.iter().try_for_each(|text| writeln!(f, "  against  {text}"))?;
-        }
-        if !self.phases.is_empty() {
-            writeln!(f, "\nWhere the time went")?;
-            let total = self.phases.iter().map(|(_, took)| *took).sum::<Duration>();
-            for (phase, took) in &self.phases {
-                let share = took.as_secs_f64() / total.as_secs_f64();
-                #[expect(
-                    clippy::cast_possible_truncation,
-                    clippy::cast_sign_loss,
-                    reason = "0 to 40"
-                )]
-                let bar = "#".repeat((share * 40.0).ceil() as usize);
-                writeln!(f, "  {phase:<16} {:>9}  {bar}", spoken(*took))?;
-            }
-        }
-        writeln!(f, "\n{}", self.times())?;
-        write!(f, "Do: {}", self.cause.advice())?;
-        self.notes.iter().try_for_each(|note| write!(f, "\nNote: {note}."))
+        write!(f, "{}{}", self.details(None), self.closing(&self.cause.advice()))
     }
 }

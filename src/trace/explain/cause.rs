@@ -1,6 +1,10 @@
 //! Causes of incidents, with what speaks for and against them, and what to do.
 
+use serde_json::{Value, json};
+
 use super::Name;
+use super::eras::iso;
+use super::moment::Moment;
 
 /// What caused an incident.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -36,6 +40,10 @@ pub enum Cause {
     NoQuorum,
     /// The evidence does not say.
     Unknown,
+    /// A member came back with an empty disk, or with an older copy of its own.
+    LostDisk,
+    /// Names, addresses, certificates or timing of the members do not fit together.
+    Misconfigured,
 }
 
 impl Cause {
@@ -58,16 +66,18 @@ impl Cause {
             Cause::SplitVote => "split_vote",
             Cause::NoQuorum => "no_quorum",
             Cause::Unknown => "unknown",
+            Cause::LostDisk => "lost_disk",
+            Cause::Misconfigured => "misconfigured",
         }
     }
 
     /// What to do about it. `{}` stands for whom it is about.
     fn advice(self) -> &'static str {
         match self {
-            Cause::ColdStart | Cause::Planned => "nothing.",
+            Cause::ColdStart | Cause::Planned => "this event needs no action.",
             Cause::Crash => {
-                "see why {} ended: its log, the kernel's (out of memory), the orchestrator's events. \
-                 Until it is back, one failure less is tolerated."
+                "find out why {} ended: the process log, the kernel log (out of memory), the \
+                 orchestrator's events."
             }
             Cause::RestartLoop => {
                 "stop {} from starting until its log says why it ends: exit code, memory limit, liveness \
@@ -103,7 +113,16 @@ impl Cause {
             }
             Cause::NoQuorum => "bring {} back: any majority elects a leader at once.",
             Cause::Unknown => {
-                "see whether {} can be reached; ask again with the journals of all members."
+                "check whether {} can be reached (`hustings status`), and ask again with the journals \
+                 of all members."
+            }
+            Cause::LostDisk => {
+                "find out why the data directory of {} did not survive the restart, and keep it on a \
+                 persistent volume."
+            }
+            Cause::Misconfigured => {
+                "compare the cluster name, peer addresses, certificates and timing of {} with those of \
+                 the other members."
             }
         }
     }
@@ -122,20 +141,104 @@ pub struct Diagnosis {
     pub against: Vec<String>,
 }
 
+/// A fault that the evidence shows, or a symptom whose cause it does not show.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Finding {
+    /// The cause, the members and the evidence.
+    pub diagnosis: Diagnosis,
+    /// When it began.
+    pub at: Moment,
+    /// If the cause is unknown: those that the evidence does not exclude.
+    pub candidates: Vec<Cause>,
+    /// What to do.
+    pub advice: String,
+    /// The members that it is about, one by one.
+    pub(super) members: Vec<Name>,
+}
+
+impl Finding {
+    pub(super) fn new(cause: Cause, about: &[&Name], at: Moment, support: String) -> Finding {
+        let members: Vec<Name> = about.iter().map(|name| (*name).clone()).collect();
+        let diagnosis = Diagnosis {
+            cause,
+            about: members.clone(),
+            support: vec![support],
+            against: Vec::new(),
+        };
+        Finding { advice: diagnosis.advice(), diagnosis, at, candidates: Vec::new(), members }
+    }
+
+    /// An unknown cause: one of `candidates`, and `decides` says how to find out which.
+    pub(super) fn one_of(mut self, candidates: &[Cause], decides: &str) -> Finding {
+        let names: Vec<String> =
+            candidates.iter().map(|cause| cause.code().replace('_', " ")).collect();
+        self.candidates = candidates.to_vec();
+        self.but(format!("the candidates are {}; {decides}", list(&names)))
+    }
+
+    pub(super) fn but(mut self, against: String) -> Finding {
+        self.diagnosis.against.push(against);
+        self
+    }
+
+    pub(super) fn and(mut self, support: impl Into<Option<String>>) -> Finding {
+        self.diagnosis.support.extend(support.into());
+        self
+    }
+
+    pub(super) fn cause(&self) -> Cause {
+        self.diagnosis.cause
+    }
+
+    /// Adds the same finding about other members.
+    pub(super) fn join(&mut self, other: Finding) {
+        fn union<T: PartialEq>(all: &mut Vec<T>, more: Vec<T>) {
+            more.into_iter().for_each(|one| {
+                if !all.contains(&one) {
+                    all.push(one)
+                }
+            });
+        }
+        let is_general = self.advice == self.diagnosis.advice();
+        union(&mut self.members, other.members);
+        self.members.sort();
+        self.diagnosis.about.clone_from(&self.members);
+        union(&mut self.diagnosis.support, other.diagnosis.support);
+        union(&mut self.diagnosis.against, other.diagnosis.against);
+        union(&mut self.candidates, other.candidates);
+        self.at = self.at.min(other.at);
+        if is_general {
+            self.advice = self.diagnosis.advice();
+        }
+    }
+
+    /// For programs.
+    #[must_use]
+    pub fn to_json(&self) -> Value {
+        let mut json = self.diagnosis.to_json();
+        json["at"] = iso(self.at).into();
+        json["advice"] = self.advice.clone().into();
+        json["candidates"] = self.candidates.iter().map(|cause| cause.code()).collect();
+        json
+    }
+}
+
 impl Diagnosis {
-    pub(super) fn new(cause: Cause, about: &[&Name], support: String) -> Diagnosis {
-        let about = about.iter().map(|name| (*name).clone()).collect();
-        Diagnosis { cause, about, support: vec![support], against: Vec::new() }
+    pub(super) fn to_json(&self) -> Value {
+        json!({
+            "cause": self.cause.code(),
+            "about": self.about.iter().map(|name| &**name).collect::<Vec<_>>(),
+            "for": self.support,
+            "against": self.against,
+            "advice": self.advice(),
+        })
     }
 
-    pub(super) fn but(mut self, against: String) -> Diagnosis {
-        self.against.push(against);
-        self
-    }
-
-    pub(super) fn and(mut self, support: String) -> Diagnosis {
-        self.support.push(support);
-        self
+    /// The headline and the evidence, in one line.
+    pub(super) fn summary(&self) -> String {
+        let against = self.against.iter().map(|against| format!("; {against}"));
+        format!("{}: {}{}", self.headline(), self.support.join("; "), against.collect::<String>())
     }
 
     /// `SLOW DISK of c`
@@ -149,9 +252,12 @@ impl Diagnosis {
             (Cause::FlappingLink, [_, _, ..]) => format!("FLAPPING LINK between {who}"),
             (Cause::Paused, _) => format!("PAUSED PROCESS of {who}"),
             (Cause::Planned, [_, ..]) => format!("PLANNED, by {who}"),
+            (Cause::Misconfigured, [_, ..]) => format!("MISCONFIGURATION of {who}"),
+            (Cause::Unknown, [_, ..]) => format!("UNKNOWN, about {who}"),
             (Cause::NoQuorum, [_, ..]) => format!("NO QUORUM without {who}"),
-            (Cause::ColdStart | Cause::SplitVote | Cause::ShortTimeouts | Cause::Unknown, _)
-            | (_, []) => self.cause.code().replace('_', " ").to_uppercase(),
+            (Cause::ColdStart | Cause::SplitVote | Cause::ShortTimeouts, _) | (_, []) => {
+                self.cause.code().replace('_', " ").to_uppercase()
+            }
             (cause, _) => format!("{} of {who}", cause.code().replace('_', " ").to_uppercase()),
         }
     }
@@ -165,13 +271,10 @@ impl Diagnosis {
 }
 
 /// `a, b and c`
-pub(super) fn list<T: AsRef<str>>(names: &[T]) -> String {
-    match names {
-        [] => String::new(),
-        [one] => one.as_ref().to_owned(),
-        [first @ .., last] => {
-            let first: Vec<&str> = first.iter().map(AsRef::as_ref).collect();
-            format!("{} and {}", first.join(", "), last.as_ref())
-        }
+pub(super) fn list<T: std::fmt::Display>(names: &[T]) -> String {
+    let names: Vec<String> = names.iter().map(T::to_string).collect();
+    match names.split_last() {
+        Some((last, first)) if !first.is_empty() => format!("{} and {last}", first.join(", ")),
+        _ => names.concat(),
     }
 }

@@ -1,12 +1,14 @@
 //! Who led in each term, from when to when, and why it ended.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::history::{Event, History};
 use super::moment::Moment;
-use super::{Fact, Name};
+use super::roster::Roster;
+use super::{Fact, Name, Role, SignOfLife};
 pub(super) use crate::trace::render::plain as words;
 
 /// A term with a leader.
@@ -26,7 +28,8 @@ pub struct Era {
     pub work_began: Option<Moment>,
     /// When work ended under it.
     pub work_ended: Option<Moment>,
-    /// Until when, by its own word or that of its followers; `None` if it still leads.
+    /// When it stepped down, or else the last evidence that it led. `None` if nothing shows that it
+    /// ended.
     pub until: Option<Moment>,
     /// Why it ended, by its own word: `lease_lapsed`.
     pub end: Option<Name>,
@@ -40,9 +43,11 @@ pub struct Era {
     pub(super) transfer: Option<(Name, Option<Name>)>,
     /// Whose acknowledgements were missing.
     pub(super) missing: Box<[Name]>,
-    pub(super) incarnation: Option<u64>,
     /// Whether a follower found its process gone.
-    is_gone: bool,
+    pub(super) is_gone: bool,
+    /// For how long work ran under it.
+    pub(super) worked: Duration,
+    led_until: Moment,
 }
 
 impl Era {
@@ -62,8 +67,9 @@ impl Era {
             revoked: None,
             transfer: None,
             missing: Box::default(),
-            incarnation: None,
             is_gone: false,
+            worked: Duration::ZERO,
+            led_until: since,
         }
     }
 
@@ -71,6 +77,12 @@ impl Era {
     #[must_use]
     pub fn is_established(&self) -> bool {
         self.established.is_some() || !self.is_told
+    }
+
+    /// The end of the time in which it provably led and no successor did.
+    #[must_use]
+    pub fn led_until(&self) -> Moment {
+        self.led_until
     }
 
     /// Whether the leader gave up in order, and for no fault of its own.
@@ -89,7 +101,7 @@ impl Era {
             (Some(end), _) => words(end),
             (None, Some(_)) if self.is_gone => "its process was gone".to_owned(),
             (None, Some(_)) => "fell silent".to_owned(),
-            (None, None) => "leads still".to_owned(),
+            (None, None) => "leads at the end of the evidence".to_owned(),
         }
     }
 
@@ -106,6 +118,7 @@ impl Era {
             "work_from": at(self.work_began),
             "work_to": at(self.work_ended),
             "to": at(self.until),
+            "led_until": iso(self.led_until),
             "end": self.end.as_deref(),
         })
     }
@@ -118,111 +131,203 @@ pub(super) fn iso(moment: Moment) -> String {
 /// Every term in which somebody led, in order.
 #[must_use]
 pub fn eras(history: &History) -> Vec<Era> {
-    let mut eras = BTreeMap::new();
-    history.events.iter().for_each(|event| take(&mut eras, event));
-    let mut eras: Vec<Era> = eras.into_values().collect();
-    let mut next: Option<Moment> = None;
-    for era in eras.iter_mut().rev() {
-        close(era, next, history);
-        next = Some(era.since);
+    history.eras().to_vec()
+}
+
+/// An era while its evidence is collected.
+struct Draft<'h> {
+    era: Era,
+    /// The newest record of the leader itself.
+    own: Moment,
+    /// When each follower last had it as its leader.
+    heard: BTreeMap<&'h Name, Moment>,
+    /// The followers that lost it and did not find it again: when, and whether it refused them.
+    lost: BTreeMap<&'h Name, (Moment, bool)>,
+    working_since: Option<Moment>,
+}
+
+struct Drafts<'h> {
+    roster: &'h Roster,
+    by_term: BTreeMap<u64, Draft<'h>>,
+    /// The term in which each member leads or follows now, and the start of that process.
+    present: BTreeMap<&'h Name, (u64, Moment)>,
+    /// The newest term that each member led. Spans record some events without their term.
+    led: BTreeMap<&'h Name, u64>,
+}
+
+pub(super) fn reconstruct(events: &[Event], roster: &Roster) -> Vec<Era> {
+    let (by_term, present, led) = Default::default();
+    let mut drafts = Drafts { roster, by_term, present, led };
+    events.iter().for_each(|event| drafts.take(event));
+    let end = events.last().map(|event| event.at).unwrap_or_default();
+    let mut eras: Vec<Era> = Vec::new();
+    let mut successor = None;
+    for draft in drafts.by_term.into_values().rev() {
+        let era = draft.finish(!eras.is_empty(), successor, end, roster);
+        successor = era.is_established().then_some(era.since).or(successor);
+        eras.push(era);
     }
+    eras.reverse();
     eras
 }
 
-fn take(eras: &mut BTreeMap<u64, Era>, event: &Event) {
-    let (me, at) = (event.node(), event.at);
-    if let Fact::LeaderLost { leader, term, contact_age, cause } = &event.record.fact {
-        if leader != me {
-            let contact = at.before(*contact_age);
-            let era = eras.entry(*term).or_insert_with(|| Era::new(*term, leader, contact));
-            era.last_contact = era.last_contact.max(Some(contact));
-            era.is_gone |= *cause == "connection_lost";
+impl<'h> Drafts<'h> {
+    fn take(&mut self, event: &'h Event) {
+        let (me, at, fact) = (event.node(), event.at, &event.record.fact);
+        let life = self.roster.life(me, at).0.map_or(at, |life| life.first);
+        let leader = match fact {
+            Fact::LeaderLost { leader, term, contact_age, cause } if leader != me => {
+                self.present.remove(me);
+                return self.take_loss(event, leader, *term, at.before(*contact_age), cause);
+            }
+            Fact::Elected { .. } => Some(me),
+            Fact::LeaderKnown { leader } => Some(leader),
+            Fact::Alive(sign) if sign.role == Role::Leader => Some(me),
+            Fact::Alive(sign) => sign.leader.as_ref(),
+            _ => None,
+        };
+        if let (Some(leader), Some(term)) = (leader, event.record.term) {
+            self.draft(term, leader, at).lost.remove(me);
+            self.present.insert(me, (term, life));
+            self.led.extend((leader == me).then_some((me, term)));
         }
-        return;
-    }
-    let Some(term) = event.record.term.or_else(|| newest_of(eras, me)) else { return };
-    match &event.record.fact {
-        Fact::Elected { .. } => {
-            let era = eras.entry(term).or_insert_with(|| Era::new(term, me, at));
-            (era.leader, era.since, era.is_told) = (me.clone(), at, true);
-            era.incarnation = Some(event.record.who.incarnation);
-        }
-        Fact::LeaderKnown { leader } => {
-            eras.entry(term).or_insert_with(|| Era::new(term, leader, at));
-        }
-        fact => {
-            let term = match fact {
-                Fact::LeadershipEnded { term, .. } | Fact::WorkEnded { term } => *term,
-                _ => term,
-            };
-            if let Some(era) = eras.get_mut(&term).filter(|era| era.leader == *me) {
-                take_own(era, event);
+        let is_fresh = self.is_fresh(me, at);
+        let present = self.present.get(me).filter(|(_, since)| *since == life);
+        if let Some(draft) = present.and_then(|(term, _)| self.by_term.get_mut(term))
+            && is_fresh
+        {
+            match draft.era.leader == *me {
+                true => draft.own = at,
+                false => drop(draft.heard.insert(me, at)),
             }
         }
-    }
-}
-
-/// Spans tell some events without their term.
-fn newest_of(eras: &BTreeMap<u64, Era>, node: &Name) -> Option<u64> {
-    eras.values().rev().find(|era| era.leader == *node).map(|era| era.term)
-}
-
-/// What a leader says of its own term.
-fn take_own(era: &mut Era, event: &Event) {
-    let at = event.at;
-    match &event.record.fact {
-        Fact::Established { .. } => era.established = era.established.or(Some(at)),
-        Fact::Exclusive { .. } => era.exclusive = era.exclusive.or(Some(at)),
-        Fact::WorkStarted => era.work_began = era.work_began.or(Some(at)),
-        Fact::WorkEnded { .. } => era.work_ended = Some(at),
-        Fact::GuardRevoked { cause, .. } if era.revoked.is_none() => {
-            era.revoked = Some((at, cause.clone()));
+        let term = match fact {
+            Fact::LeadershipEnded { term, .. } | Fact::WorkEnded { term } => Some(*term),
+            _ => event.record.term.or(self.led.get(me).copied()),
+        };
+        let own = term.and_then(|term| self.by_term.get_mut(&term));
+        if let Some(draft) = own.filter(|draft| draft.era.leader == *me) {
+            draft.take_own(at, fact);
         }
-        Fact::TransferStarted { to, cause } => era.transfer = Some((to.clone(), cause.clone())),
-        Fact::LeadershipEnded { cause, missing, .. } => {
-            (era.until, era.end, era.missing) = (Some(at), Some(cause.clone()), missing.clone());
-        }
-        _ => {}
+    }
+
+    fn draft(&mut self, term: u64, leader: &Name, since: Moment) -> &mut Draft<'h> {
+        self.by_term.entry(term).or_insert_with(|| Draft {
+            era: Era::new(term, leader, since),
+            own: since,
+            heard: BTreeMap::new(),
+            lost: BTreeMap::new(),
+            working_since: None,
+        })
+    }
+
+    /// A process that wakes from a stall first reads heartbeats that waited in its sockets.
+    fn is_fresh(&self, node: &Name, at: Moment) -> bool {
+        let timeout = self.roster.timeout(at);
+        !self.roster.stalls(node, at.before(timeout), at).iter().any(|stall| stall.is_exact)
+    }
+
+    fn take_loss(
+        &mut self,
+        event: &'h Event,
+        leader: &Name,
+        term: u64,
+        contact: Moment,
+        how: &str,
+    ) {
+        let (me, is_fresh) = (event.node(), self.is_fresh(event.node(), contact));
+        let draft = self.draft(term, leader, contact);
+        let heard = draft.heard.entry(me).or_insert(contact);
+        *heard = if is_fresh { contact } else { contact.min(*heard) };
+        draft.lost.insert(me, (event.at, how == "connection_lost"));
     }
 }
 
-/// A leader that was killed tells no end: its followers do, or the next leader.
-fn close(era: &mut Era, next: Option<Moment>, history: &History) {
-    let died = era.incarnation.is_some() && history.restart(&era.leader, era.since).is_some();
-    let is_lost = next.is_some() || died || is_lost_by_all(era, history);
-    if era.until.is_none() && is_lost {
-        // Where the whole group was down, its first start is the first that is known of it.
-        let restart = history.restart(&era.leader, era.since).filter(|_| died);
-        let until = era.last_contact.or(restart.min(next).or(restart).or(next));
-        era.until = until.map(|until| until.max(era.since));
-    }
-    if let (Some(began), Some(until), None) = (era.work_began, era.until, era.work_ended) {
-        era.work_ended = Some(until.max(began));
-    }
-}
-
-/// Whether nobody follows it at the end of what was read: its process is gone, or everybody else
-/// has lost it, and nobody vouches for it.
-fn is_lost_by_all(era: &Era, history: &History) -> bool {
-    let Some(contact) = era.last_contact else { return false };
-    let (mut lost, mut is_gone) = (BTreeSet::new(), false);
-    for event in history.during(contact, Moment(u64::MAX)) {
-        match &event.record.fact {
-            Fact::LeaderLost { leader, term, cause, .. }
-                if (leader, *term) == (&era.leader, era.term) =>
-            {
-                lost.insert(event.node());
-                is_gone |= *cause == "connection_lost";
+impl Draft<'_> {
+    /// What a leader records of its own term.
+    fn take_own(&mut self, at: Moment, fact: &Fact) {
+        let era = &mut self.era;
+        match fact {
+            Fact::Elected { .. } => (era.since, era.is_told) = (at, true),
+            Fact::Established { .. } => era.established = era.established.or(Some(at)),
+            Fact::Exclusive { .. } => era.exclusive = era.exclusive.or(Some(at)),
+            Fact::WorkStarted => self.begin_work(at),
+            Fact::WorkEnded { .. } => {
+                let until = era.until.unwrap_or(at);
+                era.worked += self.working_since.take().map_or(Duration::ZERO, |w| until.since(w));
+                era.work_ended = Some(at);
             }
-            Fact::VoteCast { reason, .. } | Fact::VoteCounted { reason, .. }
-                if *reason == "leader_alive" =>
-            {
-                return false;
+            Fact::Alive(sign) if sign.role == Role::Leader => self.take_sign(at, sign),
+            Fact::GuardRevoked { cause, .. } if era.revoked.is_none() => {
+                era.revoked = Some((at, cause.clone()));
             }
-            Fact::LeaderKnown { leader } if *leader == era.leader => return false,
+            Fact::TransferStarted { to, cause } => era.transfer = Some((to.clone(), cause.clone())),
+            Fact::LeadershipEnded { cause, missing, .. } => {
+                (era.until, era.end) = (Some(at), Some(cause.clone()));
+                era.missing.clone_from(missing);
+            }
             _ => {}
         }
     }
-    let others = history.nodes().into_iter().filter(|node| *node != era.leader);
-    is_gone || others.into_iter().all(|node| lost.contains(&node))
+
+    /// Fills in what a slice of the evidence lacks.
+    fn take_sign(&mut self, at: Moment, sign: &SignOfLife) {
+        if sign.is_exclusive {
+            self.era.established = self.era.established.or(Some(self.era.since));
+            self.era.exclusive = self.era.exclusive.or(Some(at));
+            self.era.is_told = true;
+        }
+        if sign.is_working {
+            self.begin_work(at);
+        }
+    }
+
+    fn begin_work(&mut self, at: Moment) {
+        self.working_since = self.working_since.or(Some(at));
+        (self.era.work_began, self.era.work_ended) = (self.era.work_began.or(Some(at)), None);
+    }
+
+    fn finish(
+        self,
+        has_next: bool,
+        successor: Option<Moment>,
+        end: Moment,
+        roster: &Roster,
+    ) -> Era {
+        let Draft { mut era, own, heard, lost, working_since } = self;
+        let last_heard = heard.values().copied().max().unwrap_or_default();
+        let seen = own.max(last_heard).max(era.since);
+        let timeout = roster.timeout(seen);
+        era.last_contact = lost.keys().filter_map(|node| heard.get(node)).copied().max();
+        era.is_gone = lost.values().any(|(at, refused)| *refused && seen <= at.after(timeout));
+        let (life, next_life) = roster.life(&era.leader, own);
+        let interval = life.and_then(|life| life.interval);
+        let is_overdue = interval.is_some_and(|interval| end.since(seen) > 2 * interval);
+        let is_abandoned = lost.values().any(|(at, _)| *at >= seen)
+            && (is_overdue || roster.blocks_quorum(lost.len(), seen));
+        let is_over = has_next || next_life.is_some() || era.is_gone || is_abandoned;
+        if let Some(until) = era.until {
+            // A leader that stalled past its lease records the end when it wakes.
+            let stalls = roster.stalls(&era.leader, until.before(timeout), until).iter();
+            let stall = stalls.filter(|stall| stall.is_exact).map(|stall| stall.from).min();
+            let unrecorded = (era.end.as_deref() == Some("paused")).then_some(last_heard);
+            let is_given_up = era.is_given_up();
+            let stalled = stall.or(unrecorded).filter(|_| !is_given_up);
+            let led = stalled.map_or(until, |from| from.min(until).max(era.since));
+            if era.work_ended.is_some_and(|ended| ended > led) && stalled.is_some() {
+                era.worked = era.worked.saturating_sub(until.since(led));
+                era.work_ended = Some(led);
+            }
+            era.until = Some(led);
+        } else if is_over {
+            era.until = Some(seen);
+        }
+        let until = era.until.unwrap_or(seen);
+        era.led_until = successor.map_or(until, |next| next.min(until)).max(era.since);
+        if let Some(since) = working_since {
+            era.worked += era.led_until.since(since);
+            era.work_ended = era.until.map(|until| until.max(since));
+        }
+        era
+    }
 }

@@ -1,12 +1,16 @@
 //! What all members tell of one group, joined in one order.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::eras::{self, Era};
+use super::incident::{self, Incident};
+use super::intervals::{self, Interval};
 use super::moment::Moment;
+use super::roster::{Life, Roster};
 use super::{Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Source};
 
 /// How many records of a group are kept: the newest. A thousand elections of five members have
@@ -37,11 +41,12 @@ pub struct Histories {
     /// Spans that were read: what was exported twice counts once.
     spans: HashSet<(u128, u64)>,
     span: Option<Source>,
+    is_lean: bool,
 }
 
 #[derive(Debug, Default)]
 struct Gathered {
-    records: Vec<Record>,
+    events: Vec<Event>,
     clocks: Clocks,
     left_out: u64,
     traces: BTreeMap<u128, (Name, u64)>,
@@ -59,9 +64,13 @@ pub struct History {
     /// How many records were left out: older ones, if there were too many, and those without a time.
     pub left_out: u64,
     clocks: Clocks,
-    accounts: BTreeMap<(Name, u64), Account>,
-    starts: BTreeMap<Name, Vec<Moment>>,
     traces: BTreeMap<u128, (Name, u64)>,
+    pub(super) roster: Roster,
+    eras: Vec<Era>,
+    intervals: Vec<Interval>,
+    incidents: Vec<Incident>,
+    /// The voters that are down or out of contact at the end, each since when.
+    pub(super) absent: Vec<(Name, Moment)>,
 }
 
 /// A record, at its time by the clock that the members' clocks were corrected to.
@@ -71,14 +80,6 @@ pub struct Event {
     pub at: Moment,
     /// What is told.
     pub record: Record,
-}
-
-/// How long a start of a node tells something.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Account {
-    pub(super) last: Moment,
-    /// A journal tells everything; spans leave out what was not asked for.
-    pub(super) is_journal: bool,
 }
 
 impl Event {
@@ -115,6 +116,12 @@ impl fmt::Display for Event {
 }
 
 impl Histories {
+    /// Keeps only the records that the timeline and the diagnosis use, in less memory.
+    #[must_use]
+    pub fn lean() -> Histories {
+        Histories { is_lean: true, ..Histories::default() }
+    }
+
     /// Takes a record.
     pub fn add(&mut self, record: Record) {
         if self.is_repeated(&record.source) {
@@ -128,15 +135,14 @@ impl Histories {
         {
             group.traces.entry(trace).or_insert_with(|| (who.node.clone(), wall));
         }
-        if record.wall.is_none() {
-            group.left_out += 1;
-        } else if !is_bulk(&record.fact) {
-            group.records.push(record);
+        let is_detail = matches!(record.fact, Fact::Other { .. } | Fact::PersistStarted { .. });
+        match record.wall {
+            None => group.left_out += 1,
+            Some(_) if is_bulk(&record.fact) || is_detail && self.is_lean => {}
+            Some(wall) => group.events.push(Event { at: Moment(wall), record }),
         }
-        if group.records.len() >= RECORDS_MAX {
-            group.records.sort_by_key(|record| record.wall);
-            group.records.drain(..RECORDS_MAX / 2);
-            group.left_out += RECORDS_MAX as u64 / 2;
+        if group.events.len() >= RECORDS_MAX {
+            group.make_room();
         }
     }
 
@@ -161,8 +167,29 @@ impl Histories {
     /// One history for each group of which something was told.
     #[must_use]
     pub fn finish(self) -> Vec<History> {
-        let told = self.groups.into_iter().filter(|(_, gathered)| !gathered.records.is_empty());
+        let told = self.groups.into_iter().filter(|(_, gathered)| !gathered.events.is_empty());
         told.map(|((cluster, group), gathered)| History::of(cluster, group, gathered)).collect()
+    }
+}
+
+impl Gathered {
+    /// Thins out the older signs of life of members that have a leader: they only confirm that it
+    /// leads on. If that is not enough, the older half of the records goes.
+    fn make_room(&mut self) {
+        const THINNED_TO: u64 = 600_000_000_000;
+        self.events.sort_unstable_by_key(|event| std::cmp::Reverse(event.at));
+        let recent = self.events[RECORDS_MAX / 10].at;
+        let mut kept = HashSet::new();
+        self.events.retain(|Event { at, record }| match &record.fact {
+            Fact::Alive(sign) if *at < recent && sign.leader.is_some() => {
+                kept.insert((record.who.clone(), record.term, at.0 / THINNED_TO))
+            }
+            _ => true,
+        });
+        if self.events.len() > RECORDS_MAX * 3 / 4 {
+            self.left_out += (self.events.len() - RECORDS_MAX / 2) as u64;
+            self.events.truncate(RECORDS_MAX / 2);
+        }
     }
 }
 
@@ -192,24 +219,51 @@ impl History {
     }
 
     fn of(cluster: Name, group: Name, gathered: Gathered) -> History {
-        let Gathered { records, clocks, left_out, traces } = gathered;
-        let mut events = corrected(without_doubles(records), &clocks);
+        let Gathered { mut events, clocks, left_out, traces } = gathered;
+        remove_doubles(&mut events);
+        correct(&mut events, &clocks);
         keep_sequences(&mut events);
-        events.sort_by(|a, b| order(a).cmp(&order(b)));
+        events.sort_unstable_by(|a, b| order(a).cmp(&order(b)).then_with(|| read(a).cmp(&read(b))));
         events.dedup_by(|a, b| order(a) == order(b) && a.record.fact == b.record.fact);
-        let (mut accounts, mut starts) = (BTreeMap::new(), BTreeMap::<Name, Vec<Moment>>::new());
-        for event in &events {
-            let who = &event.record.who;
-            let is_journal = event.record.local.is_some();
-            let new = Account { last: event.at, is_journal };
-            let account = accounts.entry((who.node.clone(), who.incarnation)).or_insert(new);
-            account.last = event.at;
-            if let Fact::Started { .. } = event.record.fact {
-                starts.entry(who.node.clone()).or_default().push(event.at);
-            }
-            account.is_journal |= is_journal;
-        }
-        History { cluster, group, events, left_out, clocks, accounts, starts, traces }
+        let roster = Roster::of(&events);
+        let eras = eras::reconstruct(&events, &roster);
+        let (intervals, incidents, absent) = Default::default();
+        #[rustfmt::skip]
+        let mut history = History {
+            cluster, group, events, left_out, clocks, traces, roster, eras, intervals, incidents, absent,
+        };
+        (history.incidents, history.absent) = incident::find(&history);
+        history.intervals = intervals::divide(&history);
+        history
+    }
+
+    /// Every term in which somebody led, in order.
+    #[must_use]
+    pub fn eras(&self) -> &[Era] {
+        &self.eras
+    }
+
+    /// The whole time of the evidence, divided into led, leaderless and unobserved.
+    #[must_use]
+    pub fn intervals(&self) -> &[Interval] {
+        &self.intervals
+    }
+
+    /// All incidents, in order.
+    #[must_use]
+    pub fn incidents(&self) -> &[Incident] {
+        &self.incidents
+    }
+
+    /// Whether every member that records something had stopped in order by the end.
+    pub(super) fn is_stopped(&self) -> bool {
+        let is_stopped = |node| self.roster.lives(node).last().is_none_or(|life| life.is_stopped);
+        self.roster.voters(self.span().1).iter().all(is_stopped)
+    }
+
+    /// Every process of every member.
+    pub(in crate::trace) fn lives(&self) -> impl Iterator<Item = &Life> {
+        self.roster.nodes().flat_map(|node| self.roster.lives(node))
     }
 
     /// The first and the last moment of which something is told.
@@ -235,27 +289,14 @@ impl History {
     /// The members of which nothing was read, though others speak of them.
     #[must_use]
     pub fn silent(&self) -> Vec<Name> {
-        let mut named = BTreeSet::new();
-        for event in &self.events {
-            match &event.record.fact {
-                Fact::VoteRequested { voter: node, .. }
-                | Fact::VoteCast { candidate: node, .. }
-                | Fact::LeaderKnown { leader: node } => {
-                    named.insert(node);
-                }
-                Fact::MembersChanged { voters, .. } => named = voters.iter().collect(),
-                _ => {}
-            }
-        }
-        let speaks = |node: &Name| self.accounts.keys().any(|(speaker, _)| speaker == node);
-        named.into_iter().filter(|node| !speaks(node)).cloned().collect()
+        let voters = self.roster.voters(self.span().1).iter();
+        voters.filter(|node| self.roster.lives(node).is_empty()).cloned().collect()
     }
 
     /// The members that tell something.
     #[must_use]
     pub fn nodes(&self) -> Vec<Name> {
-        let names: BTreeSet<&Name> = self.accounts.keys().map(|(node, _)| node).collect();
-        names.into_iter().cloned().collect()
+        self.roster.nodes().cloned().collect()
     }
 
     /// The events from one moment to another, both included.
@@ -265,17 +306,6 @@ impl History {
         let end = self.events.partition_point(|event| event.at <= until);
         self.events.get(start..end).unwrap_or_default()
     }
-
-    /// What a start of a node tells, if anything.
-    pub(super) fn account(&self, node: &Name, incarnation: u64) -> Option<Account> {
-        self.accounts.get(&(node.clone(), incarnation)).copied()
-    }
-
-    /// When a node started again after a moment.
-    pub(super) fn restart(&self, node: &Name, after: Moment) -> Option<Moment> {
-        let starts = self.starts.get(node)?;
-        starts.get(starts.partition_point(|start| *start < after)).copied()
-    }
 }
 
 fn order(event: &Event) -> (Moment, &Name, u64, Option<u64>) {
@@ -283,65 +313,73 @@ fn order(event: &Event) -> (Moment, &Name, u64, Option<u64>) {
     (event.at, &who.node, who.incarnation, event.record.sequence)
 }
 
-/// Where a start of a node has a journal, spans tell little that is not in it.
-fn without_doubles(mut records: Vec<Record>) -> Vec<Record> {
-    const NEAR: u64 = 1_000_000_000;
-    let mut journals: BTreeMap<(Name, u64), (u64, u64)> = BTreeMap::new();
-    let key = |record: &Record| (record.who.node.clone(), record.who.incarnation);
-    for record in records.iter().filter(|record| record.local.is_some()) {
-        let wall = record.wall.unwrap_or_default();
-        let (first, last) = journals.entry(key(record)).or_insert((wall, wall));
-        (*first, *last) = (wall.min(*first), wall.max(*last));
-    }
-    if journals.is_empty() {
-        return records;
-    }
-    let only_in_spans = |fact: &Fact| {
-        matches!(
-            fact,
-            Fact::HeartbeatGap { .. } | Fact::CollectiveState { .. } | Fact::Leaderless { .. }
-        )
+/// Orders the records of one moment that have no sequence: a request precedes its answer, and that
+/// the end of the round.
+fn read(event: &Event) -> (u8, u64, Option<(u128, u64)>) {
+    let stage = match event.record.fact {
+        Fact::ElectionStarted { .. } => 0,
+        Fact::RoundStarted { .. } => 1,
+        Fact::VoteRequested { .. } => 2,
+        Fact::RoundEnded { .. } => 4,
+        Fact::Established { .. } => 5,
+        Fact::ElectionEnded { .. } => 6,
+        _ => 3,
     };
-    records.retain(|record| {
-        let wall = record.wall.unwrap_or_default();
-        let told = journals.get(&key(record)).is_some_and(|(first, last)| {
-            (first.saturating_sub(NEAR)..=last.saturating_add(NEAR)).contains(&wall)
-        });
-        record.local.is_some() || !told || only_in_spans(&record.fact)
-    });
-    records
+    (stage, event.record.source.line, event.record.source.span)
 }
 
-fn corrected(mut records: Vec<Record>, clocks: &Clocks) -> Vec<Event> {
-    records.sort_by_key(|record| record.wall);
+/// Where a process has a journal, its spans add little.
+fn remove_doubles(events: &mut Vec<Event>) {
+    const NEAR: Duration = Duration::from_secs(1);
+    let mut journals: BTreeMap<(Name, u64), (Moment, Moment)> = BTreeMap::new();
+    let key = |event: &Event| (event.node().clone(), event.record.who.incarnation);
+    for event in events.iter().filter(|event| event.record.local.is_some()) {
+        let (first, last) = journals.entry(key(event)).or_insert((event.at, event.at));
+        (*first, *last) = (event.at.min(*first), event.at.max(*last));
+    }
+    events.retain(|event| {
+        let is_in_journal = |(first, last): &(Moment, Moment)| {
+            first.before(NEAR) <= event.at && event.at <= last.after(NEAR)
+        };
+        event.record.local.is_some()
+            || !journals.get(&key(event)).is_some_and(is_in_journal)
+            || matches!(
+                event.record.fact,
+                Fact::HeartbeatGap { .. } | Fact::CollectiveState { .. } | Fact::Leaderless { .. }
+            )
+    });
+}
+
+fn correct(events: &mut [Event], clocks: &Clocks) {
+    events.sort_unstable_by_key(|event| event.at);
     let mut offsets: Option<(Moment, Offsets)> = None;
-    let event = |record: Record| {
-        let wall = Moment(record.wall.unwrap_or_default());
+    for event in events {
+        let wall = event.at;
         let known = offsets.take().filter(|(at, _)| wall.since(*at) < CLOCKS_EVERY);
         let (_, offsets) = offsets.insert(known.unwrap_or_else(|| (wall, clocks.at(wall.0))));
-        Event { at: Moment(offsets.correct(&record.who.node, wall.0)), record }
-    };
-    records.into_iter().map(event).collect()
+        event.at = Moment(offsets.correct(&event.record.who.node, wall.0));
+    }
 }
 
-/// Within a start of a node the sequence is the order, also where its clock was set back.
+/// Within a process the sequence is the order, also where its clock was set back.
 fn keep_sequences(events: &mut [Event]) {
-    let key = |event: &Event| {
-        let who = &event.record.who;
-        (who.node.clone(), who.incarnation, event.record.sequence)
-    };
-    let mut numbered: Vec<usize> = (0..events.len()).collect();
-    numbered.retain(|at| events.get(*at).is_some_and(|event| event.record.sequence.is_some()));
-    numbered.sort_by_cached_key(|at| events.get(*at).map(key));
-    let mut last: Option<(Name, u64, Moment)> = None;
-    for event in numbered {
-        let Some(event) = events.get_mut(event) else { continue };
-        let who = &event.record.who;
-        if let Some((node, incarnation, at)) = &last
-            && (node, *incarnation) == (&who.node, who.incarnation)
-        {
-            event.at = event.at.max(*at);
+    // Older spans do not tell two processes with one incarnation apart, except by their starts.
+    let mut lives: BTreeMap<_, (Moment, Vec<(u64, usize)>)> = BTreeMap::new();
+    let mut starts = BTreeMap::new();
+    for (place, event) in events.iter().enumerate() {
+        let (who, Some(sequence)) = (&event.record.who, event.record.sequence) else { continue };
+        let key = (&who.node, who.incarnation, who.start);
+        if who.start.is_none() && matches!(event.record.fact, Fact::Started { .. }) {
+            starts.insert(key, event.at);
         }
-        last = Some((who.node.clone(), who.incarnation, event.at));
+        lives.entry((key, starts.get(&key).copied())).or_default().1.push((sequence, place));
+    }
+    let lives: Vec<_> = lives.into_values().collect();
+    for (mut latest, mut places) in lives {
+        places.sort_unstable();
+        for (_, place) in places {
+            latest = latest.max(events[place].at);
+            events[place].at = latest;
+        }
     }
 }

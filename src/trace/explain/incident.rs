@@ -5,12 +5,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::eras::Era;
-use super::history::{Event, History};
+use super::history::History;
 use super::moment::Moment;
-use super::{Fact, Name};
-
-/// Incidents that follow each other faster belong together, if they are alike.
-const CHAIN_GAP: Duration = Duration::from_secs(60);
+use super::{Fact, Name, Role};
 
 /// What matters more is preferred to what came later by less than this.
 const RECENT: Duration = Duration::from_secs(600);
@@ -20,7 +17,7 @@ const RECENT: Duration = Duration::from_secs(600);
 pub struct Incident {
     /// What.
     pub kind: IncidentKind,
-    /// When the flow of heartbeats broke, or when it began.
+    /// When it began: of a change of leader, the last evidence that the former one led.
     pub from: Moment,
     /// When it was over; `None` if it was not when the trace ends.
     pub until: Option<Moment>,
@@ -44,186 +41,226 @@ pub enum IncidentKind {
 
 impl Incident {
     /// How much it matters: an ordinary start least, and what was ordered little.
-    fn weight(&self, eras: &[Era]) -> u8 {
+    fn weight(&self, history: &History) -> u8 {
+        let era = |at: &usize| &history.eras()[*at];
         match &self.kind {
+            IncidentKind::Change { after: None, .. } if !history.is_stopped() => 4,
             IncidentKind::Change { before: None, .. } => 0,
-            IncidentKind::Member(_) => 1,
-            IncidentKind::Change { before: Some(before), after: Some(_) }
-                if eras.get(*before).is_some_and(Era::is_given_up) =>
-            {
-                1
-            }
-            IncidentKind::Change { .. } | IncidentKind::Apart(_) => 2,
+            IncidentKind::Change { before: Some(before), .. } if era(before).is_given_up() => 1,
+            IncidentKind::Change { .. } | IncidentKind::Apart(_) => 3,
+            IncidentKind::Member(node) => match history.roster.life(node, self.from) {
+                _ if self.until.is_none() && !history.is_stopped() => 3,
+                (Some(life), next) if life.is_stopped && life.last <= self.end() => {
+                    1 + u8::from(next.is_some_and(|next| next.has_lost_disk))
+                }
+                _ => 2,
+            },
         }
     }
 
-    /// Whether a moment belongs to it.
-    fn contains(&self, at: Moment) -> bool {
-        self.from <= at && self.until.is_none_or(|until| at <= until)
-    }
-
-    fn end(&self) -> Moment {
+    pub(super) fn end(&self) -> Moment {
         self.until.unwrap_or(Moment(u64::MAX))
     }
 }
 
 /// All incidents, in order.
 #[must_use]
-pub fn incidents(history: &History, eras: &[Era]) -> Vec<Incident> {
-    let mut found = changes(history, eras);
-    let others = troubles(history, eras);
-    // What goes on while the leader changes is a part of that.
-    let within = |trouble: &Incident| {
-        found.iter().any(|change| trouble.from <= change.end() && trouble.end() >= change.from)
+pub fn incidents(history: &History, _eras: &[Era]) -> Vec<Incident> {
+    history.incidents().to_vec()
+}
+
+/// Which incident to explain when nobody says which: an outage that is not over, or else the newest
+/// that matters.
+pub(super) fn newest(history: &History) -> Option<usize> {
+    let newest = history.incidents().last()?.from;
+    let all = history.incidents().iter().enumerate();
+    let is_outage =
+        |incident: &Incident| matches!(incident.kind, IncidentKind::Change { after: None, .. });
+    let recent =
+        all.filter(|(_, incident)| newest.since(incident.from) <= RECENT || is_outage(incident));
+    recent.max_by_key(|(at, incident)| (incident.weight(history), *at)).map(|(at, _)| at)
+}
+
+/// The incident at a moment, or the nearest to it, and how far away that is.
+pub(super) fn nearest(history: &History, at: Moment) -> Option<(usize, Duration)> {
+    let distance = |incident: &Incident| incident.from.since(at).max(at.since(incident.end()));
+    let incidents = history.incidents();
+    let next = incidents.partition_point(|incident| incident.from <= at);
+    let near = incidents.iter().enumerate().take(next + 1).skip(next.saturating_sub(64));
+    // A member that is down for good does not hide what happens meanwhile.
+    let rank = |(place, incident): &(usize, &Incident)| {
+        let is_change = matches!(incident.kind, IncidentKind::Change { .. });
+        (distance(incident), !is_change, std::cmp::Reverse(*place))
     };
-    let apart: Vec<Incident> = others.into_iter().filter(|trouble| !within(trouble)).collect();
-    found.extend(apart);
+    near.min_by_key(rank).map(|(place, incident)| (place, distance(incident)))
+}
+
+/// The incidents, and the voters that are absent at the end.
+pub(super) fn find(history: &History) -> (Vec<Incident>, Vec<(Name, Moment)>) {
+    let mut found = changes(history);
+    let troubles = Troubles::of(history);
+    let member = |trouble: &Incident| match (&trouble.kind, trouble.until) {
+        (IncidentKind::Apart(node) | IncidentKind::Member(node), None) => {
+            Some((node.clone(), trouble.from))
+        }
+        _ => None,
+    };
+    let absent = troubles.iter().filter_map(member).collect();
+    // What begins with a change of leader is a part of that change.
+    let lead = history.roster.interval().unwrap_or_default();
+    let is_separate = |trouble: &Incident| {
+        let timeout = history.roster.timeout(trouble.from);
+        let change = found.partition_point(|change| change.end().after(timeout) < trouble.from);
+        found.get(change).is_none_or(|change| {
+            trouble.from.after(lead + 2 * timeout) < change.from
+                || trouble.end().after(timeout) < change.from
+        })
+    };
+    let separate: Vec<Incident> = troubles.into_iter().filter(is_separate).collect();
+    found.extend(separate);
     found.sort_by_key(|incident| incident.from);
-    found
-}
-
-/// Which of them to explain when nobody says which: the newest that matters.
-pub(super) fn newest(incidents: &[Incident], eras: &[Era]) -> Option<usize> {
-    let newest = incidents.last()?.from;
-    let weight = |at: usize, incident: &Incident| {
-        let is_member = matches!(incident.kind, IncidentKind::Member(_));
-        let repeated = is_member && chain(incidents, at).len() >= 3;
-        incident.weight(eras).max(2 * u8::from(repeated))
-    };
-    let recent = incidents.iter().enumerate().rev();
-    let recent = recent.take_while(|(_, incident)| newest.since(incident.from) <= RECENT);
-    recent.max_by_key(|(at, incident)| (weight(*at, incident), *at)).map(|(at, _)| at)
-}
-
-/// The one at a moment, or the nearest to it.
-pub(super) fn nearest(incidents: &[Incident], eras: &[Era], at: Moment) -> Option<usize> {
-    let distance = |incident: &Incident| match incident.contains(at) {
-        true => Duration::ZERO,
-        false => incident.from.since(at).max(at.since(incident.end())),
-    };
-    let weighed = incidents.iter().enumerate();
-    weighed
-        .min_by_key(|(_, incident)| (distance(incident), 2 - incident.weight(eras)))
-        .map(|(at, _)| at)
-}
-
-/// The incidents of one kind around one of them, each soon after the one before.
-pub(super) fn chain(incidents: &[Incident], at: usize) -> Vec<usize> {
-    let Some(one) = incidents.get(at) else { return Vec::new() };
-    let alike = |other: &Incident| match (&one.kind, &other.kind) {
-        (IncidentKind::Change { .. }, IncidentKind::Change { before, .. }) => before.is_some(),
-        (IncidentKind::Apart(one), IncidentKind::Apart(other))
-        | (IncidentKind::Member(one), IncidentKind::Member(other)) => one == other,
-        _ => false,
-    };
-    let same: Vec<(usize, &Incident)> =
-        incidents.iter().enumerate().filter(|(_, other)| alike(other)).collect();
-    let Some(middle) = same.iter().position(|(position, _)| *position == at) else {
-        return vec![at];
-    };
-    let follows = |pair: &[(usize, &Incident)]| match pair {
-        [(_, earlier), (_, later)] => later.from.since(earlier.end()) <= CHAIN_GAP,
-        _ => false,
-    };
-    let breaks = |pair: (usize, &[(usize, &Incident)])| (!follows(pair.1)).then_some(pair.0);
-    let pairs = || same.windows(2).enumerate();
-    let first = pairs().take(middle).filter_map(breaks).next_back().map_or(0, |at| at + 1);
-    let last = pairs().skip(middle).find_map(breaks).unwrap_or(same.len() - 1);
-    same.get(first..=last).unwrap_or_default().iter().map(|(position, _)| *position).collect()
+    (found, absent)
 }
 
 /// From each leader to the next. Leaders that were never established count for nothing.
-fn changes(history: &History, eras: &[Era]) -> Vec<Incident> {
-    let led: Vec<(usize, &Era)> =
-        eras.iter().enumerate().filter(|(_, era)| era.is_established()).collect();
-    let mut found = Vec::new();
-    let mut before: Option<(usize, &Era)> = None;
-    for (at, era) in &led {
-        let until = Some(era.established.unwrap_or(era.since));
-        let from = match before {
-            Some((_, before)) => lost_at(before).unwrap_or(era.since),
-            None => began(history, era),
-        };
-        let kind = IncidentKind::Change { before: before.map(|(at, _)| at), after: Some(*at) };
-        found.push(Incident { kind, from: from.min(era.since), until });
-        before = Some((*at, era));
-    }
-    // A trace that ends in the middle of a hand-over tells of no outage.
-    let end = history.span().1;
-    let is_cut_off =
-        |era: &Era, from: Moment| era.is_given_up() && end.since(from) < Duration::from_secs(1);
-    let ended = before.and_then(|(at, era)| {
-        let from = lost_at(era)?;
-        (!is_cut_off(era, from)).then_some((Some(at), from))
-    });
-    let never = || {
-        let campaigns = |event: &&Event| matches!(event.record.fact, Fact::ElectionStarted { .. });
-        Some((None, history.events.iter().find(campaigns)?.at))
+fn changes(history: &History) -> Vec<Incident> {
+    let is_leaderless = |fact: &Fact| match fact {
+        Fact::Alive(sign) => sign.leader.is_none(),
+        _ => matches!(
+            fact,
+            Fact::Started { .. } | Fact::ElectionStarted { .. } | Fact::Elected { .. }
+        ),
     };
-    let open = if led.is_empty() { never() } else { ended };
-    found.extend(open.map(|(before, from)| Incident {
-        kind: IncidentKind::Change { before, after: None },
-        from,
-        until: None,
-    }));
+    let first = history.events.iter().find(|event| is_leaderless(&event.record.fact));
+    let (mut found, mut before, mut from) = (Vec::new(), None, first.map(|event| event.at));
+    for (at, era) in history.eras().iter().enumerate().filter(|(_, era)| era.is_established()) {
+        let kind = IncidentKind::Change { before, after: Some(at) };
+        let until = Some(era.established.unwrap_or(era.since));
+        // A slice of the evidence may begin under a leader.
+        let began = from.filter(|from| before.is_some() || *from <= era.since);
+        found.extend(began.map(|from| Incident { kind, from: from.min(era.since), until }));
+        (before, from) = (Some(at), era.until.map(|_| era.led_until()));
+    }
+    let kind = IncidentKind::Change { before, after: None };
+    found.extend(from.map(|from| Incident { kind, from, until: None }));
     found
 }
 
-/// The last that anybody had of a leader.
-fn lost_at(era: &Era) -> Option<Moment> {
-    let until = era.until?;
-    Some(era.last_contact.map_or(until, |contact| contact.min(until)).max(era.since))
+/// The times in which single members were down, stalled, out of contact, or had a faulty disk.
+struct Troubles<'h> {
+    history: &'h History,
+    found: Vec<Incident>,
+    /// The place of the newest one of each member, and of each member's disk.
+    newest: BTreeMap<(&'h Name, bool), usize>,
 }
 
-/// When the members started whose first leader it is, or when the first stood for it.
-fn began(history: &History, era: &Era) -> Moment {
-    let begins = |event: &&Event| {
-        matches!(event.record.fact, Fact::Started { .. } | Fact::ElectionStarted { .. })
-    };
-    let first = history.events.iter().take_while(|event| event.at <= era.since).find(begins);
-    first.map_or(era.since, |event| event.at)
-}
+impl<'h> Troubles<'h> {
+    fn of(history: &'h History) -> Vec<Incident> {
+        let mut troubles = Troubles { history, found: Vec::new(), newest: BTreeMap::new() };
+        for event in &history.events {
+            troubles.take_own(event.node(), event.at, &event.record.fact);
+            troubles.take_leaders(event.node(), event.at, &event.record.fact);
+        }
+        let voters = history.roster.voters(history.span().1);
+        for ((node, _), place) in troubles.newest {
+            let trouble = &mut troubles.found[place];
+            trouble.until = trouble.until.or((!voters.contains(node)).then_some(trouble.from));
+        }
+        troubles.found
+    }
 
-/// What happened to single members.
-fn troubles(history: &History, eras: &[Era]) -> Vec<Incident> {
-    let mut found = Vec::new();
-    let mut apart: BTreeMap<&Name, (&Name, u64, Moment)> = BTreeMap::new();
-    let mut known: BTreeMap<&Name, u64> = BTreeMap::new();
-    for event in &history.events {
-        let (me, at) = (event.node(), event.at);
-        match &event.record.fact {
-            Fact::LeaderLost { leader, term, contact_age, cause }
+    fn take_own(&mut self, me: &'h Name, at: Moment, fact: &'h Fact) {
+        let roster = &self.history.roster;
+        match fact {
+            Fact::LeaderLost { leader, contact_age, cause, term }
                 if leader != me && (*cause == "timeout" || *cause == "connection_lost") =>
             {
-                apart.insert(me, (leader, *term, at.before(*contact_age)));
+                let eras = self.history.eras();
+                let era = eras.get(eras.partition_point(|era| era.term < *term));
+                match era.filter(|era| era.end.is_none()).and_then(|era| era.until) {
+                    Some(until) if until <= at => self.open((leader, false), until, false),
+                    _ => self.open((me, false), at.before(*contact_age), true),
+                }
             }
-            Fact::LeaderKnown { leader } => {
-                let same = apart.remove(me).filter(|(lost, term, _)| {
-                    *lost == leader && event.record.term.is_none_or(|now| now == *term)
-                });
-                found.extend(same.map(|(_, _, from)| Incident {
-                    kind: IncidentKind::Apart(me.clone()),
-                    from,
-                    until: Some(at),
-                }));
-            }
-            Fact::Paused { lag } => {
-                let kind = IncidentKind::Member(me.clone());
-                found.push(Incident { kind, from: at.before(*lag), until: Some(at) });
-            }
+            Fact::LeaderKnown { .. } | Fact::Elected { .. } => self.close((me, false), at),
+            Fact::Stopped { .. } => self.open((me, false), at, false),
             Fact::Started { .. } => {
-                let former = known.insert(me, event.record.who.incarnation);
-                let kind = IncidentKind::Member(me.clone());
-                let again =
-                    former.is_some().then_some(Incident { kind, from: at, until: Some(at) });
-                found.extend(again);
+                let Some(former) = roster.life(me, at.before(Duration::from_nanos(1))).0 else {
+                    return;
+                };
+                // Without signs of life, its last record may be long before its end.
+                self.open((me, false), former.interval.map_or(at, |_| former.last), false);
+            }
+            Fact::Paused { lag } if !self.is_open((me, false)) => {
+                self.open((me, false), at.before(*lag), false);
+                self.close((me, false), at);
+            }
+            Fact::PersistStalled { outstanding } => {
+                self.open((me, true), at.before(*outstanding), false)
+            }
+            Fact::PersistEnded { error: Some(_), .. } => self.open((me, true), at, false),
+            Fact::PersistEnded { .. } => self.close((me, true), at),
+            _ => {}
+        }
+    }
+
+    /// What a leader records of its followers.
+    fn take_leaders(&mut self, me: &Name, at: Moment, fact: &'h Fact) {
+        let eras = self.history.eras();
+        let leads = || {
+            let era = eras[..eras.partition_point(|era| era.since <= at)].last();
+            era.filter(|era| era.leader == *me && at <= era.led_until())
+        };
+        match fact {
+            Fact::PeerLost { peer, silent_for, .. } => {
+                let Some(era) = leads() else { return };
+                let from = silent_for.map_or(era.since, |silent| at.before(silent).max(era.since));
+                self.open((peer, false), from, false);
+            }
+            Fact::PeerRegained { peer } if leads().is_some() => self.close((peer, false), at),
+            Fact::Alive(sign) if sign.role == Role::Leader && leads().is_some() => {
+                for peer in &sign.peers {
+                    // A peer that has just ended counts as in contact for a moment.
+                    let is_running = || {
+                        let life = self.history.roster.life(&peer.node, at).0;
+                        life.is_none_or(|life| !life.is_stopped || at <= life.last)
+                    };
+                    match peer.in_contact {
+                        Some(false) => self.open((&peer.node, false), at, false),
+                        Some(true) if is_running() => self.close((&peer.node, false), at),
+                        _ => {}
+                    }
+                }
             }
             _ => {}
         }
     }
-    let leads_on = |term: u64| eras.iter().any(|era| era.term == term && era.until.is_none());
-    found.extend(apart.into_iter().filter(|(_, (_, term, _))| leads_on(*term)).map(
-        |(me, (_, _, from))| Incident { kind: IncidentKind::Apart(me.clone()), from, until: None },
-    ));
-    found
+
+    fn is_open(&self, key: (&'h Name, bool)) -> bool {
+        self.newest.get(&key).is_some_and(|place| self.found[*place].until.is_none())
+    }
+
+    fn open(&mut self, key: (&'h Name, bool), from: Moment, is_apart: bool) {
+        if !self.history.roster.voters(from).contains(key.0) {
+            return;
+        }
+        // Both sides record one trouble.
+        let last = self.newest.get(&key).map(|place| &mut self.found[*place]);
+        if let Some(last) =
+            last.filter(|last| last.until.is_none() || from < last.end() && is_apart)
+        {
+            last.until = None;
+            return;
+        }
+        let from = self.newest.get(&key).map_or(from, |last| from.max(self.found[*last].end()));
+        let kind = if is_apart { IncidentKind::Apart } else { IncidentKind::Member };
+        self.newest.insert(key, self.found.len());
+        self.found.push(Incident { kind: kind(key.0.clone()), from, until: None });
+    }
+
+    fn close(&mut self, key: (&'h Name, bool), at: Moment) {
+        if let Some(place) = self.newest.get(&key) {
+            self.found[*place].until.get_or_insert(at);
+        }
+    }
 }

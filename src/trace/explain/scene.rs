@@ -1,114 +1,128 @@
-//! What is known of the members and the links between them around an incident.
+//! The evidence around one incident.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::eras::Era;
 use super::history::{Event, History};
+use super::incident::{Incident, IncidentKind};
 use super::moment::Moment;
+use super::roster::Roster;
 use super::{Fact, Name};
 
 /// How long after an incident its traces may come in.
 const MARGIN: Duration = Duration::from_millis(100);
-/// The smallest election timeout, where nobody tells one.
-const TIMEOUT_MIN: Duration = Duration::from_millis(150);
+/// The cause of a member's trouble shows within this time.
+const TROUBLE_MAX: Duration = Duration::from_secs(30);
 
-/// A part of a history.
-#[derive(Debug, Clone, Copy)]
+pub(super) const REFUSED: &str = "connection_refused";
+
+#[derive(Debug)]
 pub(super) struct Scene<'h> {
     pub(super) history: &'h History,
-    pub(super) eras: &'h [Era],
+    pub(super) roster: &'h Roster,
+    pub(super) incident: &'h Incident,
+    /// The leaderships before and after, if it is a change of leader.
+    pub(super) before: Option<&'h Era>,
+    pub(super) after: Option<&'h Era>,
+    /// When the fault began: a leader steps down some time after that.
     pub(super) from: Moment,
     pub(super) until: Moment,
     pub(super) events: &'h [Event],
     /// The smallest election timeout of the members.
     pub(super) timeout: Duration,
+    /// In order. A new leader takes a while to find out whom it lacks, so these go on for longer.
+    pub(super) misses: Vec<Miss<'h>>,
+}
+
+/// A member did not reach another, or did not hear it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Miss<'h> {
+    pub(super) by: &'h Name,
+    pub(super) peer: &'h Name,
+    pub(super) at: Moment,
+    pub(super) cause: &'h str,
+}
+
+impl Fact {
+    /// Calls `each` with every peer that this shows to be out of reach, and why.
+    pub(super) fn misses<'f>(&'f self, mut each: impl FnMut(&'f Name, &'f str)) {
+        match self {
+            Fact::CallFailed { to, error, .. } if *error != "unanswered" => each(to, error),
+            Fact::PeerLost { peer, cause, .. } => each(peer, cause),
+            Fact::LeaderLost { leader, cause, .. } if *cause == "connection_lost" => {
+                each(leader, REFUSED)
+            }
+            Fact::LeaderLost { leader, cause, .. } if *cause == "timeout" => {
+                each(leader, "unheard")
+            }
+            Fact::LeadershipEnded { cause, missing, .. }
+                if *cause == "lease_lapsed" || *cause == "quorum_lost" =>
+            {
+                missing.iter().for_each(|peer| each(peer, "silent"));
+            }
+            Fact::Alive(sign) => {
+                for peer in sign.peers.iter().filter(|peer| peer.in_contact == Some(false)) {
+                    each(&peer.node, peer.cause.as_deref().unwrap_or("silent"));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether it shows that nothing listens at the address of a member.
+    pub(super) fn finds_gone(&self, node: &Name) -> bool {
+        let mut is_gone = false;
+        self.misses(|peer, cause| is_gone |= peer == node && cause == REFUSED);
+        is_gone
+    }
 }
 
 impl<'h> Scene<'h> {
-    pub(super) fn new(
-        history: &'h History,
-        eras: &'h [Era],
-        from: Moment,
-        until: Option<Moment>,
-    ) -> Scene<'h> {
-        let until = until.unwrap_or_else(|| history.span().1);
-        let drawn = |event: &Event| match &event.record.fact {
-            Fact::ElectionStarted { timeout, .. } => timeout.map(|timeout| timeout.min),
-            _ => None,
+    pub(super) fn new(history: &'h History, incident: &'h Incident) -> Scene<'h> {
+        let (roster, end) = (&history.roster, history.span().1);
+        let timeout = roster.timeout(incident.from);
+        let era = |at: Option<usize>| at.map(|at| &history.eras()[at]);
+        let (before, after, until) = match incident.kind {
+            IncidentKind::Change { before, after } => (era(before), era(after), incident.end()),
+            _ => (None, None, incident.end().min(incident.from.after(TROUBLE_MAX))),
         };
-        let timeout = history.events.iter().find_map(drawn).unwrap_or(TIMEOUT_MIN);
+        let began = before.and_then(|era| {
+            era.last_contact.into_iter().chain(era.revoked.as_ref().map(|r| r.0)).min()
+        });
+        let earliest = incident.from.before(2 * timeout);
+        let (from, until) =
+            (began.map_or(incident.from, |at| at.clamp(earliest, incident.from)), until.min(end));
+        let mut misses = Vec::new();
+        for event in history.during(from, until.after(2 * timeout)) {
+            let (by, at) = (event.node(), event.at);
+            event.record.fact.misses(|peer, cause| misses.push(Miss { by, peer, at, cause }));
+        }
+        // A process that wakes from a stall finds that nobody answered it.
+        misses.retain(|miss| {
+            let stalls = roster.stalls(miss.by, miss.at.before(timeout), miss.at);
+            miss.cause == REFUSED || !stalls.iter().any(|stall| stall.is_exact)
+        });
         let events = history.during(from, until.after(MARGIN));
-        Scene { history, eras, from, until, events, timeout }
+        Scene { history, roster, incident, before, after, from, until, events, timeout, misses }
     }
 
-    /// The same part, which ends earlier.
-    pub(super) fn until(&self, until: Moment) -> Scene<'h> {
-        Scene { until, events: self.history.during(self.from, until), ..*self }
+    pub(super) fn is_change(&self) -> bool {
+        matches!(self.incident.kind, IncidentKind::Change { .. })
     }
 
-    /// Whose process refused connections, as others tell.
-    pub(super) fn refusing(&self) -> BTreeSet<&'h Name> {
-        let refused = |event: &'h Event| match &event.record.fact {
-            Fact::CallFailed { to, error, .. } if *error == "connection_refused" => Some(to),
-            Fact::LeaderLost { leader, cause, .. } if *cause == "connection_lost" => Some(leader),
-            _ => None,
-        };
-        self.events.iter().filter_map(refused).collect()
+    pub(super) fn voters(&self) -> &'h BTreeSet<Name> {
+        self.roster.voters(self.from)
     }
 
-    /// Whether the start of a node that ran at a moment went on after it.
-    pub(super) fn lives_on(&self, node: &Name, after: Moment) -> bool {
-        let restart = self.history.restart(node, after).unwrap_or(Moment(u64::MAX));
-        self.history
-            .during(after, Moment(u64::MAX))
-            .iter()
-            .take_while(|event| event.at < restart)
-            .any(|event| event.node() == node)
+    /// The failed attempts to reach a member.
+    pub(super) fn misses_of(&self, peer: &Name) -> impl Iterator<Item = &Miss<'h>> {
+        self.misses.iter().filter(move |miss| miss.peer == peer)
     }
 
-    /// Whether a node tells that it left in order before it started again.
-    pub(super) fn left_in_order(&self, node: &Name, before: Moment) -> bool {
-        let earlier = self.history.during(Moment(0), before).iter().rev();
-        let mut own = earlier.filter(|event| event.node() == node && event.at < before);
-        own.next().is_some_and(|event| {
-            let is_stop = |fact: &Fact| {
-                matches!(fact, Fact::Stopped { .. })
-                    || matches!(fact, Fact::RoleChanged { to: super::Role::Stopped, .. })
-            };
-            is_stop(&event.record.fact)
-        })
-    }
-
-    /// When nodes stood still within a minute of here, and for how long.
-    pub(super) fn pauses(&self) -> Vec<(&'h Name, Moment, Duration)> {
-        let around = Duration::from_secs(60);
-        let events = self.history.during(self.from.before(around), self.until.after(around));
-        let pause = |event: &'h Event| match &event.record.fact {
-            Fact::Paused { lag } => Some((event.node(), event.at, *lag)),
-            _ => None,
-        };
-        events.iter().filter_map(pause).collect()
-    }
-
-    /// Whether a request or an answer of one member reached another.
-    pub(super) fn heard(&self, who: &Name, of: &Name) -> bool {
-        self.events.iter().filter(|event| event.node() == who).any(|event| {
-            match &event.record.fact {
-                Fact::VoteCast { candidate: other, .. }
-                | Fact::VoteCounted { voter: other, .. }
-                | Fact::Acknowledged { leader: other, .. }
-                | Fact::AcknowledgementReceived { follower: other, .. }
-                | Fact::LeaderKnown { leader: other } => other == of,
-                _ => false,
-            }
-        })
-    }
-
-    /// Who asked a member for its vote.
-    pub(super) fn asked(&self, whom: &Name) -> BTreeSet<&'h Name> {
-        let asks = |event: &&'h Event| matches!(&event.record.fact, Fact::VoteRequested { voter, .. } if voter == whom);
-        self.events.iter().filter(asks).map(Event::node).collect()
+    /// Whether this member led, and ended without recording it.
+    pub(super) fn is_lost_leader(&self, node: &Name) -> bool {
+        self.before.is_some_and(|era| era.leader == *node && era.end.is_none())
     }
 
     /// The shortest time that a message took from one member to another, if at least two links tell
@@ -133,6 +147,11 @@ impl<'h> Scene<'h> {
                     let first = sent.get_mut(&(candidate, me, *ballot, *term));
                     if let Some(sent) = first.and_then(Option::take) {
                         add(candidate, me, arrived.since(sent));
+                    }
+                }
+                Fact::Alive(sign) => {
+                    for peer in &sign.peers {
+                        peer.round_trip.into_iter().for_each(|both| add(me, &peer.node, both / 2));
                     }
                 }
                 Fact::VoteCounted { voter, request: request @ Some(_), peer_took, .. } => {
@@ -182,13 +201,5 @@ impl<'h> Scene<'h> {
         }
         failures.retain(|outcome, _| !HARMLESS.contains(outcome));
         failures
-    }
-
-    /// How many vote, and how many votes are needed.
-    pub(super) fn quorum(&self) -> Option<(u64, u64)> {
-        self.events.iter().rev().find_map(|event| match &event.record.fact {
-            Fact::RoundStarted { voters, quorum, .. } => Some((*voters, *quorum)),
-            _ => None,
-        })
     }
 }

@@ -1,15 +1,15 @@
-//! Service level objectives: read from a small TOML file, and judged by the figures of a trace.
-//!
-//! Two kinds of lines are all that is needed, so that no parser for the rest of TOML comes with them.
+//! Service level objectives: read from a TOML file, and judged by the figures of a trace.
 
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use toml::de::{DeTable, DeValue};
 
 use super::moment::{duration, spoken};
 use super::spread::Spread;
 use super::stats::Stats;
 use crate::trace::agents::TaskStats;
+use crate::trace::printable;
 
 /// An objective.
 #[derive(Debug, Clone)]
@@ -23,8 +23,6 @@ pub struct Objective {
 
 #[derive(Debug, Clone)]
 enum Measure {
-    /// Nothing was said yet.
-    Missing,
     /// Each of these takes so long at most.
     Each(fn(&Stats) -> &Spread, Duration),
     /// So much of the time.
@@ -44,13 +42,31 @@ enum Measure {
 pub struct Judged {
     /// The name of the objective.
     pub name: String,
-    /// Whether it was met.
+    /// Whether the evidence shows that it was met. [`Judged::verdict`] says why not.
     pub is_met: bool,
     /// What was seen, and what was asked.
     pub told: String,
     /// The share of the error budget that is used; more than 1 if it was missed.
     pub budget_used: f64,
 }
+
+/// What the evidence shows of an objective.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ObjectiveVerdict {
+    /// It was met.
+    Pass,
+    /// It was missed.
+    Fail,
+    /// There was nothing to measure, such as no failover.
+    NoData,
+    /// It depends on unobserved time, or on an outage that is not over.
+    Undecided,
+}
+
+const KEYS: &str = "leaderless, time_to_election, time_to_leadership, heartbeat_gap, availability or share; \
+                    of tasks outcome, task_duration, time_to_resume, overhead, tokens or cost";
+const UNDECIDED: &str = "undecided: ";
 
 impl Objective {
     /// Reads a file such as this:
@@ -73,52 +89,111 @@ impl Objective {
     /// share = 0.95              # task_duration = "2s", time_to_resume = "500ms"
     /// ```
     ///
+    /// A table with several measures gives one objective for each.
+    ///
     /// # Errors
     /// The line, and what could have stood there.
     pub fn parse(text: &str) -> Result<Vec<Objective>, String> {
-        let mut objectives: Vec<Objective> = Vec::new();
-        for (line, text) in (1..).zip(text.lines()) {
-            let text = text.split('#').next().unwrap_or_default().trim();
-            if text.is_empty() {
-                continue;
+        let text = text.trim_start_matches('\u{feff}');
+        let line = |at: usize| text.as_bytes()[..at].split(|byte| *byte == b'\n').count();
+        let wrong = |at: usize, expected: &str| {
+            let found = text.lines().nth(line(at) - 1).unwrap_or_default().trim();
+            format!("line {}: expected {expected}, found {found:?}", line(at))
+        };
+        let tables = DeTable::parse(text).map_err(|error| {
+            wrong(error.span().map_or(0, |span| span.start), &format!("TOML ({})", error.message()))
+        })?;
+        let mut objectives = Vec::new();
+        for (name, table) in tables.get_ref() {
+            let table = table
+                .get_ref()
+                .as_table()
+                .ok_or_else(|| wrong(name.span().start, "[name] first"))?;
+            let (mut measures, mut share) = (Vec::new(), 1.0);
+            for (key, value) in table {
+                let wrong = |expected| wrong(key.span().start, expected);
+                let value = match value.get_ref() {
+                    DeValue::String(text) => text.trim(),
+                    DeValue::Integer(number) if number.radix() == 10 => number.as_str(),
+                    DeValue::Float(number) => number.as_str(),
+                    _ => return Err(wrong("a text in quotes, or a number")),
+                };
+                match &**key.get_ref() {
+                    "share" => {
+                        share = fraction(value)
+                            .ok_or_else(|| wrong("a share from 0 to 1, or \"99.9%\""))?
+                    }
+                    key => measures.push((key, Measure::parse(key, value).map_err(wrong)?)),
+                }
             }
-            let wrong =
-                |expected: &str| format!("line {line}: expected {expected}, found {text:?}");
-            if let Some(name) = text.strip_prefix('[') {
-                let name = name.strip_suffix(']').ok_or_else(|| wrong("[name]"))?;
-                let (name, share) = (name.trim().trim_matches('"').to_owned(), 1.0);
-                objectives.push(Objective { name, measure: Measure::Missing, share });
-                continue;
+            let (name, count) = (printable(name.get_ref()), measures.len());
+            if count == 0 {
+                return Err(format!("[{name}] says nothing that can be measured"));
             }
-            let objective = objectives.last_mut().ok_or_else(|| wrong("[name] first"))?;
-            let pair = text.split_once('=').map(|(key, value)| (key.trim(), value.trim()));
-            let (key, value) = pair.ok_or_else(|| wrong("key = value"))?;
-            objective.set(key, value).map_err(wrong)?;
+            objectives.extend(measures.into_iter().map(|(key, measure)| {
+                let name = if count > 1 { format!("{name}.{key}") } else { name.to_string() };
+                Objective { name, measure, share }
+            }));
         }
-        match objectives.iter().find(|objective| matches!(objective.measure, Measure::Missing)) {
-            Some(empty) => Err(format!("[{}] says nothing that can be measured", empty.name)),
-            None if objectives.is_empty() => {
-                Err("there is no objective: [name] begins one".to_owned())
-            }
-            None => Ok(objectives),
+        match objectives.is_empty() {
+            true => Err("there is no objective: [name] begins one".to_owned()),
+            false => Ok(objectives),
         }
     }
 
-    fn set(&mut self, key: &str, value: &str) -> Result<(), &'static str> {
-        const KEYS: &str = "leaderless, time_to_election, time_to_leadership, heartbeat_gap, availability or share; \
-                            of tasks outcome, task_duration, time_to_resume, overhead, tokens or cost";
-        if key == "share" {
-            let share = value.parse().ok().filter(|share| (0.0..=1.0).contains(share));
-            self.share = share.ok_or("a share from 0 to 1")?;
-            return Ok(());
+    /// Whether the figures meet it. Without data it is not met, and not missed.
+    #[must_use]
+    pub fn judge(&self, stats: &Stats) -> Judged {
+        let (name, asked) =
+            (self.name.clone(), format!("the target is {} %", (self.share * 1e6).round() / 1e4));
+        let Share { least, most, is_final, told } = match self.measure.take(stats) {
+            Ok(share) => share,
+            Err(told) => {
+                return Judged {
+                    name,
+                    is_met: false,
+                    told: format!("{told}; {asked}"),
+                    budget_used: 0.0,
+                };
+            }
+        };
+        let is_met = least >= self.share && is_final;
+        if !is_met && most >= self.share {
+            return Judged {
+                name,
+                is_met,
+                told: format!("{UNDECIDED}{told}; {asked}"),
+                budget_used: 0.0,
+            };
         }
-        let quoted = value.strip_prefix('"').and_then(|value| value.strip_suffix('"'));
-        let quoted = quoted.ok_or("a text in quotes")?;
+        let budget_used =
+            if least < 1.0 { ((1.0 - least) / (1.0 - self.share)).min(f64::MAX) } else { 0.0 };
+        Judged { name, is_met, told: format!("{told}; {asked}"), budget_used }
+    }
+}
+
+/// The share of good events or good time, as far as the evidence bounds it.
+struct Share {
+    least: f64,
+    most: f64,
+    /// No outage is going on.
+    is_final: bool,
+    told: String,
+}
+
+impl Share {
+    fn exact(share: f64, told: String) -> Share {
+        Share { least: share, most: share, is_final: true, told }
+    }
+}
+
+impl Measure {
+    fn parse(key: &str, quoted: &str) -> Result<Measure, &'static str> {
         let each = |of: fn(&Stats) -> &Spread| {
             let limit = duration(quoted).ok_or("a duration such as \"2.5s\"")?;
             Ok::<_, &str>(Measure::Each(of, limit))
         };
-        self.measure = match key {
+        Ok(match key {
             "leaderless" => each(|stats| &stats.leaderless)?,
             "time_to_election" => each(|stats| &stats.time_to_election)?,
             "time_to_leadership" => each(|stats| &stats.time_to_leadership)?,
@@ -140,21 +215,16 @@ impl Objective {
                 Measure::Cost(amount, currency.to_owned())
             }
             _ => return Err(KEYS),
-        };
-        Ok(())
+        })
     }
 
-    /// Whether the figures meet it. Where nothing was measured it is met.
-    #[must_use]
-    pub fn judge(&self, stats: &Stats) -> Judged {
+    /// Fails with the reason if there is no data.
+    fn take(&self, stats: &Stats) -> Result<Share, String> {
         let tasks = &stats.tasks;
-        let (good, told) = match &self.measure {
-            Measure::Missing => unmeasured(""),
+        match self {
+            Measure::Each(of, limit) if of(stats).1.is_some() => outages(of(stats), *limit),
             Measure::Each(of, limit) => within(of(stats), *limit, &spoken(*limit)),
-            Measure::Time(of) => {
-                let good = stats.share(of(stats));
-                (good, format!("{:.3} % of the time", good * 100.0))
-            }
+            Measure::Time(of) => available(stats, of(stats)),
             Measure::Outcome(wanted) => ended(tasks, wanted),
             Measure::Overhead(limit) => {
                 within(&tasks.overhead, *limit, &format!("{:.0} % overhead", limit * 100.0))
@@ -162,40 +232,63 @@ impl Objective {
             Measure::Tokens(limit) => within(&tasks.tokens, *limit, &format!("{limit} tokens")),
             Measure::Cost(limit, currency) => match tasks.cost.get(currency.as_str()) {
                 Some(cost) => within(cost, *limit, &format!("{limit} {currency}")),
-                None => unmeasured(&format!(" in {currency}")),
+                None => Err(format!("nothing was measured in {currency}")),
             },
-        };
-        let (bad, allowed) = (1.0 - good, 1.0 - self.share);
-        let budget_used = match allowed > 0.0 {
-            true => bad / allowed,
-            false => f64::from(u8::from(bad > 0.0)) * f64::MAX,
-        };
-        let told = format!("{told}, {} % are asked", self.share * 100.0);
-        Judged { name: self.name.clone(), is_met: good >= self.share, told, budget_used }
+        }
     }
 }
 
-fn unmeasured(how: &str) -> (f64, String) {
-    (1.0, format!("nothing was measured{how}"))
+fn within<T: Copy + PartialOrd>(spread: &Spread<T>, limit: T, told: &str) -> Result<Share, String> {
+    match (spread.within(limit), spread.len()) {
+        (_, 0) => Err("nothing was measured".to_owned()),
+        (good, all) => {
+            Ok(Share::exact(good as f64 / all as f64, format!("{good} of {all} within {told}")))
+        }
+    }
 }
 
-fn within<T: Copy + PartialOrd>(spread: &Spread<T>, limit: T, told: &str) -> (f64, String) {
-    if spread.is_empty() {
-        return unmeasured("");
-    }
-    let (within, count) = (spread.within(limit), spread.len());
-    (within as f64 / count as f64, format!("{within} of {count} within {told}"))
+fn outages(spread: &Spread, limit: Duration) -> Result<Share, String> {
+    let doubt = spread
+        .1
+        .as_deref()
+        .filter(|doubt| !doubt.at_least.is_empty())
+        .ok_or("no failover was measured")?;
+    let (good, all) = (spread.within(limit), doubt.at_least.len());
+    let perhaps = doubt.at_least.iter().filter(|least| **least <= limit).count();
+    let mut told = format!("{good} of {all} within {}", spoken(limit));
+    told.extend(
+        doubt.ongoing.map(|lasted| format!(", the last not over after {}", spoken(lasted))),
+    );
+    let (least, most) = (good as f64 / all as f64, perhaps as f64 / all as f64);
+    Ok(Share { least, most, is_final: doubt.ongoing.is_none(), told })
+}
+
+fn available(stats: &Stats, good: Duration) -> Result<Share, String> {
+    let doubt = stats.leaderless.1.as_deref().filter(|doubt| !doubt.is_start_only);
+    let doubt = doubt.ok_or("the evidence ends right after the first election")?;
+    let (least, unobserved) = (stats.share(good), stats.share(doubt.unobserved));
+    let mut told = format!("{:.3} % of the time", least * 100.0);
+    told.extend(
+        (unobserved > 0.0).then(|| format!(", and {:.3} % is unobserved", unobserved * 100.0)),
+    );
+    told.extend(doubt.ongoing.map(|_| ", and an outage is not over"));
+    Ok(Share {
+        least,
+        most: stats.share(good + doubt.perhaps_led),
+        is_final: doubt.ongoing.is_none(),
+        told,
+    })
 }
 
 /// `37 of 40 tasks done, 2 cancelled, 1 stuck; of 3 more no end is told`
-fn ended(tasks: &TaskStats, wanted: &str) -> (f64, String) {
+fn ended(tasks: &TaskStats, wanted: &str) -> Result<Share, String> {
     let all = tasks.outcomes.values().sum::<u64>() + tasks.stuck;
     let rest = match tasks.untold {
         0 => String::new(),
         untold => format!("; of {untold} more no end is told"),
     };
     if all == 0 {
-        return unmeasured(&rest);
+        return Err(format!("nothing was measured{rest}"));
     }
     let good = tasks.outcomes.get(wanted).copied().unwrap_or_default();
     let mut told = format!("{good} of {all} tasks {wanted}");
@@ -204,7 +297,12 @@ fn ended(tasks: &TaskStats, wanted: &str) -> (f64, String) {
     if tasks.stuck > 0 {
         told += &format!(", {} stuck", tasks.stuck);
     }
-    (good as f64 / all as f64, told + &rest)
+    Ok(Share::exact(good as f64 / all as f64, told + &rest))
+}
+
+/// `0.99` or `99%`.
+fn fraction(text: &str) -> Option<f64> {
+    percent(text).or(text.parse().ok().filter(|share| (0.0..=1.0).contains(share)))
 }
 
 /// `80%`, as a share.
@@ -221,12 +319,27 @@ fn price(text: &str) -> Option<(f64, &str)> {
 }
 
 impl Judged {
-    /// `PASS failover: 3 of 3 within 2.50 s, 99 % are asked; error budget used: 0 %`
+    /// Whether it was met or missed, or why that cannot be said.
+    #[must_use]
+    pub fn verdict(&self) -> ObjectiveVerdict {
+        match self.is_met {
+            true => ObjectiveVerdict::Pass,
+            false if self.budget_used > 0.0 => ObjectiveVerdict::Fail,
+            false if self.told.starts_with(UNDECIDED) => ObjectiveVerdict::Undecided,
+            false => ObjectiveVerdict::NoData,
+        }
+    }
+
+    /// `PASS failover: 3 of 3 within 2.50 s; the target is 99 %; error budget used: 0 %`
     #[must_use]
     pub fn told(&self) -> String {
-        let verdict = if self.is_met { "PASS" } else { "FAIL" };
+        let verdict = match self.verdict() {
+            ObjectiveVerdict::Pass => "PASS",
+            ObjectiveVerdict::Fail => "FAIL",
+            _ => return format!("NO DATA {}: {}", self.name, self.told),
+        };
         let used = match self.budget_used {
-            used if used > 100.0 => "all of it, many times".to_owned(),
+            used if used > 100.0 => "more than 100 times".to_owned(),
             used => format!("{:.0} %", used * 100.0),
         };
         format!("{verdict} {}: {}; error budget used: {used}", self.name, self.told)
@@ -238,6 +351,11 @@ impl Judged {
         json!({
             "name": self.name,
             "met": self.is_met,
+            "verdict": match self.verdict() {
+                ObjectiveVerdict::Pass => "pass",
+                ObjectiveVerdict::Fail => "fail",
+                ObjectiveVerdict::NoData | ObjectiveVerdict::Undecided => "no_data",
+            },
             "told": self.told,
             "budget_used": self.budget_used.min(1e6),
         })

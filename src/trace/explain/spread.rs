@@ -7,17 +7,31 @@ use serde_json::{Value, json};
 
 /// Durations that were measured, or shares, or prices.
 #[derive(Debug, Clone)]
-pub struct Spread<T = Duration>(pub(super) Vec<T>);
+pub struct Spread<T = Duration>(pub(super) Vec<T>, pub(super) Option<Box<Doubt>>);
+
+/// What the evidence leaves open about the times without a leader.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Doubt {
+    /// The least that each of them lasted, also one that is not over.
+    pub(super) at_least: Vec<Duration>,
+    /// For how long the last one has lasted, if it is not over.
+    pub(super) ongoing: Option<Duration>,
+    pub(super) unobserved: Duration,
+    /// The part of the unobserved time in which somebody may have led.
+    pub(super) perhaps_led: Duration,
+    /// The evidence ends right after the first election.
+    pub(super) is_start_only: bool,
+}
 
 impl<T> Default for Spread<T> {
     fn default() -> Spread<T> {
-        Spread(Vec::new())
+        Spread(Vec::new(), None)
     }
 }
 
 impl<T: Copy + PartialOrd> FromIterator<T> for Spread<T> {
     fn from_iter<I: IntoIterator<Item = T>>(measured: I) -> Spread<T> {
-        let mut spread = Spread(measured.into_iter().collect());
+        let mut spread = Spread(measured.into_iter().collect(), None);
         spread.sort();
         spread
     }

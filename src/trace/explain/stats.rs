@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::diagnose::replaces_the_living;
-use super::eras::{Era, eras, iso};
+use super::eras::{Era, iso};
 use super::history::{Event, History};
-use super::incident::{IncidentKind, incidents};
+use super::incident::IncidentKind;
+use super::intervals::{Interval, IntervalKind};
 use super::moment::{Moment, spoken};
-use super::spread::Spread;
+use super::spread::{Doubt, Spread};
 use super::{Ballot, Fact, Name};
 use crate::trace::agents::TaskStats;
 
@@ -34,7 +34,7 @@ pub struct Stats {
     pub time_to_election: Spread,
     /// From the first request for a vote to the first acknowledgement.
     pub time_to_leadership: Spread,
-    /// From the last contact with a leader to the next one that was established.
+    /// From the last evidence of a leader to the next one that was established.
     pub leaderless: Spread,
     /// How long leaders led.
     pub tenure: Spread,
@@ -65,7 +65,7 @@ pub struct Stats {
 /// Measures a group.
 #[must_use]
 pub fn stats(history: &History) -> Stats {
-    let (eras, (from, until)) = (eras(history), history.span());
+    let (eras, (from, until)) = (history.eras(), history.span());
     let mut stats = Stats {
         cluster: history.cluster.clone(),
         group: history.group.clone(),
@@ -92,7 +92,8 @@ pub fn stats(history: &History) -> Stats {
     let mut sent = BTreeMap::new();
     history.events.iter().for_each(|event| stats.take(event, &mut sent));
     eras.iter().filter(|era| era.is_established()).for_each(|era| stats.take_era(era));
-    stats.take_changes(history, &eras);
+    stats.take_changes(history);
+    stats.take_intervals(history);
     stats.sort();
     stats
 }
@@ -135,6 +136,14 @@ impl Stats {
             Fact::PersistEnded { took, .. } => {
                 self.writes.entry(me.clone()).or_default().add(*took);
             }
+            Fact::Alive(sign) => {
+                self.timeout = self.timeout.into_iter().chain([sign.election_timeout]).min();
+                for (peer, took) in
+                    sign.peers.iter().filter_map(|peer| Some((peer, peer.round_trip?)))
+                {
+                    self.latency.entry((me.clone(), peer.node.clone())).or_default().add(took);
+                }
+            }
             Fact::HeartbeatGap { gap, .. } => self.gaps.add(*gap),
             Fact::LeaderLost { leader, contact_age, cause, .. }
                 if leader != me && *cause == "timeout" =>
@@ -146,30 +155,54 @@ impl Stats {
     }
 
     fn take_era(&mut self, era: &Era) {
-        let end = era.until.unwrap_or(self.until);
-        let until =
-            |from: Option<Moment>, end: Moment| from.map_or(Duration::ZERO, |at| end.since(at));
-        self.led += until(era.established.or(Some(era.since)), end);
-        self.exclusive += until(era.exclusive, end);
-        self.worked += until(era.work_began, era.work_ended.unwrap_or(end));
-        if era.until.is_some() {
-            self.tenure.add(end.since(era.since));
-        }
+        self.exclusive += era.exclusive.map_or(Duration::ZERO, |at| era.led_until().since(at));
+        self.worked += era.worked;
+        era.until.into_iter().for_each(|until| self.tenure.add(until.since(era.since)));
     }
 
-    fn take_changes(&mut self, history: &History, eras: &[Era]) {
-        for incident in incidents(history, eras) {
-            let (IncidentKind::Change { before: Some(before), after: Some(_) }, Some(until)) =
+    fn take_changes(&mut self, history: &History) {
+        for incident in history.incidents() {
+            let (IncidentKind::Change { before: Some(before), .. }, Some(until)) =
                 (&incident.kind, incident.until)
             else {
                 continue;
             };
             self.changes += 1;
             self.leaderless.add(until.since(incident.from));
-            let lived =
-                eras.get(*before).is_some_and(|era| replaces_the_living(history, era, until));
-            self.false_elections += u64::from(lived);
+            let era = &history.eras()[*before];
+            let gave_up = era.is_given_up() || era.end.as_deref() == Some("storage_stalled");
+            let life = history.roster.life(&era.leader, era.since).0;
+            self.false_elections +=
+                u64::from(!gave_up && life.is_some_and(|life| life.last > until));
         }
+    }
+
+    fn take_intervals(&mut self, history: &History) {
+        const START: Duration = Duration::from_secs(4);
+        let of =
+            |kind| history.intervals().iter().filter(move |i| i.kind == kind).map(Interval::lasted);
+        // If the records of all members are there, one that ran would have left a sign of life.
+        let interval = history.roster.interval().filter(|_| history.silent().is_empty());
+        let perhaps_led = |unobserved: Duration| interval.map_or(unobserved, |i| unobserved.min(i));
+        let mut doubt = Doubt {
+            unobserved: of(IntervalKind::Unobserved).sum(),
+            perhaps_led: of(IntervalKind::Unobserved).map(perhaps_led).sum(),
+            ..Doubt::default()
+        };
+        for incident in history.incidents() {
+            let Some(outage) = history.outage(incident) else { continue };
+            match incident.kind {
+                IncidentKind::Change { before: None, after: Some(_) } => continue,
+                _ if outage.is_over => {}
+                _ if history.is_stopped() => continue,
+                _ => doubt.ongoing = Some(outage.at_most),
+            }
+            doubt.at_least.push(outage.at_most.saturating_sub(perhaps_led(outage.unobserved)));
+        }
+        self.led = of(IntervalKind::Led).sum();
+        doubt.is_start_only =
+            doubt.at_least.is_empty() && self.led < START && !history.is_stopped();
+        self.leaderless.1 = Some(Box::new(doubt));
     }
 
     fn sort(&mut self) {
@@ -182,6 +215,18 @@ impl Stats {
         ];
         let many = self.latency.values_mut().chain(self.writes.values_mut());
         single.into_iter().chain(many).for_each(Spread::sort);
+    }
+
+    /// For how long the evidence does not show whether somebody led.
+    #[must_use]
+    pub fn unobserved(&self) -> Duration {
+        self.leaderless.1.as_ref().map_or(Duration::ZERO, |doubt| doubt.unobserved)
+    }
+
+    /// For how long there had been no leader at the end of the evidence, if there was none.
+    #[must_use]
+    pub fn ongoing_outage(&self) -> Option<Duration> {
+        self.leaderless.1.as_ref()?.ongoing
     }
 
     /// The share of the time that a duration is.
@@ -217,7 +262,7 @@ impl Stats {
         let all = self.latency.values().flat_map(|spread| spread.0.iter().copied());
         let all: Spread = all.collect();
         let (Some(trip), Some(timeout)) = (all.percentile(99), self.timeout) else {
-            return vec!["no election waited for a timeout: nothing to say about it".to_owned()];
+            return vec!["too few measurements to judge the election timeout".to_owned()];
         };
         let ms = |took: Duration| (took.as_secs_f64() * 1000.0).ceil();
         // A heartbeat interval allows for round trips of two fifths of it, and three make a timeout.
@@ -278,7 +323,9 @@ impl Stats {
                 "leader": self.share(self.led),
                 "exclusive": self.share(self.exclusive),
                 "work": self.share(self.worked),
+                "unobserved": self.share(self.unobserved()),
             },
+            "ongoing_outage_s": self.ongoing_outage().map(|lasted| lasted.as_secs_f64()),
             "advice": self.advice(),
             "tasks": self.tasks.to_json(),
         })

@@ -1,0 +1,233 @@
+//! What happened to each process and its disk. Each finding needs a record that only its cause
+//! produces; a member that is merely silent gets an unknown cause.
+
+use std::time::Duration;
+
+use super::cause::{Cause, Finding};
+use super::eras::words;
+use super::moment::spoken;
+use super::roster::Life;
+use super::scene::{REFUSED, Scene};
+use super::{Fact, Name};
+
+/// So many crashes are a loop, and so many stalls are starvation.
+pub(super) const REPEATED: usize = 3;
+/// Orchestrators wait up to five minutes before a restart.
+const RESTARTS_WITHIN: Duration = Duration::from_secs(900);
+const STALLS_WITHIN: Duration = Duration::from_secs(60);
+
+impl<'h> Scene<'h> {
+    /// What happened to a member; nothing if it ran without a fault of its own.
+    pub(super) fn fate(&self, node: &Name) -> Vec<Finding> {
+        let found = [self.gave_up(node), self.disk(node), self.stalled(node), self.ended(node)];
+        let mut found: Vec<Finding> = found.into_iter().flatten().collect();
+        if found.is_empty() {
+            found.extend(self.silent(node));
+        }
+        found
+    }
+
+    /// The process that ran when the incident began, or else the first one in it; and the next.
+    fn process(&self, node: &Name) -> Option<(&'h Life, Option<&'h Life>)> {
+        let lives = self.roster.lives(node);
+        let at = lives.partition_point(|life| life.first < self.from).saturating_sub(1);
+        let life = lives.get(at).filter(|life| life.first <= self.until.after(self.timeout))?;
+        Some((life, lives.get(at + 1)))
+    }
+
+    /// Whether nothing listened at its address after its last record.
+    pub(super) fn is_refusing(&self, node: &Name) -> bool {
+        let (last, next) =
+            self.process(node).map(|(life, next)| (life.last, next)).unwrap_or_default();
+        let mut refusals = self.misses_of(node).filter(|miss| miss.cause == REFUSED);
+        refusals.any(|miss| {
+            miss.at >= last && next.is_none_or(|next| miss.at < next.first.after(self.timeout))
+        })
+    }
+
+    fn gave_up(&self, node: &Name) -> Option<Finding> {
+        let era = self.before.filter(|era| era.leader == *node && era.is_given_up())?;
+        let revoked = era.revoked.as_ref().map(|(_, cause)| cause);
+        let how = match &era.transfer {
+            Some((to, Some(cause))) => format!("to {to} ({})", words(cause)),
+            Some((to, None)) => format!("to {to}"),
+            None => format!("({})", words(revoked.or(era.end.as_ref())?)),
+        };
+        let mut finding = Finding::new(
+            Cause::Planned,
+            &[node],
+            self.from,
+            format!("{node} gave up leadership {how}"),
+        );
+        let is_unfit =
+            era.transfer.as_ref().is_some_and(|(_, why)| why.as_deref() == Some("unfit"));
+        if is_unfit || revoked.is_some_and(|cause| *cause == "work_stalled") {
+            finding.advice = format!(
+                "read the application's log on {node}: its work stalled, or it reported itself unfit."
+            );
+        }
+        Some(finding)
+    }
+
+    /// The process ended: it recorded its stop, another one followed, or its address refuses.
+    fn ended(&self, node: &Name) -> Option<Finding> {
+        let horizon = self.until.after(self.timeout);
+        let is_refusing = self.is_refusing(node);
+        let refused = is_refusing.then(|| format!("connections to {node} were refused"));
+        let Some((life, next)) = self.process(node) else {
+            // In a recording without signs of life, an idle leader leaves no record.
+            let is_evident = self.is_lost_leader(node) && self.roster.interval().is_none();
+            let finding =
+                Finding::new(Cause::Crash, &[node], self.from, refused.filter(|_| is_evident)?);
+            return Some(finding.and(format!("{node} did not resign")));
+        };
+        let was_missed =
+            self.is_lost_leader(node) || self.misses_of(node).any(|miss| miss.at >= life.last);
+        let was_replaced = next.is_some_and(|next| next.first <= horizon || was_missed);
+        let has_ended = life.last <= horizon && (life.is_stopped || is_refusing || was_replaced);
+        let at = life.last.max(self.from);
+        if let Some(new) = next.filter(|next| has_ended && next.has_lost_disk) {
+            let text = format!("{node} restarted at {} without its state", new.first.clock());
+            return Some(Finding::new(Cause::LostDisk, &[node], at, text));
+        }
+        if !has_ended {
+            let text = format!("{node} runs on a new disk, which has no vote yet");
+            let is_news = life.first >= self.from
+                || self.alarms().any(|(_, alarm, _)| alarm == "disk_admission_impossible");
+            return (life.has_lost_disk && is_news)
+                .then(|| Finding::new(Cause::LostDisk, &[node], life.first, text));
+        }
+        let back = next.map_or(format!("{node} has not restarted"), |next| {
+            format!("{node} restarted at {}", next.first.clock())
+        });
+        if life.is_stopped {
+            return Some(
+                Finding::new(Cause::Planned, &[node], at, format!("{node} stopped in order"))
+                    .and(back),
+            );
+        }
+        let crash = Finding::new(
+            Cause::Crash,
+            &[node],
+            at,
+            format!("{node} ended without recording a stop"),
+        );
+        Some(self.restart_loop(node).unwrap_or_else(|| crash.and(refused).and(back)))
+    }
+
+    fn restart_loop(&self, node: &Name) -> Option<Finding> {
+        let lives = self.roster.lives(node);
+        let first = lives.partition_point(|life| life.last < self.from.before(RESTARTS_WITHIN));
+        let near = lives[first..]
+            .windows(2)
+            .take_while(|pair| pair[1].first <= self.until.after(RESTARTS_WITHIN));
+        let starts: Vec<_> =
+            near.filter(|pair| !pair[0].is_stopped).map(|pair| pair[1].first).collect();
+        let within = spoken(starts.last()?.since(starts[0]));
+        let text = format!(
+            "{node} restarted {} times within {within} without recording a stop",
+            starts.len()
+        );
+        (starts.len() >= REPEATED)
+            .then(|| Finding::new(Cause::RestartLoop, &[node], self.from, text))
+    }
+
+    fn disk(&self, node: &Name) -> Option<Finding> {
+        let own = || self.events.iter().filter(|event| event.node() == node);
+        let failure = own().find_map(|event| match &event.record.fact {
+            Fact::PersistEnded { error: Some(error), .. } => {
+                Some(format!("a write of {node} failed: {error}"))
+            }
+            Fact::Condition { condition, holds: true, .. } if *condition == "storage_failed" => {
+                Some(format!("{node} reports that its storage failed"))
+            }
+            _ => None,
+        });
+        if let Some(text) = failure {
+            return Some(Finding::new(Cause::FailedDisk, &[node], self.from, text));
+        }
+        let stall = own().find(|event| matches!(event.record.fact, Fact::PersistStalled { .. }));
+        let took = self
+            .slow_writes()
+            .remove(node)
+            .filter(|took| stall.is_some() || *took >= self.timeout)?;
+        // A write also takes long while its process stalls.
+        let stalls = self.roster.stalls(node, self.from, self.until);
+        let text = format!("a write of {node} was under way for {}", spoken(took));
+        stalls
+            .iter()
+            .all(|stall| stall.lag < took / 2)
+            .then(|| Finding::new(Cause::SlowDisk, &[node], self.from, text))
+    }
+
+    fn stalled(&self, node: &Name) -> Option<Finding> {
+        // A follower's timers are late only once its election timeout has run out.
+        let stalls = self.roster.stalls(node, self.from, self.until.after(self.timeout));
+        let is_involved = self.misses_of(node).next().is_some()
+            || self.before.is_some_and(|era| era.leader == *node);
+        let mut stalls = stalls.iter().filter(|stall| stall.is_exact || is_involved);
+        let stall = stalls.next()?;
+        let near = self.roster.stalls(
+            node,
+            self.from.before(STALLS_WITHIN),
+            self.until.after(STALLS_WITHIN),
+        );
+        let longest = spoken(near.iter().map(|stall| stall.lag).max()?);
+        let (cause, text) = match near.len() {
+            count @ REPEATED.. => {
+                (Cause::StarvedCpu, format!("{node} stalled {count} times, for up to {longest}"))
+            }
+            _ => (Cause::Paused, format!("{node} stalled, its timers {} late", spoken(stall.lag))),
+        };
+        Some(Finding::new(cause, &[node], stall.from, text))
+    }
+
+    /// Others miss it, and it records nothing.
+    fn silent(&self, node: &Name) -> Option<Finding> {
+        let life = self.process(node).map(|(life, _)| life);
+        let mut missed = self.misses_of(node).map(|miss| miss.at);
+        let first = missed.next().or(self.is_lost_leader(node).then_some(self.until))?;
+        let is_silent = life.is_none_or(|life| match life.interval {
+            Some(interval) => {
+                life.last < first || missed.any(|at| at > life.last.after(2 * interval))
+            }
+            // Under a leader, such a recording has nothing of members that are well.
+            None => life.last < first && self.is_change(),
+        });
+        let text = match life {
+            Some(life) => {
+                format!("{node} does not answer, and records nothing after {}", life.last.clock())
+            }
+            None if self.is_refusing(node) => {
+                format!("connections to {node} were refused, and there is no record of it")
+            }
+            None => format!("{node} does not answer, and there is no record of it"),
+        };
+        let decides =
+            format!("the state of the process and host of {node} decides, or its journal");
+        let candidates: &[Cause] = match life {
+            // A member that is only cut off goes on writing its journal.
+            Some(life) if life.is_journal => &[Cause::Crash, Cause::Paused],
+            Some(_) => &[Cause::Crash, Cause::Paused, Cause::Cut],
+            None => {
+                &[Cause::Crash, Cause::Planned, Cause::Paused, Cause::Cut, Cause::Misconfigured]
+            }
+        };
+        is_silent.then(|| {
+            Finding::new(Cause::Unknown, &[node], self.from, text).one_of(candidates, &decides)
+        })
+    }
+
+    /// Who raised which alarm or condition, and about whom.
+    pub(super) fn alarms(&self) -> impl Iterator<Item = (&'h Name, &'h str, Option<&'h Name>)> {
+        self.events.iter().flat_map(|event| {
+            let raised: Vec<(&Name, Option<&Name>)> = match &event.record.fact {
+                Fact::Alarm { alarm, about } => vec![(alarm, about.as_ref())],
+                Fact::Condition { condition, holds: true, .. } => vec![(condition, None)],
+                Fact::Alive(sign) => sign.conditions.iter().map(|code| (code, None)).collect(),
+                _ => Vec::new(),
+            };
+            raised.into_iter().map(|(code, about)| (event.node(), &**code, about))
+        })
+    }
+}

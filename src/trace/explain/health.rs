@@ -1,0 +1,203 @@
+//! The state of a group at the end of the evidence.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::cause::list;
+use super::eras::{iso, words};
+use super::history::History;
+use super::intervals::IntervalKind;
+use super::moment::{Moment, spoken};
+use super::{Fact, Name};
+
+/// The state of a group at the end of the evidence. Its `Display` is one sentence.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Health {
+    /// The end of the evidence.
+    pub at: Moment,
+    /// In one word.
+    pub status: Status,
+    /// The leader, and its term.
+    pub leader: Option<(Name, u64)>,
+    /// The voters that are down, silent or out of contact.
+    pub missing: Vec<Name>,
+    /// The conditions that members report, and who reports each.
+    pub conditions: BTreeMap<Name, Vec<Name>>,
+    /// For how long signs of life are overdue: see [`Review::observed_until`](super::Review::observed_until).
+    pub silent_for: Option<Duration>,
+    pub(super) interval: Option<Duration>,
+}
+
+/// The state of a group in one word.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Status {
+    /// It has a leader, and every voter is in contact.
+    Healthy,
+    /// It has a leader, and a voter is missing or faulty.
+    Degraded,
+    /// It has no leader.
+    Leaderless,
+    /// Every member stopped in order.
+    Stopped,
+    /// The evidence does not say.
+    Unknown,
+}
+
+impl Status {
+    /// A stable name for programs.
+    #[must_use]
+    pub fn code(self) -> &'static str {
+        match self {
+            Status::Healthy => "healthy",
+            Status::Degraded => "degraded",
+            Status::Leaderless => "leaderless",
+            Status::Stopped => "stopped",
+            Status::Unknown => "unknown",
+        }
+    }
+}
+
+impl History {
+    /// The state at the end of the evidence.
+    #[must_use]
+    pub fn health(&self) -> Health {
+        let (at, interval) = (self.span().1, self.roster.interval());
+        let era = self.eras().last().filter(|era| era.until.is_none() && era.is_established());
+        let recent =
+            self.during(at.before(interval.map_or(Duration::from_secs(75), |i| 2 * i)), at);
+        let mut signs = BTreeMap::new();
+        for event in recent {
+            if let Fact::Alive(sign) = &event.record.fact {
+                signs.insert(event.node(), (event.at, sign));
+            }
+        }
+        let is_down = |node: &&Name| {
+            let life = self.roster.lives(node).last();
+            let mut later =
+                recent.iter().filter(|event| life.is_none_or(|life| life.last <= event.at));
+            let is_overdue =
+                life.is_none_or(|life| life.interval.is_some() && !signs.contains_key(node));
+            life.is_some_and(|life| life.is_stopped)
+                || later.any(|event| {
+                    let mut is_missed = false;
+                    event.record.fact.misses(|peer, _| is_missed |= peer == *node && is_overdue);
+                    is_missed || event.record.fact.finds_gone(node)
+                })
+        };
+        let voters = self.roster.voters(at);
+        let missing: BTreeSet<&Name> = match era {
+            Some(era) => self
+                .absent
+                .iter()
+                .map(|(node, _)| node)
+                .filter(|node| **node != era.leader)
+                .collect(),
+            None => voters.iter().filter(is_down).collect(),
+        };
+        let (mut conditions, mut in_contact) =
+            (BTreeMap::<Name, Vec<Name>>::new(), BTreeSet::new());
+        for (node, (when, sign)) in
+            signs.iter().filter(|(node, _)| era.is_none() || !missing.contains(*node))
+        {
+            if era.is_some_and(|era| era.since > *when) {
+                continue;
+            }
+            sign.conditions
+                .iter()
+                .for_each(|code| conditions.entry(code.clone()).or_default().push((*node).clone()));
+            let peers = sign.peers.iter().filter(|peer| peer.in_contact == Some(true));
+            in_contact
+                .extend(peers.map(|peer| &peer.node).chain(sign.leader.as_ref().map(|_| *node)));
+        }
+        let outage =
+            self.intervals().iter().rev().take_while(|interval| interval.kind != IntervalKind::Led);
+        let is_leaderless = outage
+            .take_while(|i| at.since(i.until) <= interval.unwrap_or(Duration::from_secs(75)))
+            .any(|i| i.kind == IntervalKind::Leaderless);
+        let status = match era {
+            _ if self.is_stopped() && self.silent().is_empty() => Status::Stopped,
+            Some(_) if !missing.is_empty() => Status::Degraded,
+            Some(_) if voters.iter().all(|node| in_contact.contains(node)) => Status::Healthy,
+            None if is_leaderless => Status::Leaderless,
+            _ => Status::Unknown,
+        };
+        let leader = era.map(|era| (era.leader.clone(), era.term));
+        let missing = missing.into_iter().cloned().collect();
+        Health { at, status, leader, missing, conditions, silent_for: None, interval }
+    }
+}
+
+impl Health {
+    /// What the state itself calls for, apart from the cause of an incident.
+    pub(super) fn advice(&self) -> Option<String> {
+        if self.status == Status::Stopped {
+            return Some("start the members when the service is needed again.".to_owned());
+        }
+        let conditions: Vec<&Name> = self.conditions.keys().collect();
+        Some(match (self.silent_for, self.status) {
+            _ if self.conditions.contains_key("disk_admission_impossible") => return None,
+            (_, Status::Degraded) => format!("bring {} back: until then the group tolerates fewer failures.", list(&self.missing)),
+            (_, Status::Leaderless) => return None,
+            (Some(_), _) => "run `hustings status`: if this evidence is current, every member is down or has stopped recording.".to_owned(),
+            (_, Status::Unknown) => "run `hustings status`: the evidence does not show whether all members run.".to_owned(),
+            _ if conditions.is_empty() => return None,
+            _ => format!("read the members' logs about {}.", list(&conditions)),
+        })
+    }
+
+    /// For programs.
+    #[must_use]
+    pub fn to_json(&self) -> Value {
+        let names = |names: &[Name]| -> Value { names.iter().map(|name| &**name).collect() };
+        let conditions =
+            self.conditions.iter().map(|(code, nodes)| ((**code).to_owned(), names(nodes)));
+        json!({
+            "at": iso(self.at),
+            "status": self.status.code(),
+            "leader": self.leader.as_ref().map(|(leader, _)| &**leader),
+            "term": self.leader.as_ref().map(|(_, term)| term),
+            "missing": names(&self.missing),
+            "conditions": conditions.collect::<Value>(),
+            "silent_for_s": self.silent_for.map(|silent| silent.as_secs_f64()),
+        })
+    }
+}
+
+/// `DEGRADED: a leads T2; c is missing.`
+impl fmt::Display for Health {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: ", self.status.code().to_uppercase())?;
+        match (&self.leader, self.status) {
+            (_, Status::Stopped) => return f.write_str("every member stopped in order."),
+            (Some((leader, term)), Status::Healthy) => {
+                write!(f, "{leader} leads T{term}, and all voters are in contact")?
+            }
+            (Some((leader, term)), Status::Degraded) => write!(f, "{leader} leads T{term}")?,
+            (Some((leader, term)), _) => write!(
+                f,
+                "{leader} led T{term} last, and there is no recent sign of life of every voter"
+            )?,
+            (None, Status::Leaderless) => f.write_str("nobody leads")?,
+            (None, _) => f.write_str("no member that records anything has a leader")?,
+        }
+        if !self.missing.is_empty() {
+            write!(f, "; missing: {}", list(&self.missing))?;
+        }
+        for (code, nodes) in self.conditions.iter().filter(|(code, _)| **code != "no_leader") {
+            write!(f, "; {} on {}", words(code), list(nodes))?;
+        }
+        if let Some((silent, interval)) = self.silent_for.zip(self.interval) {
+            let (silent, interval) = (spoken(silent), spoken(interval));
+            write!(
+                f,
+                ". No record in the {silent} since, though running members write one every {interval}"
+            )?;
+        }
+        f.write_str(".")
+    }
+}

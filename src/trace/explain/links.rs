@@ -1,0 +1,238 @@
+//! What happened between the members. The network is blamed only where both ends ran.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::cause::{Cause, Finding, list};
+use super::eras::words;
+use super::moment::{Moment, spoken};
+use super::scene::{Miss, REFUSED, Scene};
+use super::{Fact, Name};
+
+/// Outcomes of calls that no fault of a process or a network produces.
+const MISMATCHES: [&str; 7] = [
+    "tls",
+    "answered_by_another",
+    "other_cluster",
+    "other_bootstrap",
+    "no_address",
+    "no_such_group",
+    "malformed_reply",
+];
+/// Alarms of the same kind.
+const ALARMS: [&str; 7] = [
+    "wrong_cluster",
+    "misaddressed",
+    "other_bootstrap",
+    "different_timing",
+    "unsupported_version",
+    "duplicate_node",
+    "cluster_exists",
+];
+
+type Link<'h> = (&'h Name, &'h Name);
+
+impl<'h> Scene<'h> {
+    pub(super) fn misconfiguration(&self) -> Option<Finding> {
+        let mut evidence: BTreeMap<(&str, &Name), BTreeSet<&Name>> = BTreeMap::new();
+        let misses = self.misses.iter().filter(|miss| MISMATCHES.contains(&miss.cause));
+        let alarms = self.alarms().filter(|(_, alarm, _)| ALARMS.contains(alarm));
+        let all = misses.map(|miss| (miss.by, miss.cause, Some(miss.peer))).chain(alarms);
+        let (mut links, mut certain) = (BTreeSet::new(), BTreeSet::new());
+        for (by, what, peer) in all {
+            evidence.entry((what, by)).or_default().extend(peer);
+            match (what, peer) {
+                // The caller's list of addresses is the wrong one.
+                ("answered_by_another" | "no_address" | "cluster_exists" | "duplicate_node", _) => {
+                    certain.insert(by)
+                }
+                ("misaddressed", Some(caller)) => certain.insert(caller),
+                (_, Some(peer)) => links.insert((by.min(peer), by.max(peer))),
+                _ => false,
+            };
+        }
+        let mut lines =
+            evidence.iter().map(|((what, by), peers)| match list(&Vec::from_iter(peers)) {
+                peers if peers.is_empty() => format!("{by} reports: {}", words(what)),
+                peers => format!("{by} reports of {peers}: {}", words(what)),
+            });
+        let about: Vec<&Name> = certain.union(&ends(&links)).copied().collect();
+        let finding = Finding::new(Cause::Misconfigured, &about, self.from, lines.next()?);
+        let text = self.events.iter().find_map(|event| match &event.record.fact {
+            Fact::Condition { condition, holds: true, text, .. }
+                if !condition.starts_with("no_") =>
+            {
+                Some(format!("{} logs: {text}", event.node()))
+            }
+            _ => None,
+        });
+        Some(lines.take(3).fold(finding, Finding::and).and(text))
+    }
+
+    /// Every request took so long that acknowledgements come too late for a lease.
+    pub(super) fn slow_network(&self) -> Option<Finding> {
+        let too_far = self.alarms().find(|(_, alarm, _)| *alarm == "too_far");
+        let text = match self.quickest().filter(|quickest| *quickest >= self.timeout / 4) {
+            Some(quickest) => {
+                format!("even the quickest request took {} one way", spoken(quickest))
+            }
+            None => format!("{} measured round trips that are too long for a lease", too_far?.0),
+        };
+        let timeout = format!("the election timeout is {}", spoken(self.timeout));
+        Some(Finding::new(Cause::ShortTimeouts, &[], self.from, text).and(timeout))
+    }
+
+    /// Whether a member provably ran, with a working disk, while a call that failed was under way.
+    fn ran(&self, node: &Name, at: Moment, since: Moment) -> bool {
+        let Some(life) = self.roster.life(node, since).0 else { return false };
+        // Under a leader, a recording without signs of life has nothing of members that are well.
+        let is_quiet = life.interval.is_none() && !self.is_change() && !life.is_stopped;
+        let is_there = life.last >= at
+            || is_quiet && self.roster.life(node, at).0.is_some_and(|l| l.first == life.first);
+        is_there && self.roster.stalls(node, since, at.after(2 * self.timeout)).is_empty()
+    }
+
+    /// The failures between members that both ran.
+    fn broken(&self, faulty: &[&Name]) -> Vec<Miss<'h>> {
+        let is_broken = |miss: &&Miss<'h>| {
+            // A leader that has stepped down sends no heartbeats.
+            let had_ended = self.before.is_some_and(|era| {
+                era.leader == *miss.peer && era.missing.is_empty() && era.end.is_some()
+            });
+            !(miss.cause == "unheard" && had_ended)
+                && miss.cause != "untried"
+                && !faulty.contains(&miss.peer)
+                && !faulty.contains(&miss.by)
+                && self.voters().contains(miss.peer)
+                && self.ran(miss.by, miss.at, miss.at)
+                && self.ran(miss.peer, miss.at, miss.at.before(2 * self.timeout))
+        };
+        self.misses.iter().filter(is_broken).copied().collect()
+    }
+
+    /// A fault of the network among the members that have no fault of their own.
+    pub(super) fn cut(&self, faulty: &[&Name]) -> Option<Finding> {
+        let broken = self.broken(faulty);
+        let (first, last) = (broken.first()?, broken.last()?);
+        let links: BTreeSet<Link<'h>> =
+            broken.iter().map(|miss| (miss.by.min(miss.peer), miss.by.max(miss.peer))).collect();
+        let side: Vec<&Name> = ends(&links).into_iter().collect();
+        let all: BTreeSet<&Name> = links.iter().flat_map(|(one, other)| [*one, *other]).collect();
+        let others: Vec<&Name> = all.into_iter().filter(|node| !side.contains(node)).collect();
+        let (one, other) = if others.is_empty() { side.split_at(1) } else { (&*side, &*others) };
+        let text =
+            format!("{} and {} ran, and lost contact with each other", group(one), group(other));
+        if last.at == first.at && self.before.is_some_and(|era| era.leader == *first.by) {
+            let text =
+                format!("{} had no acknowledgements in time, and nothing else failed", first.by);
+            let decides = "the packet loss and the CPU pressure of the hosts at that time decide";
+            let finding = Finding::new(Cause::Unknown, &side, self.from, text);
+            return Some(
+                finding.one_of(&[Cause::Cut, Cause::FlappingLink, Cause::Paused], decides),
+            );
+        }
+        let finding = |cause| Finding::new(cause, &side, self.from, text.clone());
+        let passed = self.passed(&links, first.at);
+        let healed = passed.iter().find(|(.., is_answer)| *is_answer).map(|(at, ..)| *at);
+        if healed.is_some_and(|healed| last.at > healed.after(2 * self.timeout)) {
+            return Some(
+                finding(Cause::FlappingLink).and("some messages passed in between".to_owned()),
+            );
+        }
+        // A link that heals lets stale messages of one direction through first.
+        let end = healed.unwrap_or(last.at);
+        let limit = first
+            .at
+            .after(end.since(first.at) / 2)
+            .min(healed.map_or(end, |at| at.before(self.timeout * 2 / 3)));
+        let mut senders: BTreeSet<bool> = passed
+            .iter()
+            .filter(|(at, ..)| *at <= limit.max(self.from))
+            .map(|(_, from, _)| one.contains(from))
+            .collect();
+        senders.extend(self.heard_to_the_end().map(|leader| one.contains(&leader)));
+        let (from, to) = match (senders.contains(&true), senders.contains(&false)) {
+            (true, true) => {
+                return Some(
+                    finding(Cause::FlappingLink).and("some messages passed each way".to_owned()),
+                );
+            }
+            (true, false) => (other, one),
+            (false, true) => (one, other),
+            (false, false) if broken.iter().all(|miss| miss.cause != REFUSED) => {
+                return Some(finding(Cause::Cut));
+            }
+            (false, false) => {
+                let mut finding = finding(Cause::Cut).and("connections were refused".to_owned());
+                finding.advice = format!(
+                    "check the peer addresses and ports of {}, and any firewall or proxy that rejects connections.",
+                    list(&side)
+                );
+                return Some(finding);
+            }
+        };
+        let mut finding =
+            finding(Cause::OneWayCut).and(format!("messages of {} still arrived", list(to)));
+        finding.diagnosis.about = [from, to].map(|side| Name::from(&*list(side))).into();
+        finding.advice = finding.diagnosis.advice();
+        Some(finding)
+    }
+
+    /// The messages that crossed these links: when, from whom, and whether it answered a request.
+    fn passed(&self, links: &BTreeSet<Link<'h>>, since: Moment) -> Vec<(Moment, &'h Name, bool)> {
+        let events = self.history.during(since, self.until.after(2 * self.timeout)).iter();
+        let passed = events.filter_map(|event| {
+            let (from, is_answer) = match &event.record.fact {
+                Fact::VoteCast { candidate: from, .. } | Fact::LeaderKnown { leader: from } => {
+                    (from, false)
+                }
+                Fact::VoteCounted { voter: from, .. }
+                | Fact::AcknowledgementReceived { follower: from, .. }
+                | Fact::PeerRegained { peer: from } => (from, true),
+                _ => return None,
+            };
+            let to = event.node();
+            links.contains(&(from.min(to), from.max(to))).then_some((event.at, from, is_answer))
+        });
+        passed.collect()
+    }
+
+    /// The leader, if its heartbeats arrived until its lease lapsed.
+    fn heard_to_the_end(&self) -> Option<&'h Name> {
+        let era = self.before.filter(|era| !era.missing.is_empty())?;
+        let mut contacts = self.events.iter().filter_map(|event| match &event.record.fact {
+            Fact::LeaderLost { leader, contact_age, .. }
+                if *leader == era.leader && era.missing.contains(event.node()) =>
+            {
+                Some(event.at.before(*contact_age))
+            }
+            _ => None,
+        });
+        contacts
+            .any(|contact| self.incident.from.since(contact) < self.timeout / 2)
+            .then_some(&era.leader)
+    }
+}
+
+/// The fewest members that explain all these links; of a single link, both ends.
+fn ends<'h>(links: &BTreeSet<Link<'h>>) -> BTreeSet<&'h Name> {
+    let (mut links, mut ends) = (links.clone(), BTreeSet::new());
+    loop {
+        let mut degrees: BTreeMap<&Name, usize> = BTreeMap::new();
+        links
+            .iter()
+            .flat_map(|(one, other)| [one, other])
+            .for_each(|node| *degrees.entry(node).or_default() += 1);
+        match degrees.iter().max_by_key(|(_, degree)| **degree) {
+            Some((node, 2..)) => {
+                links.retain(|(one, other)| one != node && other != node);
+                ends.insert(*node);
+            }
+            _ => return ends.into_iter().chain(degrees.into_keys()).collect(),
+        }
+    }
+}
+
+/// `a`, or `(b and c)`.
+fn group(nodes: &[&Name]) -> String {
+    if nodes.len() > 1 { format!("({})", list(nodes)) } else { list(nodes) }
+}

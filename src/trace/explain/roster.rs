@@ -1,0 +1,228 @@
+//! Which processes ran when, who the voters were, and which timing was in force.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::history::Event;
+use super::moment::Moment;
+use super::{Fact, Name, Role, SignOfLife};
+
+/// The smallest election timeout, where the evidence shows none.
+const TIMEOUT_DEFAULT: Duration = Duration::from_millis(150);
+/// Without signs of life, a member that has no leader still writes a summary once a minute.
+const SILENCE_MAX: Duration = Duration::from_secs(75);
+
+/// One process of a member, from its first record to its last.
+#[derive(Debug, Clone)]
+pub(in crate::trace) struct Life {
+    pub(in crate::trace) node: Name,
+    pub(in crate::trace) incarnation: u64,
+    pub(in crate::trace) first: Moment,
+    pub(in crate::trace) last: Moment,
+    /// It recorded an orderly stop.
+    pub(in crate::trace) is_stopped: bool,
+    /// Its start is in the evidence.
+    pub(super) has_start: bool,
+    /// It runs on an empty disk, or on an older copy of its own.
+    pub(super) has_lost_disk: bool,
+    pub(super) is_journal: bool,
+    /// Between its signs of life; `None` if it records none.
+    pub(super) interval: Option<Duration>,
+    /// The stretches without a hole in its records.
+    pub(super) observed: Vec<(Moment, Moment)>,
+    start: Option<u64>,
+}
+
+/// A process did not run for a while.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Stall {
+    /// It lies between these two moments, and may be shorter.
+    pub(super) from: Moment,
+    pub(super) until: Moment,
+    /// How late its timers were.
+    pub(super) lag: Duration,
+    /// It has a record of its own. A shorter one shows only in the next sign of life.
+    pub(super) is_exact: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Roster {
+    lives: BTreeMap<Name, Vec<Life>>,
+    stalls: BTreeMap<Name, Vec<Stall>>,
+    voters: Vec<(Moment, BTreeSet<Name>)>,
+    /// Who records something, or takes part in an election.
+    named: BTreeSet<Name>,
+    timeouts: Vec<(Moment, Duration)>,
+}
+
+impl Roster {
+    pub(super) fn of(events: &[Event]) -> Roster {
+        let mut roster = Roster::default();
+        for event in events {
+            roster.take_life(event);
+            roster.take(event);
+        }
+        roster.named.extend(roster.lives.keys().cloned());
+        roster
+    }
+
+    fn take_life(&mut self, event: &Event) {
+        let (who, fact, at) = (&event.record.who, &event.record.fact, event.at);
+        let lives = self.lives.entry(who.node.clone()).or_default();
+        let is_start = matches!(fact, Fact::Started { .. });
+        // Older spans identify a process by its incarnation alone, which an empty disk resets.
+        let is_same = |life: &Life| match life.start.zip(who.start) {
+            Some((one, other)) => one == other,
+            None => life.incarnation == who.incarnation && !(is_start && life.began_before(at)),
+        };
+        let recent = lives.len().saturating_sub(2);
+        let known = lives[recent..].iter().rposition(is_same).map(|at| recent + at);
+        let place = known.unwrap_or_else(|| {
+            let has_lost_disk = lives.last().is_some_and(|l| l.incarnation >= who.incarnation);
+            lives.push(Life { has_lost_disk, ..Life::new(event) });
+            lives.len() - 1
+        });
+        lives[place].take(event);
+    }
+
+    fn take(&mut self, event: &Event) {
+        let (me, at) = (event.node(), event.at);
+        match &event.record.fact {
+            Fact::Alive(sign) => self.take_sign(me, at, sign),
+            Fact::Paused { lag } => {
+                let stall = Stall { from: at.before(*lag), until: at, lag: *lag, is_exact: true };
+                self.stalls.entry(me.clone()).or_default().push(stall);
+            }
+            Fact::MembersChanged { voters, .. } => {
+                change(&mut self.voters, at, voters.iter().cloned().collect());
+            }
+            Fact::ElectionStarted { timeout: Some(timeout), .. } => {
+                change(&mut self.timeouts, at, timeout.min);
+            }
+            Fact::Started { quarantine, .. } if self.timeouts.is_empty() => {
+                self.timeouts.extend((!quarantine.is_zero()).then_some((at, *quarantine)));
+            }
+            Fact::VoteRequested { voter: other, .. }
+            | Fact::VoteCast { candidate: other, .. }
+            | Fact::LeaderKnown { leader: other }
+            | Fact::LeaderLost { leader: other, .. } => drop(self.named.insert(other.clone())),
+            _ => {}
+        }
+    }
+
+    fn take_sign(&mut self, me: &Name, at: Moment, sign: &SignOfLife) {
+        change(&mut self.timeouts, at, sign.election_timeout);
+        if sign.role == Role::Leader || self.voters.is_empty() && !sign.peers.is_empty() {
+            let others = sign.peers.iter().filter(|peer| peer.votes).map(|peer| &peer.node);
+            change(&mut self.voters, at, others.chain([me]).cloned().collect());
+        }
+        if sign.stall >= sign.election_timeout / 2 {
+            let (stalls, from) = (self.stalls.entry(me.clone()).or_default(), sign.interval);
+            let from = at.before(from + sign.stall);
+            if stalls.last().is_none_or(|last| !last.is_exact || last.until < from) {
+                stalls.push(Stall { from, until: at, lag: sign.stall, is_exact: false });
+            }
+        }
+    }
+
+    /// The members that record something.
+    pub(super) fn nodes(&self) -> impl Iterator<Item = &Name> {
+        self.lives.keys()
+    }
+
+    pub(super) fn lives(&self, node: &Name) -> &[Life] {
+        self.lives.get(node).map_or(&[], Vec::as_slice)
+    }
+
+    /// The newest process of a member that had begun by then, and the one after it.
+    pub(super) fn life(&self, node: &Name, at: Moment) -> (Option<&Life>, Option<&Life>) {
+        let lives = self.lives(node);
+        let (before, after) = lives.split_at(lives.partition_point(|life| life.first <= at));
+        (before.last(), after.first())
+    }
+
+    /// The stalls of a member that touch a stretch of time.
+    pub(super) fn stalls(&self, node: &Name, from: Moment, until: Moment) -> &[Stall] {
+        let stalls = self.stalls.get(node).map_or(&[][..], Vec::as_slice);
+        let stalls = &stalls[stalls.partition_point(|stall| stall.until < from)..];
+        &stalls[..stalls.iter().take_while(|stall| stall.from <= until).count()]
+    }
+
+    pub(super) fn voters(&self, at: Moment) -> &BTreeSet<Name> {
+        in_force(&self.voters, at).unwrap_or(&self.named)
+    }
+
+    /// Whether the other voters are too few for a quorum.
+    pub(super) fn blocks_quorum(&self, members: usize, at: Moment) -> bool {
+        members * 2 >= self.voters(at).len()
+    }
+
+    /// The smallest election timeout.
+    pub(super) fn timeout(&self, at: Moment) -> Duration {
+        in_force(&self.timeouts, at).copied().unwrap_or(TIMEOUT_DEFAULT)
+    }
+
+    /// The longest interval between signs of life; `None` in a recording without them.
+    pub(super) fn interval(&self) -> Option<Duration> {
+        self.lives.values().filter_map(|lives| lives.last()?.interval).max()
+    }
+}
+
+impl Life {
+    fn new(event: &Event) -> Life {
+        let who = &event.record.who;
+        Life {
+            node: who.node.clone(),
+            incarnation: who.incarnation,
+            first: event.at,
+            last: event.at,
+            is_stopped: false,
+            has_start: false,
+            has_lost_disk: false,
+            is_journal: false,
+            interval: None,
+            observed: Vec::new(),
+            start: who.start,
+        }
+    }
+
+    fn began_before(&self, at: Moment) -> bool {
+        self.has_start || at.since(self.first) > Duration::from_secs(1)
+    }
+
+    fn take(&mut self, event: &Event) {
+        let (record, at) = (&event.record, event.at);
+        let mut since = at;
+        match &record.fact {
+            Fact::Started { .. } => self.has_start = true,
+            Fact::Stopped { .. } | Fact::RoleChanged { to: Role::Stopped, .. } => {
+                self.is_stopped = true;
+            }
+            Fact::Alarm { alarm, .. } if *alarm == "amnesiac" => self.has_lost_disk = true,
+            Fact::Alive(sign) => self.interval = Some(sign.interval),
+            Fact::Paused { lag: ago } | Fact::LeaderLost { contact_age: ago, .. } => {
+                since = at.before(*ago);
+            }
+            _ => {}
+        }
+        let silence_max = self.interval.map_or(SILENCE_MAX, |interval| interval * 5 / 2);
+        match self.observed.last_mut() {
+            Some((_, until)) if since.since(*until) <= silence_max => *until = at,
+            _ => self.observed.push((since, at)),
+        }
+        self.is_journal |= record.local.is_some();
+        (self.last, self.start) = (at, self.start.or(record.who.start));
+    }
+}
+
+fn change<T: PartialEq>(values: &mut Vec<(Moment, T)>, at: Moment, value: T) {
+    if values.last().is_none_or(|(_, last)| *last != value) {
+        values.push((at, value));
+    }
+}
+
+/// The value at a moment; the first one if the moment is before it.
+fn in_force<T>(values: &[(Moment, T)], at: Moment) -> Option<&T> {
+    let later = values.partition_point(|(since, _)| *since <= at);
+    values.get(later.saturating_sub(1)).map(|(_, value)| value)
+}
