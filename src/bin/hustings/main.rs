@@ -22,6 +22,7 @@ mod sim;
 mod status;
 mod store;
 mod survey;
+mod table;
 
 /// Asks and steers members of hustings, a library for Raft leader election; explains incidents,
 /// simulates clusters, and inspects disks.

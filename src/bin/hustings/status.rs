@@ -10,6 +10,7 @@ use hustings::status::Status;
 
 use super::Verdict;
 use super::survey::{Group, Reach, Survey, age, survey};
+use super::table::table;
 
 const EXAMPLES: &str = "\
 The other members are found from the first that answers. Whoever cannot be
@@ -163,10 +164,10 @@ fn several_leaders(group: &Group) -> Option<String> {
 
 const HEADER: [&str; 7] = ["member", "address", "role", "term", "ready", "disk", "says"];
 
-fn rows(group: &Group) -> Vec<[String; 7]> {
+fn rows(group: &Group) -> Vec<Vec<String>> {
     let or_dash =
         |text: Option<&str>| text.filter(|text| !text.is_empty()).unwrap_or("-").to_owned();
-    let mut rows = vec![HEADER.map(str::to_owned)];
+    let mut rows = vec![HEADER.map(str::to_owned).to_vec()];
     for node in group.members() {
         let address = or_dash(group.address_of(node));
         let Some(status) = group.answers.get(node) else {
@@ -175,12 +176,12 @@ fn rows(group: &Group) -> Vec<[String; 7]> {
                 None => "its address is not known".to_owned(),
             };
             let dash = || "-".to_owned();
-            rows.push([node.to_string(), address, dash(), dash(), dash(), dash(), says]);
+            rows.push(vec![node.to_string(), address, dash(), dash(), dash(), dash(), says]);
             continue;
         };
         let own = status.member(node);
         let voter = if own.is_none_or(|own| own.voter) { "" } else { " without a vote" };
-        rows.push([
+        rows.push(vec![
             node.to_string(),
             address,
             format!("{}{voter}", status.role),
@@ -191,18 +192,6 @@ fn rows(group: &Group) -> Vec<[String; 7]> {
         ]);
     }
     rows
-}
-
-fn table(rows: &[[String; 7]], out: &mut dyn Write) -> io::Result<()> {
-    let width =
-        |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..HEADER.len()).map(width).collect();
-    for row in rows {
-        let cells: Vec<String> =
-            row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}")).collect();
-        writeln!(out, "  {}", cells.join("  ").trim_end())?;
-    }
-    Ok(())
 }
 
 /// What is wrong, each with what to do.
