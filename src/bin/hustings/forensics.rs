@@ -1,27 +1,30 @@
 //! What answers a person from exported traces: `hustings explain`, `why`, `terms`, `state`, `stats`.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use hustings::trace::Name;
 use hustings::trace::agents::{Request, TaskStats, requests};
 use hustings::trace::explain::{
-    self as trace, AgentState, Explanation, Histories, History, Impasse, MemberState, Moment,
-    Objective, Stats, Wanted,
+    self as trace, AgentState, Histories, History, Impasse, IntervalKind, MemberState, Moment,
+    Objective, ObjectiveVerdict, Review, Stats, Wanted,
 };
 use serde_json::Value;
 
 use super::input::Input;
+pub(crate) use super::table::table;
 use super::{Verdict, unusable};
 
+const OBJECTIVES_MAX: u64 = 1_000_000;
+
 const EXPLAIN_EXAMPLES: &str = "\
-Each member tells its own side: the more of them, the surer the cause.
+Give the files of all members: a cause that the evidence does not prove is reported as unknown.
 
 Examples:
   hustings why *.journal
-      the newest incident, in six lines
+      the state at the end of the evidence, and the newest incident
   hustings explain --at 08:18 *.journal
   hustings explain 0af7651916cd43dd8448eb211c80319c --jaeger http://jaeger:16686
       the incident that a trace belongs to";
@@ -50,7 +53,7 @@ pub(crate) enum Command {
     /// Explain an incident: what broke, who voted how, where the time went, the cause, what to do.
     #[command(after_help = EXPLAIN_EXAMPLES)]
     Explain(Explain),
-    /// The same in six lines.
+    /// Summarize the state of a group and its newest incident.
     #[command(after_help = EXPLAIN_EXAMPLES)]
     Why(Explain),
     /// List who led in each term, from when to when, and why it ended.
@@ -62,7 +65,8 @@ pub(crate) enum Command {
     State(State),
     /// Measure failovers, votes, latencies, availability and the tasks of agents, and judge objectives.
     ///
-    /// Exit status: 1 if an objective was missed.
+    /// Exit status: 1 if an objective was missed; 2 if one depends on unobserved time or on an outage
+    /// that is not over, or, with --strict, has no data.
     #[command(after_help = SLO_EXAMPLE)]
     Stats(Figures),
 }
@@ -86,13 +90,6 @@ pub(crate) struct Explain {
     /// The incident at this time, in UTC: 2026-12-20T08:18:37Z, or 08:18.
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
-    #[command(flatten)]
-    asked: Asked,
-}
-
-/// Where traces are.
-#[derive(Debug, Args)]
-pub(crate) struct Terms {
     #[command(flatten)]
     asked: Asked,
 }
@@ -133,7 +130,14 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
 
 /// Reads everything, or says why nothing can be told.
 fn histories(input: &Input, around: Option<u128>) -> Result<Vec<History>, String> {
-    let mut histories = Histories::default();
+    read(input, around, Histories::lean())
+}
+
+fn read(
+    input: &Input,
+    around: Option<u128>,
+    mut histories: Histories,
+) -> Result<Vec<History>, String> {
     input.records(around, &mut |record| histories.add(record))?;
     found(histories)
 }
@@ -141,7 +145,8 @@ fn histories(input: &Input, around: Option<u128>) -> Result<Vec<History>, String
 fn found(histories: Histories) -> Result<Vec<History>, String> {
     let found = histories.finish();
     if found.is_empty() {
-        Err("no election of hustings is told there".to_owned())
+        Err("the input has no hustings events with a time: give journals, or spans of members"
+            .to_owned())
     } else {
         Ok(found)
     }
@@ -172,40 +177,29 @@ fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Resu
         Err(reason) => return unusable(out, &reason),
     };
     // The newest stands last, where a terminal leaves the eye.
-    explained.sort_by_key(|explanation| explanation.from);
-    for (at, explanation) in explained.iter().enumerate() {
+    explained.sort_by_key(|review| review.explanation.as_ref().map(|explanation| explanation.from));
+    let input = &arguments.asked.input;
+    for (at, review) in explained.iter_mut().enumerate() {
+        review.observed_until(Moment(std::time::UNIX_EPOCH.elapsed().unwrap().as_nanos() as u64));
         if arguments.asked.json {
-            writeln!(out, "{}", explanation.to_json())?;
+            writeln!(out, "{}", review.to_json())?;
             continue;
         }
         let gap = if at > 0 { "\n" } else { "" };
-        let (day, group) = (explanation.from.to_string(), &explanation.group);
-        match brief {
-            true if explained.len() > 1 => {
-                let day = day.split(' ').next().unwrap_or_default();
-                writeln!(
-                    out,
-                    "{gap}{}/{group}, {day}\n{}",
-                    explanation.cluster,
-                    explanation.brief()
-                )?;
-            }
-            true => writeln!(out, "{}", explanation.brief())?,
-            false => writeln!(out, "{gap}{explanation}")?,
-        }
-        if let Some(trace) = explanation.trace {
-            writeln!(out, "Trace: {}", arguments.asked.input.page_of(trace))?;
+        writeln!(out, "{gap}{}", if brief { review.brief() } else { review.to_string() })?;
+        if let Some(trace) = review.explanation.as_ref().and_then(|explanation| explanation.trace) {
+            writeln!(out, "Trace: {}", input.page_of(trace))?;
         }
     }
     Ok(Verdict::Held)
 }
 
 /// Fails only if no group has it.
-fn explain_each(histories: &[History], wanted: Wanted) -> Result<Vec<Explanation>, String> {
+fn explain_each(histories: &[History], wanted: Wanted) -> Result<Vec<Review>, String> {
     let (mut explained, mut reasons) = (Vec::new(), Vec::new());
     for history in histories {
-        match trace::explain(history, wanted) {
-            Ok(explanation) => explained.push(explanation),
+        match trace::review(history, wanted) {
+            Ok(review) => explained.push(review),
             Err(reason) => reasons.push(reason),
         }
     }
@@ -213,7 +207,7 @@ fn explain_each(histories: &[History], wanted: Wanted) -> Result<Vec<Explanation
 }
 
 fn merge(asked: &Asked, out: &mut dyn Write) -> io::Result<Verdict> {
-    let histories = match histories(&asked.input, None) {
+    let histories = match read(&asked.input, None, Histories::default()) {
         Ok(histories) => histories,
         Err(reason) => return unusable(out, &reason),
     };
@@ -236,55 +230,55 @@ fn terms(asked: &Asked, out: &mut dyn Write) -> io::Result<Verdict> {
         Err(reason) => return unusable(out, &reason),
     };
     for (at, history) in histories.iter().enumerate() {
-        let eras = trace::eras(history);
         if asked.json {
-            let eras: Vec<Value> = eras.iter().map(trace::Era::to_json).collect();
-            writeln!(out, "{}", serde_json::json!({ "group": name(history), "terms": eras }))?;
+            let eras: Vec<Value> = history.eras().iter().map(trace::Era::to_json).collect();
+            let intervals: Vec<Value> =
+                history.intervals().iter().map(trace::Interval::to_json).collect();
+            let line = serde_json::json!({ "group": name(history), "terms": eras, "intervals": intervals });
+            writeln!(out, "{line}")?;
             continue;
         }
-        writeln!(out, "{}{}", if at > 0 { "\n" } else { "" }, name(history))?;
-        let clock = |moment: Option<Moment>| moment.map_or("-".to_owned(), Moment::clock);
-        let mut rows = vec![
-            ["term", "leader", "from", "to", "lasted", "alone from", "work", "why it ended"]
-                .map(str::to_owned)
-                .to_vec(),
-        ];
-        let end = history.span().1;
-        for era in &eras {
-            let work = era.work_began.map_or("-".to_owned(), |began| {
-                format!("{} to {}", began.clock(), clock(era.work_ended))
-            });
-            rows.push(vec![
-                era.term.to_string(),
-                era.leader.to_string(),
-                era.since.to_string(),
-                clock(era.until),
-                trace::spoken(era.until.unwrap_or(end).since(era.since)),
-                clock(era.exclusive),
-                work,
-                era.ending(),
-            ]);
-        }
-        table(&rows, out)?;
+        writeln!(out, "{}{}, in UTC", if at > 0 { "\n" } else { "" }, name(history))?;
+        let head =
+            ["term", "leader", "from", "to", "lasted", "exclusive from", "work", "why it ended"];
+        let mut rows = term_rows(history);
+        rows.sort_by_key(|(from, _)| *from);
+        let rows = rows.into_iter().map(|(_, row)| row.to_vec());
+        table(&Vec::from_iter([head.map(str::to_owned).to_vec()].into_iter().chain(rows)), out)?;
     }
     Ok(Verdict::Held)
 }
 
-/// Columns as wide as their widest cell.
-pub(crate) fn table(rows: &[Vec<String>], out: &mut dyn Write) -> io::Result<()> {
-    let mut widths: Vec<usize> = Vec::new();
-    for row in rows {
-        widths.resize(widths.len().max(row.len()), 0);
-        for (width, cell) in widths.iter_mut().zip(row) {
-            *width = cell.chars().count().max(*width);
-        }
-    }
-    for row in rows {
-        let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}"));
-        let line = cells.collect::<Vec<_>>().join("  ");
-        writeln!(out, "  {}", line.trim_end())?;
-    }
-    Ok(())
+/// A row for each term, for unobserved time, and for an outage that is not over.
+fn term_rows(history: &History) -> Vec<(Moment, [String; 8])> {
+    let clock = |moment: Option<Moment>| moment.map_or("-".to_owned(), Moment::clock);
+    let led = history.eras().iter().map(|era| {
+        let work =
+            era.work_began.map(|began| format!("{} to {}", began.clock(), clock(era.work_ended)));
+        let row = [
+            era.term.to_string(),
+            era.leader.to_string(),
+            era.since.to_string(),
+            clock(era.until),
+            trace::spoken(era.until.unwrap_or(era.led_until()).since(era.since)),
+            clock(era.exclusive),
+            work.unwrap_or("-".to_owned()),
+            era.ending(),
+        ];
+        (era.since, row)
+    });
+    let last_led = history.eras().last().map(trace::Era::led_until).unwrap_or_default();
+    let others = history.intervals().iter().filter_map(|interval| {
+        let what = match interval.kind {
+            IntervalKind::Unobserved => "(unobserved)",
+            IntervalKind::Leaderless if interval.from >= last_led => "(none)",
+            _ => return None,
+        };
+        let (from, lasted) = (interval.from.to_string(), trace::spoken(interval.lasted()));
+        let row = ["-", what, &from, &interval.until.clock(), &lasted, "-", "-", "-"];
+        Some((interval.from, row.map(str::to_owned)))
+    });
+    led.chain(others).collect()
 }
 
 fn state(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict> {
@@ -312,7 +306,7 @@ fn state(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict> {
             writeln!(out, "{line}")?;
             continue;
         }
-        writeln!(out, "{} at {at}", name(history))?;
+        writeln!(out, "{} at {at} UTC", name(history))?;
         if let Some(other) = other {
             writeln!(out, "and what was different at {other}")?;
         }
@@ -372,14 +366,26 @@ fn differences(
 
 fn objectives(file: Option<&Path>) -> Result<Vec<Objective>, String> {
     let Some(file) = file else { return Ok(Vec::new()) };
-    let text = std::fs::read_to_string(file).map_err(|error| error.to_string());
-    text.and_then(|text| Objective::parse(&text))
-        .map_err(|reason| format!("{}: {reason}", file.display()))
+    let mut text = String::new();
+    let read = std::fs::File::open(file).and_then(|file| {
+        // Windows PowerShell saves text as UTF-16.
+        encoding_rs_io::DecodeReaderBytes::new(file)
+            .take(OBJECTIVES_MAX + 1)
+            .read_to_string(&mut text)
+    });
+    match read {
+        Ok(_) if text.len() as u64 > OBJECTIVES_MAX => {
+            Err("is larger than 1 MB: --slo takes a TOML file".to_owned())
+        }
+        Ok(_) => Objective::parse(&text),
+        Err(error) => Err(error.to_string()),
+    }
+    .map_err(|reason| format!("{}: {reason}", file.display()))
 }
 
 fn stats(arguments: &Figures, out: &mut dyn Write) -> io::Result<Verdict> {
     let read = objectives(arguments.slo.as_deref()).and_then(|objectives| {
-        let mut histories = Histories::default();
+        let mut histories = Histories::lean();
         let acts = arguments.asked.input.records_and_acts(&mut |record| histories.add(record))?;
         Ok((objectives, found(histories)?, requests(&acts)))
     });
@@ -398,8 +404,13 @@ fn stats(arguments: &Figures, out: &mut dyn Write) -> io::Result<Verdict> {
         };
         stats.tasks = TaskStats::of(&requests.iter().filter(is_of).collect::<Vec<_>>());
         let judged: Vec<_> = objectives.iter().map(|objective| objective.judge(&stats)).collect();
-        if judged.iter().any(|judged| !judged.is_met) {
-            verdict = Verdict::Failed;
+        for judged in &judged {
+            verdict = match (judged.verdict(), verdict) {
+                (ObjectiveVerdict::Fail, _) | (_, Verdict::Failed) => Verdict::Failed,
+                (ObjectiveVerdict::Undecided, _) => Verdict::Unproven,
+                (ObjectiveVerdict::NoData, _) if arguments.asked.input.strict => Verdict::Unproven,
+                (_, verdict) => verdict,
+            };
         }
         if arguments.asked.json {
             let mut json = stats.to_json();
@@ -418,7 +429,7 @@ fn stats(arguments: &Figures, out: &mut dyn Write) -> io::Result<Verdict> {
 
 fn print(stats: &Stats, out: &mut dyn Write) -> io::Result<()> {
     let whole = trace::spoken(stats.until.since(stats.from));
-    writeln!(out, "{}/{}, {whole} from {}", stats.cluster, stats.group, stats.from)?;
+    writeln!(out, "{}/{}, {whole} from {} UTC", stats.cluster, stats.group, stats.from)?;
     let mut rows = vec![["", "count", "median", "99 %", "longest"].map(str::to_owned).to_vec()];
     let mut row = |name: String, spread: &trace::Spread| {
         let at = |percent| spread.percentile(percent).map_or("-".to_owned(), trace::spoken);
@@ -439,11 +450,19 @@ fn print(stats: &Stats, out: &mut dyn Write) -> io::Result<()> {
     let share = |of| format!("{:.3} %", stats.share(of) * 100.0);
     writeln!(
         out,
-        "  somebody led {}, alone {}, at work {}",
+        "  led {}, exclusive {}, at work {}, unobserved {}",
         share(stats.led),
         share(stats.exclusive),
-        share(stats.worked)
+        share(stats.worked),
+        share(stats.unobserved())
     )?;
+    if let Some(lasted) = stats.ongoing_outage() {
+        writeln!(
+            out,
+            "  an outage is not over: no known leader for the last {}",
+            trace::spoken(lasted)
+        )?;
+    }
     let counts = |counts: &mut dyn Iterator<Item = (String, &u64)>| {
         counts.map(|(what, count)| format!("{count} {what}")).collect::<Vec<_>>().join(", ")
     };

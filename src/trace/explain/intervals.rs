@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use serde_json::{Value, json};
+
+use super::eras::iso;
 use super::history::History;
 use super::incident::{Incident, IncidentKind};
 use super::moment::Moment;
@@ -50,6 +53,17 @@ impl Interval {
     #[must_use]
     pub fn lasted(&self) -> Duration {
         self.until.since(self.from)
+    }
+
+    /// For programs.
+    #[must_use]
+    pub fn to_json(&self) -> Value {
+        let kind = match self.kind {
+            IntervalKind::Led => "led",
+            IntervalKind::Leaderless => "leaderless",
+            IntervalKind::Unobserved => "unobserved",
+        };
+        json!({ "from": iso(self.from), "to": iso(self.until), "kind": kind })
     }
 }
 

@@ -8,6 +8,7 @@ use super::agent_state::AgentState;
 use super::eras::iso;
 use super::history::{Event, History};
 use super::moment::Moment;
+use super::scene::REFUSED;
 use super::{Ballot, Fact, Name, Role};
 
 /// What a member was at a moment, as far as it is told.
@@ -17,7 +18,7 @@ pub struct MemberState {
     pub node: Name,
     /// Counts its starts.
     pub incarnation: u64,
-    /// Its role; `None` if nothing tells it.
+    /// Its role; `None` if the evidence does not show it at that moment.
     pub role: Option<Role>,
     /// Its term.
     pub term: Option<u64>,
@@ -42,20 +43,20 @@ pub struct MemberState {
 pub fn states(history: &History, at: Moment) -> Vec<MemberState> {
     let mut members: BTreeMap<&Name, MemberState> = BTreeMap::new();
     for event in history.during(Moment(0), at) {
-        let state = members.entry(event.node()).or_insert_with(|| MemberState::new(event));
-        if state.incarnation != event.record.who.incarnation {
-            *state = MemberState::new(event);
+        let Some(life) = history.roster.life(event.node(), at).0 else { continue };
+        if event.at >= life.first {
+            members.entry(event.node()).or_insert_with(|| MemberState::new(event)).take(event);
         }
-        state.take(event);
-        let gone = match &event.record.fact {
-            Fact::CallFailed { to, error, .. } if *error == "connection_refused" => to,
-            Fact::LeaderLost { leader, cause, .. } if *cause == "connection_lost" => leader,
-            _ => continue,
-        };
-        if let Some(state) = members.get_mut(gone) {
-            (state.is_gone, state.is_working) = (true, false);
-        }
+        event.record.fact.misses(|peer, cause| {
+            let life = history.roster.life(peer, at).0;
+            // A process that records more afterwards was only out of reach.
+            let has_ended = life.is_some_and(|life| life.last <= event.at);
+            if let Some(state) = members.get_mut(peer).filter(|_| cause == REFUSED && has_ended) {
+                (state.is_gone, state.is_working) = (true, false);
+            }
+        });
     }
+    members.values_mut().filter(|state| !state.is_gone).for_each(|state| state.expire(history, at));
     members.into_values().collect()
 }
 
@@ -76,16 +77,36 @@ impl MemberState {
         }
     }
 
+    /// Forgets a role that the timeline no longer confirms.
+    fn expire(&mut self, history: &History, at: Moment) {
+        let (Some(life), next) = history.roster.life(&self.node, at) else { return };
+        let is_absent =
+            history.absent.iter().any(|(node, since)| *node == self.node && *since <= at);
+        let is_overdue = life.interval.is_some_and(|interval| at.since(life.last) > 2 * interval);
+        let is_unobserved =
+            at > life.last && (next.is_some() || is_absent || is_overdue || at > history.span().1);
+        let era = history
+            .eras()
+            .iter()
+            .rfind(|era| Some(era.term) == self.term && era.leader == self.node);
+        let is_deposed = self.role == Some(Role::Leader)
+            && era.and_then(|era| era.until).is_some_and(|until| until < at);
+        if (is_unobserved || is_deposed) && self.role != Some(Role::Stopped) {
+            (self.role, self.leader, self.is_working) = (None, None, false);
+        }
+    }
+
     fn take(&mut self, event: &Event) {
         let record = &event.record;
-        (self.last, self.is_gone) = (event.at, false);
+        self.last = event.at;
         if let Some(term) = record.term.filter(|term| self.term.is_none_or(|known| known < *term)) {
             (self.term, self.voted_for) = (Some(term), None);
         }
         self.take_fact(&record.fact);
         if let Some(state) = &record.state {
             self.role = Some(state.role);
-            (self.leader, self.voted_for) = (state.leader.clone(), state.voted_for.clone());
+            self.leader.clone_from(&state.leader);
+            self.voted_for = state.voted_for.clone().or(self.voted_for.take());
         }
     }
 
@@ -102,6 +123,10 @@ impl MemberState {
             Fact::LeaderLost { .. } => self.leader = None,
             Fact::VoteCast { ballot: Ballot::Vote, candidate, granted: true, .. } => {
                 self.voted_for = Some(candidate.clone());
+            }
+            Fact::Alive(sign) => {
+                (self.role, self.is_working) = (Some(sign.role), sign.is_working);
+                self.leader.clone_from(&sign.leader);
             }
             Fact::WorkStarted => self.is_working = true,
             Fact::WorkEnded { .. } => self.is_working = false,
@@ -127,7 +152,7 @@ impl MemberState {
         let role = match (self.is_gone, self.role) {
             (true, _) => "gone",
             (false, Some(role)) => role.code(),
-            (false, None) => "-",
+            (false, None) => "unknown",
         };
         [
             format!("{}#{}", self.node, self.incarnation),
