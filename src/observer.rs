@@ -17,6 +17,7 @@ pub mod journal;
 pub mod log;
 mod peers;
 mod repeats;
+pub(crate) mod report;
 mod sample;
 mod work;
 
@@ -29,6 +30,7 @@ pub use condition::{
 pub use deprecated::*;
 pub use gauges::{DriverGauges, Gauges, Lag, ObserverBacklog, Traffic};
 pub use peers::{PeerGauges, Peers};
+pub use report::{MemberReport, PeerContact, ReportKind, SignOfLife};
 pub use sample::{ClockOffset, HeartbeatSample, SampleKind};
 pub(crate) use work::Liveness;
 pub use work::RunningWork;
@@ -48,7 +50,7 @@ pub trait Observer: Send + 'static {
     fn observe(&mut self, event: &Event);
 
     /// Receives what is not an event of the Raft machine: gauges, sampled heartbeats, user
-    /// commands, the state of the group, and conditions. Most observers need none of them.
+    /// commands, the state of the group, conditions and signs of life. Most observers need none of them.
     fn notice(&mut self, notice: &Notice) {
         #[allow(deprecated)]
         match notice {
@@ -56,7 +58,7 @@ pub trait Observer: Send + 'static {
             Notice::Heartbeat(sample) => self.beat(sample),
             Notice::Command(command) => self.order(command),
             Notice::Collective(state) => self.collective(state),
-            Notice::Condition(_) => {}
+            Notice::Condition(_) | Notice::Report(_) => {}
         }
     }
 
@@ -94,6 +96,9 @@ pub enum Notice {
     Collective(Box<CollectiveState>),
     /// A condition began, still lasts, or ended.
     Condition(Box<ConditionNews>),
+    /// A sign of life, a peer that was lost or regained, or a change of a condition. An observer that
+    /// wraps a [`Journal`](journal::Journal) or `Spans` must pass it on.
+    Report(Box<MemberReport>),
 }
 
 impl<F: FnMut(&Event) + Send + 'static> Observer for F {

@@ -45,6 +45,7 @@ mod input;
 mod journal;
 mod name;
 pub mod render;
+mod report;
 mod span;
 mod telling;
 mod value;

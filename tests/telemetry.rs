@@ -12,6 +12,7 @@ mod telemetry {
     #[cfg(feature = "otlp")]
     mod disabled;
     mod elections;
+    mod evidence;
     #[cfg(feature = "_test-deps")]
     mod export;
     mod heartbeats;

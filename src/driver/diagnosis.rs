@@ -6,7 +6,9 @@ mod certificates;
 mod conditions;
 mod contacts;
 mod outsiders;
+mod reach;
 mod readiness;
+mod reports;
 mod symptoms;
 #[cfg(test)]
 mod tests;
@@ -18,12 +20,12 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use crate::event::{Event, EventKind};
-use crate::message::{Reason, Reply, Verdict};
+use crate::message::{Reason, Reply, RequestBody, Verdict};
 use crate::node::{Input, Node, Output};
 use crate::observer::condition::{
     Condition, ConditionKind, ConditionNews, PeerCause, PeerState, same_founding,
 };
-use crate::observer::{ClockOffset, DriverGauges};
+use crate::observer::{ClockOffset, DriverGauges, MemberReport};
 use crate::transport::Unready;
 use crate::types::{ClusterHash, NodeId, Time};
 use anomalies::Anomalies;
@@ -32,6 +34,7 @@ use conditions::Conditions;
 use contacts::Contacts;
 use outsiders::Outsiders;
 use readiness::Readiness;
+use reports::Reports;
 use symptoms::Symptoms;
 
 /// Wall clocks that are further apart than this are reported: an election takes a few milliseconds,
@@ -47,6 +50,7 @@ pub(super) struct Diagnosis {
     certificates: Certificates,
     readiness: Readiness,
     conditions: Conditions,
+    reports: Reports,
     /// Something may have begun or ended since the conditions were found last.
     is_stale: bool,
     /// When they must be found again though nothing happens.
@@ -63,6 +67,7 @@ impl Diagnosis {
             certificates: Certificates::default(),
             readiness: Readiness::default(),
             conditions: Conditions::new(),
+            reports: Reports::new(),
             is_stale: true,
             next_at: Time::NEVER,
         }
@@ -74,6 +79,12 @@ impl Diagnosis {
         self
     }
 
+    /// The process runs so many groups.
+    pub(super) fn among(mut self, groups: usize) -> Diagnosis {
+        self.reports.groups = u32::try_from(groups).unwrap_or(u32::MAX);
+        self
+    }
+
     pub(super) fn conditions(&self) -> watch::Receiver<Vec<Condition>> {
         self.conditions.subscribe()
     }
@@ -82,6 +93,11 @@ impl Diagnosis {
     pub(super) fn next_at(&self, node: &Node) -> Time {
         let probe_at = self.outsiders.next_probe_at(node, &self.contacts);
         self.next_at.min(self.readiness.next_at(node)).min(probe_at)
+    }
+
+    /// When the next sign of life is due.
+    pub(super) fn alive_at(&self) -> Time {
+        self.reports.next_at()
     }
 
     pub(super) fn set_addresses(&mut self, addresses: &Arc<BTreeMap<NodeId, Arc<str>>>) {
@@ -107,10 +123,18 @@ impl Diagnosis {
             // A request is no contact: anybody can send one in any name.
             Input::Request { request, .. } => {
                 self.is_stale |= self.anomalies.check_request(now, node, request);
+                if matches!(request.body, RequestBody::AppendEntries { .. })
+                    && (request.term, request.from.cluster_hash)
+                        == (node.term(), node.identity().cluster_hash)
+                {
+                    self.reports.reach.record_call(now, &request.from.node);
+                }
             }
-            Input::CallFailed { to, error, .. } => self.record_attempt(to, PeerCause::of(error)),
+            Input::CallFailed { to, error, .. } => {
+                self.record_attempt(now, to, PeerCause::of(error))
+            }
             Input::PeerLost { peer, refused: true } => {
-                self.record_attempt(peer, PeerCause::Refused);
+                self.record_attempt(now, peer, PeerCause::Refused);
             }
             _ => {}
         }
@@ -130,7 +154,7 @@ impl Diagnosis {
             return;
         }
         if !same_founding(me, from) {
-            self.record_attempt(&from.node, PeerCause::OtherBootstrap);
+            self.record_attempt(now, &from.node, PeerCause::OtherBootstrap);
             let cause = PeerCause::OtherBootstrap;
             return self.record_anomaly(now, ConditionKind::OtherBootstrap, &from.node, cause);
         }
@@ -139,7 +163,7 @@ impl Diagnosis {
             let cause = PeerCause::OtherTiming(seen);
             self.record_anomaly(now, ConditionKind::OtherTiming, &from.node, cause.clone());
             if node.config().volatile {
-                return self.record_attempt(&from.node, cause);
+                return self.record_attempt(now, &from.node, cause);
             }
         }
         let cause = match reply.verdict {
@@ -148,7 +172,8 @@ impl Diagnosis {
             ) => PeerCause::Refuses(reason),
             Verdict::Refused(_) | Verdict::Granted => PeerCause::Answers,
         };
-        self.record_attempt(&from.node, cause);
+        self.record_attempt(now, &from.node, cause);
+        self.reports.reach.record_reply(now, reply);
     }
 
     /// How far another member is was measured.
@@ -160,6 +185,7 @@ impl Diagnosis {
         permitted: Duration,
     ) {
         self.is_stale |= self.contacts.record_round_trip(now, node, round_trip, permitted);
+        self.reports.reach.record_round_trip(node, round_trip);
     }
 
     /// The wall clock of another member was measured.
@@ -178,11 +204,12 @@ impl Diagnosis {
         };
         // Only nodes that were asked get here, so that no flood of names does.
         self.is_stale |= self.contacts.cause_of(asked) != cause;
-        self.record_attempt(asked, cause.clone());
+        self.record_attempt(now, asked, cause.clone());
         self.record_anomaly(now, kind, asked, cause);
     }
 
-    fn record_attempt(&mut self, node: &NodeId, cause: PeerCause) {
+    fn record_attempt(&mut self, now: Time, node: &NodeId, cause: PeerCause) {
+        self.reports.reach.record(now, node, &cause);
         self.is_stale |= self.contacts.record(node, cause);
     }
 
@@ -193,8 +220,9 @@ impl Diagnosis {
     /// After a step: what its output says of this node.
     pub(super) fn record_output(&mut self, now: Time, node: &Node, out: &Output) {
         for event in &out.events {
-            self.record_event(event);
+            self.record_event(now, event);
         }
+        self.reports.record_output(now, node, out);
         for (_, reply) in &out.replies {
             if reply.verdict == Verdict::Refused(Reason::NotAMember)
                 && reply.to.node != node.config().node
@@ -210,7 +238,7 @@ impl Diagnosis {
         }
     }
 
-    fn record_event(&mut self, event: &Event) {
+    fn record_event(&mut self, now: Time, event: &Event) {
         self.symptoms.record_event(event);
         if let EventKind::MembersChanged { voters, non_voters, .. } = &event.kind {
             self.anomalies.admit(|node| voters.contains(node) || non_voters.contains(node));
@@ -219,7 +247,7 @@ impl Diagnosis {
             for node in unanswered {
                 let cause = self.contacts.cause_of(node);
                 if matches!(cause, PeerCause::Untried | PeerCause::Answers) {
-                    self.record_attempt(node, PeerCause::Silent);
+                    self.record_attempt(now, node, PeerCause::Silent);
                 }
             }
         }
@@ -280,5 +308,19 @@ impl Diagnosis {
         let expires_at = self.anomalies.expires_at().min(self.contacts.expires_at());
         self.next_at = self.conditions.next_at().min(expires_at);
         reports
+    }
+
+    /// What journals and spans record now. `deadline`: when the driver was to look at the group.
+    pub(super) fn reports(
+        &mut self,
+        (now, deadline): (Time, Time),
+        node: &Node,
+        news: &[ConditionNews],
+    ) -> Vec<MemberReport> {
+        self.reports.record_lag(now, node, now.since(deadline));
+        if news.is_empty() && !self.reports.is_due(now) {
+            return Vec::new();
+        }
+        self.reports.take(now, node, &self.contacts, (news, &self.conditions.holding()))
     }
 }

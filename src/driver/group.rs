@@ -29,6 +29,10 @@ use crate::node::{Input, Node, Output};
 use crate::record::{Member, RecordId};
 use crate::types::{GroupId, NodeId, Term, Time};
 
+/// How many groups of a driver watch for its stalls. In an outage each wakes it twice in an election
+/// timeout.
+const WATCHED_GROUPS_MAX: usize = 16;
+
 /// What users see of a group.
 #[derive(Debug)]
 pub(crate) struct Published {
@@ -65,6 +69,8 @@ pub(super) struct Group {
     pub(super) pause_told: bool,
     /// Until then a follower does not act on its deadline: see [`Group::notice_pause`].
     listens_until: Time,
+    /// When the driver looks at this group though nothing is due, to notice a stall of its own.
+    watch_at: Time,
     published: Published,
     committed: Option<RecordId>,
     /// The nodes of the newest record.
@@ -119,6 +125,7 @@ impl Group {
             has_panicked: false,
             pause_told: false,
             listens_until: Time::ZERO,
+            watch_at: Time::NEVER,
             published,
             committed: None,
             published_members: None,
@@ -193,6 +200,7 @@ impl Group {
             self.node_deadline().min(self.leave_at).min(self.diagnosis.next_at(&self.node));
         deadline =
             deadline.min(self.shutdown_waits.unwrap_or(Time::NEVER)).min(self.willingness.due());
+        deadline = deadline.min(self.diagnosis.alive_at()).min(self.watch_at);
         if let Some(work) = &self.work {
             deadline = deadline.min(work.lease.wake_at()).min(self.drained_at());
             if !work.overrun_reported {
@@ -235,6 +243,7 @@ impl Group {
     /// timed out meanwhile, and its connection may be closed. So a follower waits for the next
     /// heartbeat before it acts on a deadline that has passed.
     pub(super) fn notice_pause(&mut self, now: Time, deadline: Time, out: &mut Output) -> bool {
+        self.watch(now);
         if !self.is_late(now, deadline) || std::mem::replace(&mut self.pause_told, true) {
             return false;
         }
@@ -242,6 +251,17 @@ impl Group {
         let timing = self.node.timing();
         self.listens_until = now + timing.heartbeat + timing.round_trip_max;
         true
+    }
+
+    /// A follower's own deadline is up to two election timeouts away, and would hide a stall of that
+    /// length. With this one every stall longer than an election timeout is noticed. Each heartbeat
+    /// moves it on, so that it wakes no idle member.
+    fn watch(&mut self, now: Time) {
+        if self.index < WATCHED_GROUPS_MAX {
+            let timing = self.node.timing();
+            let silence = timing.election_timeout_min.saturating_sub(timing.promise / 2);
+            self.watch_at = now + silence.max(timing.heartbeat + timing.heartbeat / 4);
+        }
     }
 
     /// Whether its deadline has passed by so much that the driver must have stood still.

@@ -22,7 +22,8 @@ use crate::event::{Event, EventKind};
 use crate::message::{Request, RequestId};
 use crate::node::Output;
 use crate::observer::{
-    CollectiveState, ConditionNews, DriverGauges, Gauges, Notice, Observer, Propagator, UserCommand,
+    CollectiveState, ConditionNews, DriverGauges, Gauges, MemberReport, Notice, Observer,
+    Propagator, UserCommand,
 };
 use crate::types::{GroupId, Time, TraceContext};
 use thread::{ElectionContext, ObserverThread};
@@ -182,6 +183,10 @@ impl Observers {
 
     pub(super) fn show_condition(&mut self, news: ConditionNews) {
         self.show(|| Item::Notice(Notice::Condition(Box::new(news))));
+    }
+
+    pub(super) fn show_report(&mut self, report: MemberReport) {
+        self.show(|| Item::Notice(Notice::Report(Box::new(report))));
     }
 
     /// Writes a log line that belongs to no event.

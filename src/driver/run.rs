@@ -127,9 +127,10 @@ impl Driver {
         driver.io.restore_addresses();
         let addresses = Arc::new(driver.io.addresses.all());
         let has_records = states.iter().any(|state| state.record.is_some());
+        let groups = configs.len();
         for (config, state) in configs.into_iter().zip(states) {
             let is_new = has_records && state.record.is_none();
-            let diagnosis = Diagnosis::new(addresses.clone()).of_new_group(is_new);
+            let diagnosis = Diagnosis::new(addresses.clone()).of_new_group(is_new).among(groups);
             let advertisement = Advertisement::new(setup.advertised.clone());
             let limits = (setup.sample_every, setup.drain_limit);
             driver.add_group((config, state), diagnosis, advertisement, limits);

@@ -40,16 +40,18 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use crate::event::Event;
-use crate::observer::Observer;
+use crate::observer::{MemberReport, Notice, Observer};
 use crate::storage::file::leads_to;
 
 pub use crate::observer::repeats::Repeated;
 
 mod former;
 mod reader;
+mod report;
 mod writer;
 
 pub use reader::{Line, Reader, Run, read, read_from};
+pub(crate) use report::line_len;
 
 /// The version of the lines that are written. Lines of version 1 are read, too.
 pub const JOURNAL_VERSION: u64 = 2;
@@ -232,19 +234,29 @@ impl Journal {
             None => Ok(()),
         }
     }
+
+    fn push(&self, entry: impl FnOnce() -> Entry) {
+        let shared = &self.handle.shared;
+        let mut state = shared.lock();
+        if state.entries.len() >= shared.queue_max {
+            state.dropped += 1;
+            return;
+        }
+        state.entries.push_back(entry());
+        if state.entries.len() == 1 {
+            shared.wake_writer.notify_one();
+        }
+    }
 }
 
 impl Observer for Journal {
     fn observe(&mut self, event: &Event) {
-        let shared = &self.handle.shared;
-        let mut state = shared.lock();
-        if state.events.len() >= shared.queue_max {
-            state.dropped += 1;
-            return;
-        }
-        state.events.push_back(event.clone());
-        if state.events.len() == 1 {
-            shared.wake_writer.notify_one();
+        self.push(|| Entry::Event(event.clone()));
+    }
+
+    fn notice(&mut self, notice: &Notice) {
+        if let Notice::Report(report) = notice {
+            self.push(|| Entry::Report(report.clone()));
         }
     }
 }
@@ -296,10 +308,18 @@ impl Shared {
     }
 }
 
+/// What waits for the disk.
+#[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "events come in bursts, and need no allocation")]
+enum Entry {
+    Event(Event),
+    Report(Box<MemberReport>),
+}
+
 #[derive(Debug, Default)]
 struct State {
-    events: VecDeque<Event>,
-    /// Came after all of `events`, since the queue is full until it is taken as a whole.
+    entries: VecDeque<Entry>,
+    /// Came after all of `entries`, since the queue is full until it is taken as a whole.
     dropped: u64,
     flush_wanted: u64,
     flush_done: u64,

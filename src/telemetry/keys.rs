@@ -24,6 +24,10 @@ pub(super) mod span {
     pub(in crate::telemetry) const TRANSITION: &str = "raft.transition";
     pub(in crate::telemetry) const HEARTBEAT: &str = "raft.heartbeat";
     pub(in crate::telemetry) const HEARTBEAT_REQUEST: &str = "raft.heartbeat.request";
+    pub(in crate::telemetry) const ALIVE: &str = "raft.alive";
+    pub(in crate::telemetry) const PEER_LOST: &str = "raft.peer.lost";
+    pub(in crate::telemetry) const PEER_REGAINED: &str = "raft.peer.regained";
+    pub(in crate::telemetry) const CONDITION: &str = "raft.condition";
 }
 
 /// Values of `raft.link.type`.

@@ -26,6 +26,7 @@ mod heartbeats;
 mod leaderless;
 mod recorder;
 mod records;
+mod reports;
 mod requests;
 mod trace;
 mod tree;
@@ -249,6 +250,9 @@ impl Observer for Spans {
             }
             Notice::Collective(state) => {
                 self.with_group(&state.who.group, |group| group.record_state(state));
+            }
+            Notice::Report(report) => {
+                self.with_group(&report.who.group, |group| group.record_report(report));
             }
             Notice::Condition(news) => self.log().write_condition(news),
             Notice::Gauges(_) => {}

@@ -6,14 +6,11 @@ mod scan;
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-use serde::{Deserialize, Deserializer};
-use serde_json::value::RawValue;
-
 use super::fact::{Fact, LogId, Role};
 use super::input::{Each, Place};
 use super::name::Names;
-use super::value::{Fields, Text, Value};
-use super::{Flaw, Record, State, Who};
+use super::value::{Fields, Value};
+use super::{Flaw, Record, State, Who, report};
 use kind::Kind;
 
 /// Versions of lines that are understood.
@@ -28,7 +25,7 @@ const ASKED_MAX: usize = 64;
 /// What is remembered from one line to the next.
 #[derive(Debug, Default)]
 pub(super) struct Journal {
-    /// Who spoke last, as it was written: nearly always the next line says the same.
+    /// Who spoke last, as an event has it: nearly always the next event says the same.
     speaker: Option<(Box<str>, usize)>,
     known: HashMap<Who, usize>,
     lives: Vec<Life>,
@@ -69,43 +66,15 @@ struct Asked {
     last: Option<LogId>,
 }
 
-#[derive(Deserialize)]
-struct Head {
-    v: Option<u64>,
-}
-
-#[derive(Deserialize)]
-struct Line<'a> {
-    v: Option<u64>,
-    #[serde(borrow)]
-    event: Option<Event<'a>>,
-    #[serde(borrow)]
-    run: Option<Fields<'a>>,
-    #[serde(borrow)]
-    repeated: Option<Fields<'a>>,
-    dropped: Option<u64>,
-}
-
-#[derive(Deserialize)]
+/// An event, without who says it and without its kind.
 struct Event<'a> {
     at: u64,
+    wall: Option<u64>,
     sequence: u64,
-    /// As it is written.
-    #[serde(borrow, deserialize_with = "as_written")]
-    who: &'a str,
     term: u64,
-    #[serde(borrow)]
-    role: Text<'a>,
-    #[serde(borrow)]
-    leader: Option<Text<'a>>,
-    #[serde(borrow)]
-    voted_for: Option<Text<'a>>,
-    #[serde(borrow)]
-    kind: Fields<'a>,
-}
-
-fn as_written<'de, D: Deserializer<'de>>(from: D) -> Result<&'de str, D::Error> {
-    <&RawValue>::deserialize(from).map(RawValue::get)
+    role: &'a str,
+    leader: Option<&'a str>,
+    voted_for: Option<&'a str>,
 }
 
 impl Journal {
@@ -119,57 +88,88 @@ impl Journal {
     ) -> Result<(), Flaw> {
         // Once for the whole line: a good part of the time would go into looking at each name.
         let text = std::str::from_utf8(text).map_err(|_| place.flaw("is no text".to_owned()))?;
-        let speaker = self.speaker.as_ref().map(|(known, _)| &**known);
-        if let Some(event) = scan::event(text, speaker) {
-            return self.event(names, place, &event, each);
+        let known = self.speaker.as_ref().map(|(known, _)| &**known);
+        let read = if let Some((who, event, kind)) = scan::event(text, known) {
+            let speaker = self.speaker_as_written(names, who);
+            speaker.map(|speaker| self.event(names, place, (speaker, &event, &kind), each))
+        } else {
+            let line = scan::fields(text).map_err(|error| place.no_json(&error))?;
+            let version = line.number("v").ok_or_else(|| place.unknown())?;
+            if !VERSIONS.contains(&version) {
+                let reason = format!("is of version {version}, and only 1 and 2 are understood");
+                return Err(place.flaw(reason));
+            }
+            self.line(names, place, &line, each)
+        };
+        let reason = "is a journal's line that lacks a field, or of a kind that this release does \
+                      not know: use the original file, or a newer hustings";
+        read.ok_or_else(|| place.flaw(reason.to_owned()))
+    }
+
+    /// Reads a line whose fields are in any order.
+    fn line(
+        &mut self,
+        names: &mut Names,
+        place: &Place,
+        line: &Fields<'_>,
+        each: Each<'_>,
+    ) -> Option<()> {
+        let (part, wall) = (|key| line.get(key)?.fields(), line.number("wall_unix_ns"));
+        if let Some(fields) = part("event") {
+            let event = Event {
+                at: fields.number("at")?,
+                wall,
+                sequence: fields.number("sequence")?,
+                term: fields.number("term")?,
+                role: fields.text("role")?,
+                leader: fields.text("leader"),
+                voted_for: fields.text("voted_for"),
+            };
+            let speaker = self.speaker(names, fields.get("who")?.fields()?)?;
+            self.event(names, place, (speaker, &event, fields.get("kind")?.fields()?), each);
+        } else if let Some(run) = part("run") {
+            self.anchor(names, run)?;
+            if let Some(term) = line.number("term") {
+                let speaker = self.speaker(names, run)?;
+                let state = report::state(line, &self.lives[speaker].who.node, names)?;
+                let fact = report::of_line(line, &state, names)?;
+                let record = self.record(speaker, place, (run.number("at"), None), fact);
+                self.give(speaker, Record { term: Some(term), state: Some(state), ..record }, each);
+            }
+        } else if let Some(repeated) = part("repeated") {
+            let speaker = self.speaker(names, repeated.get("who")?.fields()?)?;
+            let count = |pair: &Value<'_>| match pair.list() {
+                [outcome, count] => Some((names.get(outcome.text()?), count.number()?)),
+                _ => None,
+            };
+            let elections = repeated.list("elections").iter().filter_map(count).collect();
+            let fact = Fact::Repeated { events: repeated.number("events")?, elections };
+            let record = self.record(speaker, place, (repeated.number("until"), wall), fact);
+            self.give(speaker, record, each);
+        } else if let (events, Some((_, speaker))) = (line.number("dropped")?, &self.speaker) {
+            let record = self.record(*speaker, place, (None, None), Fact::Dropped { events });
+            self.give(*speaker, record, each);
         }
-        let line: Line<'_> = serde_json::from_str(text).map_err(|error| {
-            // A line of a later version may have other fields.
-            let version = serde_json::from_str::<Head>(text).ok().and_then(|head| head.v);
-            version.and_then(|version| unknown(version, place)).unwrap_or(place.no_json(&error))
-        })?;
-        let version = line.v.ok_or_else(|| place.unknown())?;
-        if let Some(flaw) = unknown(version, place) {
-            return Err(flaw);
-        }
-        if let Some(event) = line.event {
-            self.event(names, place, &event, each)?;
-        } else if let Some(run) = line.run {
-            self.anchor(names, &run).ok_or_else(|| place.unknown())?;
-        } else if let Some(repeated) = line.repeated {
-            each(Ok(self.repeated(names, place, &repeated).ok_or_else(|| place.unknown())?));
-        } else if let (Some(events), Some((_, speaker))) = (line.dropped, &self.speaker) {
-            each(Ok(self.record(*speaker, place, None, Fact::Dropped { events })));
-        }
-        Ok(())
+        Some(())
     }
 
     fn event(
         &mut self,
         names: &mut Names,
         place: &Place,
-        event: &Event<'_>,
+        (speaker, event, fields): (usize, &Event<'_>, &Fields<'_>),
         each: Each<'_>,
-    ) -> Result<(), Flaw> {
-        let speaker = self.speaker(names, event.who).map_err(|error| place.no_json(&error))?;
-        let Some(speaker) = speaker else {
-            return Err(place.flaw("does not say which node it is about".to_owned()));
-        };
-        let life = &mut self.lives[speaker];
-        let fact = Kind { event, fields: &event.kind, names, life }.fact();
-        let name = |names: &mut Names, text: &Option<Text<'_>>| {
-            text.as_ref().map(|Text(name)| names.get(name))
-        };
-        let state = Role::of(&event.role.0).map(|role| State {
+    ) {
+        let fact = Kind { event, fields, names, life: &mut self.lives[speaker] }.fact();
+        let state = Role::of(event.role).map(|role| State {
             role,
-            leader: name(names, &event.leader),
-            voted_for: name(names, &event.voted_for),
+            leader: event.leader.map(|name| names.get(name)),
+            voted_for: event.voted_for.map(|name| names.get(name)),
         });
-        let record = self.record(speaker, place, Some(event.at), fact);
+        let record = self.record(speaker, place, (Some(event.at), event.wall), fact);
         let record =
             Record { sequence: Some(event.sequence), term: Some(event.term), state, ..record };
         self.give(speaker, record, each);
-        Ok(())
     }
 
     /// Keeps what was told before the node knew its cluster until that is known.
@@ -198,25 +198,25 @@ impl Journal {
         *self = Journal { held: vec![held], ..Journal::default() };
     }
 
-    /// The start that speaks; `None` if it does not say.
-    fn speaker(
-        &mut self,
-        names: &mut Names,
-        who: &str,
-    ) -> Result<Option<usize>, serde_json::Error> {
+    fn speaker_as_written(&mut self, names: &mut Names, who: &str) -> Option<usize> {
         if let Some((known, speaker)) = &self.speaker
             && **known == *who
         {
-            return Ok(Some(*speaker));
+            return Some(*speaker);
         }
-        let fields: Fields<'_> = serde_json::from_str(who)?;
-        let Some(identity) = Identity::of(names, &fields) else { return Ok(None) };
-        let speaker = match self.known.get(&identity.who) {
-            Some(known) => *known,
-            None => self.add(identity),
-        };
+        let speaker = self.speaker(names, &scan::fields(who).ok()?)?;
         self.speaker = Some((who.into(), speaker));
-        Ok(Some(speaker))
+        Some(speaker)
+    }
+
+    /// The start that speaks; `None` if it does not say.
+    fn speaker(&mut self, names: &mut Names, who: &Fields<'_>) -> Option<usize> {
+        let identity = Identity::of(names, who)?;
+        let known = self.known.get(&identity.who).copied();
+        let speaker = known.unwrap_or_else(|| self.add(identity));
+        self.speaker.take_if(|(_, last)| *last != speaker);
+        self.speaker.get_or_insert_with(|| (Box::default(), speaker));
+        Some(speaker)
     }
 
     fn add(&mut self, identity: Identity) -> usize {
@@ -244,14 +244,20 @@ impl Journal {
         })
     }
 
-    fn record(&self, speaker: usize, place: &Place, at: Option<u64>, fact: Fact) -> Record {
+    fn record(
+        &self,
+        speaker: usize,
+        place: &Place,
+        (at, own): (Option<u64>, Option<u64>),
+        fact: Fact,
+    ) -> Record {
         let Life { who, clock, .. } = &self.lives[speaker];
         let wall = |anchor: Anchor| {
             u64::try_from(i128::from(anchor.wall) + i128::from(at?) - i128::from(anchor.at)).ok()
         };
         Record {
             who: Arc::clone(who),
-            wall: self.anchors[*clock].and_then(wall),
+            wall: own.or_else(|| self.anchors[*clock].and_then(wall)),
             local: at,
             sequence: None,
             term: None,
@@ -272,29 +278,6 @@ impl Journal {
         self.anchors[clock] = Some(anchor);
         Some(())
     }
-
-    fn repeated(
-        &mut self,
-        names: &mut Names,
-        place: &Place,
-        repeated: &Fields<'_>,
-    ) -> Option<Record> {
-        let identity = Identity::of(names, repeated.get("who")?.fields()?)?;
-        let known = self.known.get(&identity.who).copied();
-        let speaker = known.unwrap_or_else(|| self.add(identity));
-        let count = |pair: &Value<'_>| match pair.list() {
-            [outcome, count] => Some((names.get(outcome.text()?), count.number()?)),
-            _ => None,
-        };
-        let elections = repeated.list("elections").iter().filter_map(count).collect();
-        let fact = Fact::Repeated { events: repeated.number("events")?, elections };
-        Some(self.record(speaker, place, repeated.number("until"), fact))
-    }
-}
-
-fn unknown(version: u64, place: &Place) -> Option<Flaw> {
-    let reason = || format!("is of version {version}, and only 1 and 2 are understood");
-    (!VERSIONS.contains(&version)).then(|| place.flaw(reason()))
 }
 
 /// Who speaks, by a `run` or a `who`.
@@ -307,7 +290,8 @@ struct Identity {
 impl Identity {
     fn of(names: &mut Names, fields: &Fields<'_>) -> Option<Identity> {
         let disk = fields.text("disk").and_then(|disk| u128::from_str_radix(disk, 16).ok());
-        let start = fields.number("start_id").or_else(|| fields.number("life"));
+        let start = fields.text("start").and_then(|start| u64::from_str_radix(start, 16).ok());
+        let start = start.or_else(|| fields.number("start_id")).or_else(|| fields.number("life"));
         let (cluster, group) = (names.get(fields.text("cluster")?), fields.text("group")?);
         let founding = fields.number("cluster_hash");
         let plain = Who {

@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use super::agents::Act;
 use super::fact::{Ballot, Fact, Timeout};
-use super::happening;
 use super::input::{Each, Place};
 use super::name::{Name, Names};
 use super::span::{Attributes, Span};
 use super::value::Fields;
-use super::{Record, Who};
+use super::{Record, Who, happening, report};
 
 /// More starts of nodes than a trace has. Then all are forgotten, and known anew from then on.
 const LIVES_MAX: usize = 64 * 1024;
@@ -54,6 +53,9 @@ impl Teller {
                 source: source.clone(),
             }));
         };
+        if let Some(report) = report::of_span(&span, names) {
+            return give(span.start, None, span.attributes.number(TERM), report);
+        }
         let sequence = span.attributes.number(SEQUENCE);
         if let Some(opening) = (Telling { span: &span, names }).opening() {
             // Of the other spans the term may be one that was asked for.
@@ -109,15 +111,17 @@ impl Teller {
         let Span { name, attributes, .. } = span;
         let cluster = attributes.text("raft.cluster.id").filter(|_| name.starts_with("raft."))?;
         let cluster = names.get(cluster);
-        let founding = attributes.text("raft.cluster.hash");
-        let founding = founding.and_then(|hash| u64::from_str_radix(hash, 16).ok()).unwrap_or(0);
+        let hex = |key| u64::from_str_radix(attributes.text(key)?, 16).ok();
+        let founding = hex("raft.cluster.hash").unwrap_or(0);
         let who = Who {
             group: names.group(&cluster, attributes.text("raft.group.id")?, founding),
             cluster,
             node: names.get(attributes.text("raft.node.id")?),
             incarnation: attributes.number("raft.node.incarnation")?,
-            disk: None,
-            start: None,
+            disk: attributes
+                .text("raft.node.disk")
+                .and_then(|id| u128::from_str_radix(id, 16).ok()),
+            start: hex("raft.node.start").filter(|start| *start != 0),
         };
         if let Some(known) = self.lives.get(&who) {
             return Some(Arc::clone(known));

@@ -15,7 +15,7 @@ use opentelemetry_sdk::trace::SpanData;
 use super::audit::Audit;
 use super::stage::*;
 use super::{
-    application, budget, collective, elections, leaderships, live, plays, sampling, traps,
+    application, budget, collective, elections, evidence, leaderships, live, plays, sampling, traps,
 };
 
 /// Everything that the tests of the trace play.
@@ -62,6 +62,7 @@ const PLAYS: &[fn()] = &[
     // In real time, since only a driver knows the group, and only the bridge an application's
     // spans.
     collective::what_the_application_says_stands_in_its_own_entry_and_event,
+    evidence::a_leader_reports_a_follower_that_is_cut_off_returns_and_dies,
     application::an_act_links_to_the_election_that_authorized_it,
 ];
 

@@ -90,6 +90,11 @@ impl Conditions {
         self.published.subscribe()
     }
 
+    /// Those that were reported and have not ended, as they are now.
+    pub(super) fn holding(&self) -> watch::Ref<'_, Vec<Condition>> {
+        self.published.borrow()
+    }
+
     /// When one must be reported though nothing happens.
     pub(super) fn next_at(&self) -> Time {
         self.next_at

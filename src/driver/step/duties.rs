@@ -88,7 +88,12 @@ impl GroupMut<'_> {
         let leads_idly = group.leads_idly();
         group.diagnosis.record_work(group.heartbeats.gauges().running_work().stalled_since());
         group.diagnosis.record_certificates(&io.gauges);
-        for news in group.diagnosis.news(now, &group.node, leads_idly) {
+        let news = group.diagnosis.news(now, &group.node, leads_idly);
+        let deadline = io.deadlines.get(group.index);
+        for report in group.diagnosis.reports((now, deadline), &group.node, &news) {
+            io.observers.show_report(report);
+        }
+        for news in news {
             io.observers.show_condition(news);
         }
         for node in group.diagnosis.probes(now, &group.node) {

@@ -3,22 +3,28 @@
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::Serialize;
 
 use super::reader::Run;
-use super::{JOURNAL_VERSION, Shared, Sink};
+use super::report::ReportLine;
+use super::{Entry, JOURNAL_VERSION, Shared, Sink};
 use crate::clock::Anchor;
 use crate::event::Event;
 use crate::message::Identity;
+use crate::observer::MemberReport;
 use crate::observer::repeats::{Repeated, Repeats, Told};
+use crate::types::{Time, nanos};
 
 #[derive(Serialize)]
 struct Written<'a> {
     v: u64,
     #[serde(flatten)]
     body: Body<'a>,
+    /// So that the line needs no `run` before it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    wall_unix_ns: Option<u64>,
 }
 
 #[derive(Serialize)]
@@ -46,14 +52,14 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
     loop {
         let (wanted, closed, dropped) = {
             let mut state = shared.lock();
-            while state.events.is_empty()
+            while state.entries.is_empty()
                 && state.dropped == 0
                 && state.flush_wanted == state.flush_done
                 && !state.closed
             {
                 state = shared.wake_writer.wait(state).unwrap_or_else(PoisonError::into_inner);
             }
-            std::mem::swap(&mut batch, &mut state.events);
+            std::mem::swap(&mut batch, &mut state.entries);
             (state.flush_wanted, state.closed, std::mem::take(&mut state.dropped))
         };
         let flushes = wanted > finish.done();
@@ -68,7 +74,7 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
         }
         state.flush_done = wanted;
         shared.wake_flushers.notify_all();
-        if closed && state.events.is_empty() {
+        if closed && state.entries.is_empty() {
             return;
         }
     }
@@ -135,12 +141,18 @@ impl<S: Sink> Writer<S> {
 
     /// Writes what was lost before the batch, the batch, and that `dropped` more came after it.
     /// `all` leaves nothing held back that may only repeat what was written.
-    fn write(&mut self, batch: &mut VecDeque<Event>, dropped: u64, all: bool) -> io::Result<()> {
+    fn write(&mut self, batch: &mut VecDeque<Entry>, dropped: u64, all: bool) -> io::Result<()> {
         self.buffer.clear();
         self.told = 0;
         self.gap(self.missing);
         let mut repeats = std::mem::take(&mut self.repeats);
-        batch.drain(..).for_each(|event| repeats.observe(&event, (), &mut |told| self.tell(&told)));
+        for entry in batch.drain(..) {
+            match entry {
+                Entry::Event(event) => repeats.observe(&event, (), &mut |told| self.tell(&told)),
+                // Past the events that are held back, so that it ends no count.
+                Entry::Report(report) => self.report(&report),
+            }
+        }
         if all || dropped > 0 {
             repeats.release(&mut |told| self.tell(&told));
         }
@@ -189,22 +201,29 @@ impl<S: Sink> Writer<S> {
                 self.told += 1;
                 self.open();
                 self.introduce(&event.who);
-                self.line(Body::Event(event));
+                self.body(Body::Event(event), Some(event.at));
             }
             Told::Repeat(..) => {}
             Told::Count(repeated) => {
                 self.told += repeated.events;
                 self.open();
                 self.introduce(&repeated.who);
-                self.line(Body::Repeated(repeated));
+                self.body(Body::Repeated(repeated), Some(repeated.until));
             }
         }
+    }
+
+    fn report(&mut self, report: &MemberReport) {
+        self.told += 1;
+        self.open();
+        let line = ReportLine::of(report, self.anchor());
+        self.line(&line);
     }
 
     fn gap(&mut self, lost: u64) {
         if lost > 0 {
             self.open();
-            self.line(Body::Dropped(lost));
+            self.body(Body::Dropped(lost), None);
         }
     }
 
@@ -235,16 +254,25 @@ impl<S: Sink> Writer<S> {
         };
         if !self.runs.iter().any(same) {
             self.runs.push(Arc::clone(who));
-            let anchor = *self.anchor.get_or_insert_with(self.clocks);
-            self.line(Body::Run(Run::opened(who, anchor)));
+            let run = Run::opened(who, self.anchor());
+            self.body(Body::Run(run), None);
         }
     }
 
-    fn line(&mut self, body: Body<'_>) {
+    fn anchor(&mut self) -> Anchor {
+        *self.anchor.get_or_insert_with(self.clocks)
+    }
+
+    fn body(&mut self, body: Body<'_>, at: Option<Time>) {
+        let wall = at.and_then(|at| self.anchor().wall(at).duration_since(UNIX_EPOCH).ok());
+        self.line(&Written { v: JOURNAL_VERSION, body, wall_unix_ns: wall.map(nanos) });
+    }
+
+    fn line(&mut self, line: &impl Serialize) {
         let start = self.buffer.len();
         // Only a map with keys that are no strings, or a failing sink, could fail; a vector and
         // events are neither.
-        if serde_json::to_writer(&mut self.buffer, &Written { v: JOURNAL_VERSION, body }).is_err() {
+        if serde_json::to_writer(&mut self.buffer, line).is_err() {
             self.buffer.truncate(start);
             return;
         }
@@ -262,7 +290,6 @@ fn is_outdated(anchor: Anchor, now: Anchor) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::Time;
 
     fn anchor(wall_ms: u64, at_ms: u64) -> Anchor {
         Anchor {

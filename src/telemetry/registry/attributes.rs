@@ -83,6 +83,8 @@ pub const ATTRIBUTES: &[Attribute] = &[
     text("raft.group.id", "the group"),
     text("raft.node.id", "the node that reports"),
     int("raft.node.incarnation", "", "rises with each start of the node on its disk"),
+    text("raft.node.disk", "the node's disk, in hexadecimal; zero for volatile storage"),
+    text("raft.node.start", "a random number that identifies this start, in hexadecimal"),
     int(
         "raft.event.sequence",
         "{event}",
@@ -95,6 +97,13 @@ pub const ATTRIBUTES: &[Attribute] = &[
     seconds(
         "raft.peer.clock_offset",
         "how far its wall clock is ahead of this node's; negative if it is behind",
+    ),
+    text("raft.peer.cause", "why it is lost: `silent`, `connection_refused`, `tls` and others"),
+    seconds("raft.peer.silence", "since it was last heard; absent if this process never heard it"),
+    text(
+        "raft.peers",
+        "other members, as `b=140 c=silent d=non_voter,ok e`: a round trip in microseconds, `ok` \
+         without one, or why it is lost; the name alone where nothing is known",
     ),
     text("service.peer.name", "the `service.name` of the other node: a dead one shows too"),
     text("peer.service", "the same, as older viewers want it"),
@@ -356,7 +365,16 @@ pub const ATTRIBUTES: &[Attribute] = &[
     flag("raft.amnesiac", "whether the disk may not vote yet"),
     seconds("raft.quarantine", "how long the node refuses votes after its start"),
     seconds("raft.hard_state.outstanding", "for how long a write has been under way"),
-    seconds("raft.driver.lag", "how late the driver served its deadline"),
+    seconds(
+        "raft.driver.lag",
+        "how late the driver served its deadline; in a sign of life the maximum since the previous one",
+    ),
+    seconds("raft.alive.interval", "the next sign of life is due within this time"),
+    flag("raft.alive.exclusive", "whether the node leads and holds the exclusive lease"),
+    text("raft.conditions", "the codes of the conditions that hold, with spaces between"),
+    text("raft.condition.kind", "the code of the condition"),
+    flag("raft.condition.holds", "`false` if it ended"),
+    text("raft.condition.text", "the condition in words, with addresses"),
     one_of(
         "raft.alarm",
         &[

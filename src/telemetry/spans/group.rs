@@ -12,13 +12,16 @@ use super::handover::{self, Resignation, Transfer};
 use super::heartbeats::Heartbeats;
 use super::leaderless::{self, Detection, Leaderless};
 use super::records::Replication;
+use super::reports;
 use super::requests::{Leaving, Requests, verdict_of};
 use super::trace::Trace;
 use super::tree::{Key, Tree};
 use super::writes::Writes;
 use crate::event::{CallId, Counted, Event, EventKind, PersistCause, Trigger};
 use crate::message::{RequestId, RequestKind};
-use crate::observer::{CollectiveState, HeartbeatSample, UserCommand, UserCommandKind};
+use crate::observer::{
+    CollectiveState, HeartbeatSample, MemberReport, UserCommand, UserCommandKind,
+};
 use crate::telemetry::keys::{self, link};
 use crate::types::{Time, TraceContext};
 
@@ -41,6 +44,8 @@ pub(super) struct Group {
     /// Where the leader was lost, until this node campaigns.
     lost_in: TraceContext,
     swept: Time,
+    /// When the newest event happened.
+    newest: Time,
 }
 
 impl Group {
@@ -63,6 +68,7 @@ impl Group {
             command: Command::default(),
             lost_in: TraceContext::NONE,
             swept: Time::ZERO,
+            newest: Time::ZERO,
         }
     }
 
@@ -328,12 +334,24 @@ impl Group {
         }
     }
 
+    /// Also ends the spans that waited for another event of their instant: the process may be killed
+    /// before it has one.
+    pub(super) fn record_report(&mut self, report: &MemberReport) {
+        if self.trace.is_of(&report.who) {
+            if report.at > self.newest {
+                self.settle_instant(report.at);
+            }
+            reports::record(&mut self.trace, report);
+        }
+    }
+
     /// Ends what the passing of time ends.
     fn settle(&mut self, event: &Event) {
         if !self.trace.is_of(&event.who) {
             self.forget();
         }
         self.trace.follow(event);
+        self.newest = event.at;
         self.settle_instant(event.at);
         if event.at.since(self.swept) >= SWEEP || self.requests.are_too_many() {
             self.swept = event.at;

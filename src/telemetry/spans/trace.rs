@@ -246,6 +246,8 @@ impl Trace {
             keys::text("raft.group.id", who.group.as_str()),
             keys::node("raft.node.id", &who.node),
             keys::count("raft.node.incarnation", who.incarnation.0),
+            KeyValue::new("raft.node.disk", who.disk.to_string()),
+            KeyValue::new("raft.node.start", format!("{:016x}", who.start_id.0)),
             self.sequence(),
         ];
         Plan { name, kind, at, attributes, links: Vec::new(), cut: Cut::default() }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::super::fact::{Ballot, Fact, Role, Timeout};
 use super::super::name::{Name, Names};
-use super::super::value::{Fields, Text, Value};
+use super::super::value::{Fields, Value};
 use super::{ASKED_MAX, Asked, Event, Life};
 
 /// The part of an event that says what happened.
@@ -51,7 +51,7 @@ impl Kind<'_> {
             "stopped" => Fact::Stopped { cause: self.name("cause") },
             "role_changed" => Fact::RoleChanged {
                 from: Role::of(fields.text("from")?)?,
-                to: Role::of(&self.event.role.0)?,
+                to: Role::of(self.event.role)?,
             },
             "term_advanced" => Fact::TermAdvanced { from: fields.number("from")? },
             "paused" => Fact::Paused { lag: fields.duration("duration")? },
@@ -165,7 +165,7 @@ impl Kind<'_> {
         let asked = asked.and_then(|at| self.life.asked.remove(at));
         let (granted, reason) = self.verdict()?;
         let already_voted = reason == "already_voted";
-        let vote = self.event.voted_for.as_ref().filter(|_| already_voted);
+        let vote = self.event.voted_for.filter(|_| already_voted);
         Some(Fact::VoteCast {
             ballot,
             candidate: self.name("to")?,
@@ -177,7 +177,7 @@ impl Kind<'_> {
             took: fields.duration("processing_time"),
             candidate_last: asked.and_then(|asked| asked.last),
             last: fields.entry("durable"),
-            voted_for: vote.map(|Text(vote)| self.names.get(vote)),
+            voted_for: vote.map(|vote| self.names.get(vote)),
         })
     }
 

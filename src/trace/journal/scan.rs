@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::super::fact::LogId;
-use super::super::value::{Fields, Text, Value};
+use super::super::value::{Fields, Value};
 use super::Event;
 
 /// Deeper than any event is.
@@ -29,21 +29,37 @@ const ENDS: [bool; 256] = {
 /// What is left of a line. `None` means that serde has to read it.
 struct Scanner<'a>(&'a str);
 
-/// Reads the event of a line. `speaker` is who spoke last, as it was written.
-pub(super) fn event<'a>(line: &'a str, speaker: Option<&str>) -> Option<Event<'a>> {
+/// Reads the line of an event: who says it, as written, the event, and its kind. `speaker` is who
+/// spoke last.
+pub(super) fn event<'a>(
+    line: &'a str,
+    speaker: Option<&str>,
+) -> Option<(&'a str, Event<'a>, Fields<'a>)> {
     let mut scanner = Scanner(line);
     let at = scanner.field("{\"v\":2,\"event\":{\"at\":")?;
     let sequence = scanner.field(",\"sequence\":")?;
     scanner.take(",\"who\":")?;
-    let who = scanner.who(speaker)?;
+    let who = scanner.who(speaker.filter(|speaker| !speaker.is_empty()))?;
     let term = scanner.field(",\"term\":")?;
     scanner.take(",\"role\":\"")?;
-    let role = Text(Cow::Borrowed(scanner.text()?));
+    let role = scanner.text()?;
     let leader = scanner.name(",\"leader\":")?;
     let voted_for = scanner.name(",\"voted_for\":")?;
     scanner.take(",\"kind\":")?;
     let Value::Object(kind) = scanner.value(DEPTH_MAX)? else { return None };
-    (scanner.0 == "}}").then_some(Event { at, sequence, who, term, role, leader, voted_for, kind })
+    scanner.take("}")?;
+    let wall = if scanner.0 == "}" { None } else { Some(scanner.field(",\"wall_unix_ns\":")?) };
+    let event = Event { at, wall, sequence, term, role, leader, voted_for };
+    (scanner.0 == "}").then_some((who, event, kind))
+}
+
+/// Reads any object.
+pub(super) fn fields(text: &str) -> serde_json::Result<Fields<'_>> {
+    let mut scanner = Scanner(text);
+    match scanner.value(DEPTH_MAX) {
+        Some(Value::Object(fields)) if scanner.0.is_empty() => Ok(fields),
+        _ => serde_json::from_str(text),
+    }
 }
 
 impl<'a> Scanner<'a> {
@@ -69,13 +85,13 @@ impl<'a> Scanner<'a> {
     }
 
     #[expect(clippy::option_option, reason = "none could be read, or there is none")]
-    fn name(&mut self, before: &str) -> Option<Option<Text<'a>>> {
+    fn name(&mut self, before: &str) -> Option<Option<&'a str>> {
         self.take(before)?;
         if self.take("null").is_some() {
             return Some(None);
         }
         self.take("\"")?;
-        Some(Some(Text(Cow::Borrowed(self.text()?))))
+        self.text().map(Some)
     }
 
     fn number(&mut self) -> Option<u64> {

@@ -1,0 +1,139 @@
+//! A report as a line: a `run` with further fields, which earlier releases ignore. An idle member
+//! writes nothing else, so the usual values are left out.
+
+use std::time::{Duration, SystemTime};
+
+use serde::Serialize;
+
+use super::JOURNAL_VERSION;
+use super::reader::Run;
+use crate::clock::Anchor;
+use crate::event::Role;
+use crate::observer::report::{ALIVE_INTERVAL, causes_text, conditions_text, peers_text};
+use crate::observer::{MemberReport, PeerCause, ReportKind, SignOfLife};
+use crate::types::{NodeId, Term};
+
+#[derive(Serialize)]
+pub(super) struct ReportLine<'a> {
+    v: u64,
+    run: Start,
+    #[serde(flatten)]
+    what: What<'a>,
+    term: Term,
+    /// Left out by the leader itself.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    leader: Option<&'a NodeId>,
+    /// Left out if it is the leader, or if there is neither.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    vote: Option<&'a Option<NodeId>>,
+}
+
+#[derive(Serialize)]
+struct Start {
+    #[serde(flatten)]
+    run: Run,
+    start: String,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum What<'a> {
+    Alive {
+        alive: &'static str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        exclusive: Option<bool>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        working: Option<bool>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        interval_s: Option<u64>,
+        timeout_ms: u64,
+        stall_ms: u64,
+        peers: String,
+        #[serde(skip_serializing_if = "String::is_empty")]
+        conditions: String,
+    },
+    PeerLost {
+        peer_lost: &'a NodeId,
+        cause: &'static str,
+        silent_ms: Option<u64>,
+        role: &'static str,
+    },
+    PeerRegained {
+        peer_regained: &'a NodeId,
+        role: &'static str,
+    },
+    Condition {
+        condition: &'static str,
+        holds: bool,
+        peers: String,
+        text: String,
+        role: &'static str,
+    },
+}
+
+impl ReportLine<'_> {
+    pub(super) fn of(report: &MemberReport, anchor: Anchor) -> ReportLine<'_> {
+        let MemberReport { at, who, term, leader, voted_for, .. } = report;
+        let run = Run::opened(who, Anchor { wall: anchor.wall(*at), at: *at });
+        let role = report.role.code();
+        let what = match &report.kind {
+            ReportKind::Alive(sign) => alive(report, sign),
+            ReportKind::PeerLost { peer, cause, silent_for } => {
+                let silent_ms = silent_for.map(millis);
+                What::PeerLost { peer_lost: peer, cause: cause.code(), silent_ms, role }
+            }
+            ReportKind::PeerRegained { peer } => What::PeerRegained { peer_regained: peer, role },
+            ReportKind::Condition { condition, holds } => What::Condition {
+                condition: condition.kind.code(),
+                holds: *holds,
+                peers: causes_text(condition),
+                text: condition.to_string(),
+                role,
+            },
+        };
+        ReportLine {
+            v: JOURNAL_VERSION,
+            run: Start { run, start: format!("{:016x}", who.start_id.0) },
+            what,
+            term: *term,
+            leader: leader.as_ref().filter(|_| report.role != Role::Leader),
+            vote: (voted_for != leader).then_some(voted_for),
+        }
+    }
+}
+
+fn alive<'a>(report: &MemberReport, sign: &SignOfLife) -> What<'a> {
+    let lacks = |has: bool| (report.role == Role::Leader && !has).then_some(false);
+    let peers = match sign.peers.split_first() {
+        Some((first, others))
+            if report.leader.as_ref() == Some(&first.node)
+                && (first.votes, first.round_trip) == (true, None)
+                && first.cause == PeerCause::Answers =>
+        {
+            others
+        }
+        _ => &sign.peers,
+    };
+    What::Alive {
+        alive: report.role.code(),
+        exclusive: lacks(sign.is_exclusive),
+        working: lacks(sign.is_working),
+        interval_s: (sign.interval != ALIVE_INTERVAL).then_some(sign.interval.as_secs()),
+        timeout_ms: millis(sign.election_timeout),
+        stall_ms: millis(sign.stall),
+        peers: peers_text(peers),
+        conditions: conditions_text(&sign.conditions),
+    }
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// How many bytes the report takes in a journal.
+pub(crate) fn line_len(report: &MemberReport) -> usize {
+    // Any time of this century has as many digits.
+    let wall = SystemTime::UNIX_EPOCH + Duration::from_secs(2_000_000_000);
+    let line = ReportLine::of(report, Anchor { wall, at: report.at });
+    serde_json::to_vec(&line).map_or(0, |line| line.len() + 1)
+}

@@ -1,0 +1,140 @@
+//! What a member reports beside its events: that it runs, which peers it reaches, and which
+//! conditions hold. Journals and spans record it, so that silence in a recording means something.
+
+use std::fmt::Write;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::condition::{Condition, ConditionKind, PeerCause};
+use crate::event::Role;
+use crate::message::Identity;
+use crate::types::{NodeId, Term, Time};
+
+/// The usual time between two signs of life.
+pub(crate) const ALIVE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A report of one member of one group, with its state at that moment.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberReport {
+    /// When, on the member's clock.
+    pub at: Time,
+    /// Who reports.
+    pub who: Arc<Identity>,
+    /// Its term.
+    pub term: Term,
+    /// Its role.
+    pub role: Role,
+    /// The leader that it knows.
+    pub leader: Option<NodeId>,
+    /// Its vote in the term.
+    pub voted_for: Option<NodeId>,
+    /// What it reports.
+    pub kind: ReportKind,
+}
+
+/// What a member reports.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ReportKind {
+    /// The driver's loop runs. A stalled or dead driver sends none.
+    Alive(SignOfLife),
+    /// A follower of this leader, or a voter of this member without a leader, has not answered for
+    /// an election timeout, or cannot be called. Comes again when the cause changes. After a burst
+    /// of ten for one peer, at most one comes every ten seconds.
+    #[non_exhaustive]
+    PeerLost {
+        /// Which.
+        peer: NodeId,
+        /// The outcome of the newest attempt.
+        cause: PeerCause,
+        /// Since it was last heard; `None` if this process has never heard it.
+        silent_for: Option<Duration>,
+    },
+    /// A lost peer is heard again.
+    #[non_exhaustive]
+    PeerRegained {
+        /// Which.
+        peer: NodeId,
+    },
+    /// A condition began, changed or ended. A change is reported with the next sign of life.
+    #[non_exhaustive]
+    Condition {
+        /// The condition.
+        condition: Condition,
+        /// `false` if it ended.
+        holds: bool,
+    },
+}
+
+/// What a running member reports at its start, about a second after its leader or a contact has
+/// changed, and otherwise every five seconds.
+///
+/// The interval is longer where an idle journal would grow by more than 0.3 MB an hour: with long
+/// names, more than five members, or several groups. The groups of a process share that budget, so
+/// three groups report every 15 s each. The longest interval is five minutes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SignOfLife {
+    /// The next one is due within this time: whole seconds.
+    pub interval: Duration,
+    /// Whether the member leads and holds the exclusive lease.
+    pub is_exclusive: bool,
+    /// Whether work runs under its leadership.
+    pub is_working: bool,
+    /// The other voters, and the members without a vote if it leads. A follower's leader is first.
+    pub peers: Vec<PeerContact>,
+    /// The smallest election timeout in force: whole milliseconds.
+    pub election_timeout: Duration,
+    /// The longest delay of its timers since the previous sign of life: whole milliseconds.
+    pub stall: Duration,
+    /// The conditions that hold.
+    pub conditions: Vec<ConditionKind>,
+}
+
+/// What a member knows of its contact with another.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PeerContact {
+    /// The other member.
+    pub node: NodeId,
+    /// Whether it votes.
+    pub votes: bool,
+    /// [`PeerCause::Answers`] if they are in contact, [`PeerCause::Untried`] if nothing is known, as
+    /// between two followers, and otherwise why it is lost.
+    pub cause: PeerCause,
+    /// The median round trip since the previous sign of life, without the peer's processing time:
+    /// whole microseconds.
+    pub round_trip: Option<Duration>,
+}
+
+/// Peers as journals and spans write them: `b=140 c=silent d=non_voter,ok e`. Names contain no
+/// space, `=` or `,`.
+pub(crate) fn peers_text(peers: &[PeerContact]) -> String {
+    let word = |peer: &PeerContact| {
+        let contact = match peer.cause {
+            PeerCause::Untried => None,
+            PeerCause::Answers => peer.round_trip.is_none().then_some("ok"),
+            ref cause => Some(cause.code()),
+        };
+        let micros = peer.round_trip.map(|round_trip| round_trip.as_micros().to_string());
+        let parts = [(!peer.votes).then_some("non_voter"), contact, micros.as_deref()];
+        let mut word = peer.node.to_string();
+        for (at, part) in parts.into_iter().flatten().enumerate() {
+            let _ = write!(word, "{}{part}", if at == 0 { '=' } else { ',' });
+        }
+        word
+    };
+    peers.iter().map(word).collect::<Vec<_>>().join(" ")
+}
+
+/// The peers of a condition, likewise: `b=connection_refused c=silent`.
+pub(crate) fn causes_text(condition: &Condition) -> String {
+    let words = condition.peers.iter().map(|peer| format!("{}={}", peer.node, peer.cause.code()));
+    words.collect::<Vec<_>>().join(" ")
+}
+
+/// The codes of conditions, with spaces between.
+pub(crate) fn conditions_text(conditions: &[ConditionKind]) -> String {
+    conditions.iter().map(|kind| kind.code()).collect::<Vec<_>>().join(" ")
+}

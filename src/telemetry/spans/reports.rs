@@ -1,0 +1,56 @@
+//! Signs of life, lost and regained peers, and conditions: each a span of one instant, so that it is
+//! exported at once.
+
+use opentelemetry::KeyValue;
+use opentelemetry::trace::SpanKind;
+
+use super::trace::Trace;
+use crate::observer::report::{causes_text, conditions_text, peers_text};
+use crate::observer::{MemberReport, ReportKind};
+use crate::telemetry::keys::{self, span};
+
+pub(super) fn record(trace: &mut Trace, report: &MemberReport) {
+    let (name, attributes) = describe(&report.kind);
+    let mut plan = trace.plan_at(&report.who, report.at, name, SpanKind::Internal);
+    plan.attributes.extend(keys::in_term(&report.who, report.term));
+    plan.attributes.push(keys::code("raft.role", report.role.code()));
+    plan.attributes.extend(report.leader.iter().map(|leader| keys::node("raft.leader.id", leader)));
+    plan.attributes.extend(attributes);
+    let key = trace.tree.root(plan);
+    trace.tree.end(key, report.at);
+}
+
+fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
+    match kind {
+        ReportKind::Alive(sign) => (
+            span::ALIVE,
+            vec![
+                keys::seconds("raft.alive.interval", sign.interval),
+                keys::flag("raft.alive.exclusive", sign.is_exclusive),
+                keys::flag("raft.work.running", sign.is_working),
+                KeyValue::new("raft.peers", peers_text(&sign.peers)),
+                keys::seconds("raft.timeout.min", sign.election_timeout),
+                keys::seconds("raft.driver.lag", sign.stall),
+                KeyValue::new("raft.conditions", conditions_text(&sign.conditions)),
+            ],
+        ),
+        ReportKind::PeerLost { peer, cause, silent_for } => {
+            let silence = silent_for.map(|silence| keys::seconds("raft.peer.silence", silence));
+            let lost =
+                [keys::node("raft.peer.id", peer), keys::code("raft.peer.cause", cause.code())];
+            (span::PEER_LOST, lost.into_iter().chain(silence).collect())
+        }
+        ReportKind::PeerRegained { peer } => {
+            (span::PEER_REGAINED, vec![keys::node("raft.peer.id", peer)])
+        }
+        ReportKind::Condition { condition, holds } => (
+            span::CONDITION,
+            vec![
+                keys::code("raft.condition.kind", condition.kind.code()),
+                keys::flag("raft.condition.holds", *holds),
+                KeyValue::new("raft.condition.text", condition.to_string()),
+                KeyValue::new("raft.peers", causes_text(condition)),
+            ],
+        ),
+    }
+}

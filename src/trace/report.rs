@@ -1,0 +1,123 @@
+//! What members report beside their events: signs of life, peers and conditions.
+
+use std::time::Duration;
+
+use super::State;
+use super::fact::{Fact, Peer, Role, SignOfLife};
+use super::name::{Name, Names};
+use super::span::Span;
+use super::value::Fields;
+
+/// The state of the member in a journal's line, which leaves out the usual values.
+pub(super) fn state(line: &Fields<'_>, node: &Name, names: &mut Names) -> Option<State> {
+    let role = Role::of(line.text("alive").or_else(|| line.text("role"))?)?;
+    let mut name = |key| Some(names.get(line.text(key)?));
+    let leader = if role == Role::Leader { Some(node.clone()) } else { name("leader") };
+    let names_vote = line.0.iter().any(|(key, _)| key == "vote");
+    let voted_for = if names_vote { name("vote") } else { leader.clone() };
+    Some(State { role, leader, voted_for })
+}
+
+/// The report in a journal's line.
+pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Option<Fact> {
+    let millis = |key| line.number(key).map(Duration::from_millis);
+    let mut name = |key| Some(names.get(line.text(key)?));
+    if let Some(peer) = name("peer_lost") {
+        return Some(Fact::PeerLost {
+            peer,
+            cause: name("cause")?,
+            silent_for: millis("silent_ms"),
+        });
+    } else if let Some(peer) = name("peer_regained") {
+        return Some(Fact::PeerRegained { peer });
+    } else if let Some(code) = name("condition") {
+        return condition(code, line.flag("holds")?, line.text("peers"), line.text("text"), names);
+    }
+    let mut peers = peers(line.text("peers")?, names);
+    let leads = state.role == Role::Leader;
+    if let Some(node) = state.leader.clone().filter(|_| !leads)
+        && peers.iter().all(|peer| peer.node != node)
+    {
+        let in_contact = Some(true);
+        peers.insert(0, Peer { node, votes: true, in_contact, cause: None, round_trip: None });
+    }
+    Some(Fact::Alive(Box::new(SignOfLife {
+        interval: Duration::from_secs(line.number("interval_s").unwrap_or(5)),
+        role: state.role,
+        leader: state.leader.clone(),
+        is_exclusive: line.flag("exclusive").unwrap_or(leads),
+        is_working: line.flag("working").unwrap_or(leads),
+        peers: peers.into(),
+        election_timeout: millis("timeout_ms")?,
+        stall: millis("stall_ms")?,
+        conditions: words(line.text("conditions")).map(|code| names.get(code)).collect(),
+    })))
+}
+
+/// The report that a span is, if it is one.
+pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
+    let attributes = &span.attributes;
+    let mut name = |key| Some(names.get(attributes.text(key)?));
+    Some(match span.name {
+        "raft.alive" => Fact::Alive(Box::new(SignOfLife {
+            interval: attributes.seconds("raft.alive.interval")?,
+            role: Role::of(attributes.text("raft.role")?)?,
+            leader: name("raft.leader.id"),
+            is_exclusive: attributes.flag("raft.alive.exclusive")?,
+            is_working: attributes.flag("raft.work.running")?,
+            peers: peers(attributes.text("raft.peers").unwrap_or_default(), names).into(),
+            election_timeout: attributes.seconds("raft.timeout.min")?,
+            stall: attributes.seconds("raft.driver.lag")?,
+            conditions: attributes.names("raft.conditions", names),
+        })),
+        "raft.peer.lost" => Fact::PeerLost {
+            peer: name("raft.peer.id")?,
+            cause: name("raft.peer.cause")?,
+            silent_for: attributes.seconds("raft.peer.silence"),
+        },
+        "raft.peer.regained" => Fact::PeerRegained { peer: name("raft.peer.id")? },
+        "raft.condition" => {
+            let (code, holds) = (name("raft.condition.kind")?, "raft.condition.holds");
+            let [peers, text] =
+                ["raft.peers", "raft.condition.text"].map(|key| attributes.text(key));
+            condition(code, attributes.flag(holds)?, peers, text, names)?
+        }
+        _ => return None,
+    })
+}
+
+fn condition(
+    condition: Name,
+    holds: bool,
+    peers: Option<&str>,
+    text: Option<&str>,
+    names: &mut Names,
+) -> Option<Fact> {
+    let peers = words(peers).filter_map(|word| word.split_once('='));
+    let peers = peers.map(|(node, cause)| (names.get(node), names.get(cause))).collect();
+    Some(Fact::Condition { condition, holds, peers, text: text?.into() })
+}
+
+/// `b=140 c=silent d=non_voter,ok e`: a number is a round trip in microseconds.
+fn peers(text: &str, names: &mut Names) -> Vec<Peer> {
+    let peer = |word: &str| {
+        let (node, known) = word.split_once('=').unwrap_or((word, ""));
+        let (mut votes, mut answers, mut cause, mut round_trip) = (true, false, None, None);
+        for part in known.split_terminator(',') {
+            match (part, part.parse()) {
+                (_, Ok(micros)) => round_trip = Some(Duration::from_micros(micros)),
+                ("non_voter", _) => votes = false,
+                ("ok", _) => answers = true,
+                _ => cause = Some(names.get(part)),
+            }
+        }
+        let is_known = answers || cause.is_some() || round_trip.is_some();
+        let in_contact = is_known.then_some(cause.is_none());
+        Peer { node: names.get(node), votes, in_contact, cause, round_trip }
+    };
+    words(Some(text)).map(peer).collect()
+}
+
+fn words(text: Option<&str>) -> impl Iterator<Item = &str> {
+    text.unwrap_or_default().split_whitespace()
+}

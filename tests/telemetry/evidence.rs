@@ -1,0 +1,346 @@
+//! Real members record signs of life, peers and conditions, and journals and spans give the same back.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use hustings::config::Timing;
+use hustings::elector::{Elector, ElectorBuilder};
+use hustings::observer::journal::{self, Line};
+use hustings::telemetry::{ElectionSampler, Spans};
+use hustings::trace::{Checker, Evidence, Fact, Peer, Reader, Record, Role, SignOfLife};
+use hustings::transport::memory::MemoryNetwork;
+use hustings::types::NodeId;
+use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
+
+use super::stage::{Exported, node};
+use crate::support::electors::steady;
+use crate::support::waiting::{patiently, until};
+
+/// Members with disks, journals and spans.
+struct Recorded {
+    directory: tempfile::TempDir,
+    network: MemoryNetwork,
+    exported: Exported,
+    size: usize,
+    timing: Timing,
+}
+
+fn name(at: usize) -> NodeId {
+    node(&format!("planner-{at}"))
+}
+
+impl Recorded {
+    fn new(size: usize, timing: Timing) -> Recorded {
+        let directory = tempfile::tempdir().expect("a directory");
+        let (network, exported) = (MemoryNetwork::new(3), Exported::default());
+        Recorded { directory, network, exported, size, timing }
+    }
+
+    fn file(&self, at: usize) -> PathBuf {
+        self.directory.path().join(format!("{at}.journal"))
+    }
+
+    fn builder(&self, at: usize) -> ElectorBuilder {
+        let provider = SdkTracerProvider::builder()
+            .with_sampler(ElectionSampler::new(Sampler::AlwaysOff).heartbeats(0.0))
+            .with_simple_exporter(self.exported.clone())
+            .build();
+        Elector::builder()
+            .cluster("planner")
+            .node(name(at).as_str())
+            .members((0..self.size).map(|at| name(at).to_string()))
+            .data_dir(self.directory.path().join(at.to_string()))
+            .timing(self.timing.clone())
+            .transport(self.network.transport(&name(at)))
+            .journal(self.file(at))
+            .telemetry(Spans::builder().provider(provider).without_metrics().build())
+    }
+
+    /// Starts a member whose work runs for as long as it leads.
+    async fn start(&self, builder: ElectorBuilder) -> Elector {
+        let elector = builder.start().await.expect("it starts");
+        let worker = elector.clone();
+        tokio::spawn(async move {
+            while let Ok(leadership) = worker.campaign().await {
+                leadership.lost().await;
+            }
+        });
+        elector
+    }
+
+    async fn start_all(&self, change: fn(ElectorBuilder) -> ElectorBuilder) -> Vec<Elector> {
+        let mut electors = Vec::new();
+        for at in 0..self.size {
+            electors.push(self.start(change(self.builder(at))).await);
+        }
+        electors
+    }
+
+    fn text(&self, at: usize) -> String {
+        let mut text = std::fs::read_to_string(self.file(at)).unwrap_or_default();
+        text.truncate(text.rfind('\n').map_or(0, |end| end + 1));
+        text
+    }
+
+    fn journal(&self, at: usize) -> Vec<Record> {
+        read(&self.text(at))
+    }
+
+    /// Waits for a record of that member which is newer than the first `known`.
+    async fn next<T>(&self, at: usize, known: usize, what: impl Fn(&Fact) -> Option<T>) -> T {
+        let found = || self.journal(at).iter().skip(known).find_map(|record| what(&record.fact));
+        until("it is recorded", found).await
+    }
+
+    async fn sign(
+        &self,
+        at: usize,
+        known: usize,
+        holds: impl Fn(&SignOfLife) -> bool,
+    ) -> SignOfLife {
+        self.next(at, known, |fact| sign_of(fact).filter(|sign| holds(sign)).cloned()).await
+    }
+
+    /// Waits until a leader reports that it works and reaches everybody.
+    async fn settled(&self) -> usize {
+        let is_settled = |at: &usize| {
+            let journal = self.journal(*at);
+            let newest = journal.iter().rev().find_map(|record| sign_of(&record.fact));
+            newest.is_some_and(|sign| sign.is_working && sign.peers.iter().all(is_measured))
+        };
+        until("a leader works", || (0..self.size).find(is_settled)).await
+    }
+
+    /// Stops the members. Both recordings then hold the same reports, of the same starts.
+    async fn assert_alike(&self, electors: Vec<Elector>) {
+        for elector in electors {
+            patiently(elector.shutdown()).await;
+        }
+        let journals: Vec<Record> = (0..self.size).flat_map(|at| self.journal(at)).collect();
+        let mut spans = Vec::new();
+        self.exported.all().read(&mut Reader::new(), &mut |read| spans.push(read.expect("a span")));
+        assert_eq!(reports(&journals), reports(&spans));
+        let lives = |records: &[Record]| -> BTreeSet<_> {
+            records.iter().map(|record| record.who.clone()).collect()
+        };
+        assert_eq!(lives(&journals), lives(&spans));
+        assert!(lives(&spans).iter().all(|who| who.disk.is_some() && who.start.is_some()));
+        for records in [&journals, &spans] {
+            let mut checker = Checker::new();
+            records.iter().for_each(|record| checker.add(record));
+            let judged = format!("{:?}", checker.finish());
+            assert!(!judged.contains("Violated"), "{judged}");
+        }
+    }
+}
+
+fn read(text: &str) -> Vec<Record> {
+    let mut records = Vec::new();
+    Reader::new().read("journal", text.as_bytes(), &mut |read| records.push(read.expect("a line")));
+    records
+}
+
+fn reports(records: &[Record]) -> Vec<String> {
+    let reports = records.iter().filter(|record| {
+        use Fact::{Alive, Condition, PeerLost, PeerRegained};
+        matches!(record.fact, Alive(_) | PeerLost { .. } | PeerRegained { .. } | Condition { .. })
+    });
+    let text = |record: &Record| {
+        assert!(record.wall.is_some() && record.term.is_some() && record.sequence.is_none());
+        format!("{:?} {:?} {:?}", record.who, record.term, record.fact)
+    };
+    let mut texts: Vec<String> = reports.map(text).collect();
+    texts.sort();
+    texts
+}
+
+fn sign_of(fact: &Fact) -> Option<&SignOfLife> {
+    if let Fact::Alive(sign) = fact { Some(sign) } else { None }
+}
+
+fn is_measured(peer: &Peer) -> bool {
+    peer.in_contact == Some(true) && peer.round_trip.is_some()
+}
+
+fn loss_of(at: usize) -> impl Fn(&Fact) -> Option<(String, Option<Duration>)> {
+    move |fact| match fact {
+        Fact::PeerLost { peer, cause, silent_for } if *peer == name(at).as_str() => {
+            Some((cause.to_string(), *silent_for))
+        }
+        _ => None,
+    }
+}
+
+fn return_of(at: usize) -> impl Fn(&Fact) -> Option<()> {
+    move |fact| {
+        matches!(fact, Fact::PeerRegained { peer } if *peer == name(at).as_str()).then_some(())
+    }
+}
+
+#[tokio::test]
+pub(crate) async fn a_leader_reports_a_follower_that_is_cut_off_returns_and_dies() {
+    let cluster = Recorded::new(3, steady());
+    let delay = Duration::from_millis(10);
+    cluster.network.shape_all(|link| link.delay = delay..delay + Duration::from_micros(1));
+    let electors = cluster.start_all(|builder| builder).await;
+    let leader = cluster.settled().await;
+    let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
+
+    let led = cluster.sign(leader, 0, |sign| sign.is_working).await;
+    assert_eq!((led.role, led.is_exclusive, led.interval.as_secs()), (Role::Leader, true, 5));
+    assert_eq!(led.election_timeout, steady().election_timeout_min);
+    assert!(led.peers.iter().flat_map(|peer| peer.round_trip).all(|time| time >= delay * 2));
+    let leads = |sign: &SignOfLife| sign.leader.as_deref() == Some(name(leader).as_str());
+    let follows = cluster.sign(follower, 0, leads).await;
+    let contacts = follows.peers.iter().map(|peer| (peer.node.to_string(), peer.in_contact));
+    let expected = [(name(leader).to_string(), Some(true)), (name(other).to_string(), None)];
+    assert_eq!(contacts.collect::<Vec<_>>(), expected);
+
+    let known = cluster.journal(leader).len();
+    cluster.network.isolate(&name(follower), &[name(leader), name(other)]);
+    let (cause, silent_for) = cluster.next(leader, known, loss_of(follower)).await;
+    assert!(cause == "silent" && silent_for >= Some(led.election_timeout), "{silent_for:?}");
+    let lacks = |sign: &SignOfLife| sign.peers.iter().any(|peer| peer.in_contact == Some(false));
+    let lacking = cluster.sign(leader, known, lacks).await;
+    assert_eq!(lacking.peers.iter().filter(|peer| is_measured(peer)).count(), 1, "{lacking:?}");
+    // The follower itself reaches nobody, and says so.
+    let is_alone = |sign: &SignOfLife| {
+        sign.peers.iter().all(|peer| peer.cause.as_deref() == Some("silent"))
+            && sign.conditions.iter().any(|code| *code == "no_quorum")
+    };
+    assert_eq!(cluster.sign(follower, 0, is_alone).await.leader, None);
+    let losses =
+        cluster.journal(leader)[known..].iter().filter_map(|r| loss_of(follower)(&r.fact)).count();
+    assert_eq!(losses, 1, "the same cause is reported once");
+
+    cluster.network.heal_all();
+    cluster.next(leader, known, return_of(follower)).await;
+    let ends = |fact: &Fact| matches!(fact, Fact::Condition { condition, holds: false, .. } if *condition == "no_quorum");
+    cluster.next(follower, 0, |fact| ends(fact).then_some(())).await;
+
+    let known = cluster.journal(leader).len();
+    cluster.network.kill(&name(other));
+    assert_eq!(cluster.next(leader, known, loss_of(other)).await.0, "connection_refused");
+    cluster.assert_alike(electors).await;
+}
+
+#[tokio::test]
+pub(crate) async fn a_member_that_reaches_nobody_reports_from_its_start() {
+    let cluster = Recorded::new(3, steady());
+    let alone = cluster.start(cluster.builder(0)).await;
+    let first = cluster.sign(0, 0, |_| true).await;
+    assert!(first.peers.len() == 2 && first.peers.iter().all(|peer| peer.in_contact.is_none()));
+    assert_eq!(cluster.next(0, 0, loss_of(2)).await, ("connection_refused".to_owned(), None));
+    let waits_for = |count: usize| {
+        move |fact: &Fact| match fact {
+            Fact::Condition { condition, holds: true, peers, text } if peers.len() == count => {
+                Some((condition.to_string(), peers[count - 1].clone(), text.to_string()))
+            }
+            _ => None,
+        }
+    };
+    let (condition, peer, text) = cluster.next(0, 0, waits_for(2)).await;
+    assert_eq!(
+        (&*condition, &*peer.0, &*peer.1),
+        ("waits_for_members", "planner-2", "connection_refused")
+    );
+    assert!(text.contains("planner-2: connection refused"), "{text}");
+
+    // The condition changes when one of them starts.
+    let second = cluster.start(cluster.builder(1)).await;
+    assert_eq!(cluster.next(0, 0, waits_for(1)).await.0, "waits_for_members");
+    cluster.next(0, 0, return_of(1)).await;
+    cluster.assert_alike(vec![alone, second]).await;
+}
+
+/// The drivers run on this thread, and stall with it.
+#[tokio::test]
+async fn every_role_records_a_stall_and_blames_nobody() {
+    let cluster = Recorded::new(3, steady());
+    let electors = cluster.start_all(ElectorBuilder::on_current_runtime).await;
+    cluster.settled().await;
+    let known = [0, 1, 2].map(|at| cluster.journal(at).len());
+    let timeout = steady().election_timeout_min;
+    std::thread::sleep(timeout + Duration::from_millis(10));
+    for (at, known) in known.into_iter().enumerate() {
+        cluster.next(at, known, |fact| matches!(fact, Fact::Paused { .. }).then_some(())).await;
+        cluster.sign(at, known, |sign| sign.stall >= timeout / 2).await;
+        let records = cluster.journal(at);
+        let blames = |record: &&Record| matches!(record.fact, Fact::PeerLost { .. });
+        assert_eq!(records[known..].iter().find(blames), None);
+    }
+    cluster.assert_alike(electors).await;
+}
+
+#[tokio::test]
+async fn an_idle_member_writes_at_most_300_kilobytes_an_hour_and_each_line_stands_alone() {
+    let cluster = Recorded::new(5, steady());
+    let electors = cluster.start_all(|builder| builder).await;
+    cluster.settled().await;
+    for at in 0..5 {
+        // Two signs of life in a row, a whole interval apart.
+        let idle = || {
+            let text = cluster.text(at);
+            let last: Vec<&str> = text.lines().rev().take(2).collect();
+            let [newer, older] = [0, 1].map(|line| read(last[line]).pop());
+            let (newer, older) = (newer?, older?);
+            let passed = Duration::from_nanos(newer.wall?.checked_sub(older.wall?)?);
+            let (interval, _) = (sign_of(&older.fact)?.interval, sign_of(&newer.fact)?);
+            (passed >= interval).then(|| (last[1].len() as u64 + 1, interval, passed))
+        };
+        let (bytes, interval, passed) = until("it is idle", idle).await;
+        assert!(bytes * 3600 / interval.as_secs() <= 300_000, "{bytes} every {interval:?}");
+        assert!(interval.as_secs() == 5 && passed < interval * 2, "{interval:?}, {passed:?}");
+
+        let text = cluster.text(at);
+        let alone: Vec<Record> = text.lines().flat_map(read).collect();
+        let essence = |record: &Record| (record.who.clone(), record.wall, record.state.clone());
+        assert!(alone.iter().all(|record| record.wall.is_some()));
+        assert!(alone.iter().map(essence).eq(read(&text).iter().map(essence)));
+        let lines = journal::read_from("journal", text.as_bytes());
+        let lines: Vec<Line> = lines.map(|line| line.expect("the library reads it")).collect();
+        assert_eq!(lines.len(), text.lines().count());
+    }
+    cluster.assert_alike(electors).await;
+}
+
+#[tokio::test]
+async fn long_names_and_several_groups_lengthen_the_interval() {
+    let cluster = Recorded::new(1, steady());
+    let long = cluster.builder(0).cluster("c".repeat(200)).start().await.expect("it starts");
+    let interval = cluster.sign(0, 0, |sign| sign.role == Role::Leader).await.interval;
+    let text = cluster.text(0);
+    let line = text.lines().find(|line| line.contains("\"alive\":\"leader\"")).expect("a sign");
+    let hourly = |interval: u64| (line.len() as u64 + 1) * 3600 / interval;
+    assert!(hourly(interval.as_secs()) <= 300_000 && hourly(interval.as_secs() - 1) > 300_000);
+    patiently(long.shutdown()).await;
+
+    let cluster = Recorded::new(1, steady());
+    let groups = cluster.builder(0).start_groups(["a", "b", "c"]).await.expect("they start");
+    assert_eq!(cluster.sign(0, 0, |_| true).await.interval.as_secs(), 15);
+    for group in groups {
+        patiently(group.shutdown()).await;
+    }
+}
+
+/// A process that is killed exports no open span.
+#[tokio::test]
+async fn what_a_running_leader_has_exported_shows_its_start_its_election_and_its_work() {
+    let cluster = Recorded::new(3, steady());
+    let electors = cluster.start_all(|builder| builder).await;
+    let leader = name(cluster.settled().await);
+    let mut facts = Vec::new();
+    cluster.exported.all().read(&mut Reader::new(), &mut |read| {
+        facts.extend(
+            read.ok().filter(|read| read.who.node == leader.as_str()).map(|read| read.fact),
+        );
+    });
+    let has = |is: fn(&Fact) -> bool| facts.iter().any(is);
+    assert!(has(|fact| matches!(fact, Fact::Started { .. })));
+    assert!(has(|fact| matches!(fact, Fact::Elected { .. })));
+    assert!(has(|fact| matches!(fact, Fact::Established { .. })));
+    assert!(has(|fact| matches!(fact, Fact::Exclusive { .. })));
+    assert!(has(|fact| matches!(fact, Fact::WorkStarted)));
+    cluster.assert_alike(electors).await;
+}
