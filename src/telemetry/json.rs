@@ -2,6 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use opentelemetry::trace::{SpanKind, Status};
 use opentelemetry::{Array, KeyValue, Value};
 use opentelemetry_sdk::trace::SpanData;
 use serde_json::{Value as Json, json};
@@ -29,11 +30,25 @@ fn span(span: &SpanData) -> Json {
             "attributes": attributes(&link.attributes),
         })
     };
+    let kind = match span.span_kind {
+        SpanKind::Internal => 1,
+        SpanKind::Server => 2,
+        SpanKind::Client => 3,
+        SpanKind::Producer => 4,
+        SpanKind::Consumer => 5,
+    };
+    let status = match &span.status {
+        Status::Unset => json!({}),
+        Status::Ok => json!({ "code": 1 }),
+        Status::Error { description } => json!({ "code": 2, "message": description }),
+    };
     json!({
         "traceId": span.span_context.trace_id().to_string(),
         "spanId": span.span_context.span_id().to_string(),
         "parentSpanId": span.parent_span_id.to_string(),
         "name": span.name,
+        "kind": kind,
+        "status": status,
         "startTimeUnixNano": nanos(span.start_time),
         "endTimeUnixNano": nanos(span.end_time),
         "attributes": attributes(&span.attributes),
