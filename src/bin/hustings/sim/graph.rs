@@ -104,11 +104,10 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         number(chosen.len() as u64)
     )?;
     out.flush()?;
-    let progress = std::cell::RefCell::new(Progress::begin());
+    let progress = Progress::begin();
     let total = chosen.len() as u64;
     let results =
         outcomes(&chosen, arguments.jobs.unwrap_or_else(jobs_default), &Case::run, &|done| {
-            let mut progress = progress.borrow_mut();
             let done = done as u64;
             progress.show(|elapsed| {
                 format!(
@@ -120,7 +119,6 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
             });
             !progress.is_interrupted()
         });
-    let mut progress = progress.into_inner();
     progress.end();
     let survey = Survey::of(&chosen, &results);
     report(&survey, total, out)?;

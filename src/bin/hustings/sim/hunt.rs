@@ -203,7 +203,7 @@ impl Totals {
 pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verdict> {
     let net = arguments.net;
     let jobs = arguments.jobs.unwrap_or_else(jobs_default);
-    let mut progress = Progress::begin();
+    let progress = Progress::begin();
     let mut totals = Totals::default();
     hunt(
         arguments.seeds.clone(),
@@ -211,7 +211,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         arguments.keep_going,
         &|seed| net.run(seed, Detail::Hash),
         &mut totals,
-        &mut progress,
+        &progress,
     );
     progress.end();
     let (elapsed, wanted) = (progress.elapsed(), arguments.seeds.end - arguments.seeds.start);
@@ -263,7 +263,7 @@ fn hunt(
     keep_going: bool,
     run: &(dyn Fn(u64) -> (Report, Counts) + Sync),
     totals: &mut Totals,
-    progress: &mut Progress,
+    progress: &Progress,
 ) {
     let wanted = seeds.end - seeds.start;
     run_parallel(seeds, jobs, run, &mut |_, (report, counts)| {
@@ -334,11 +334,11 @@ mod tests {
         let fakes: Vec<(Report, Counts)> = (0..60).map(fake).collect();
         let run = |seed: u64| fakes[usize::try_from(seed).expect("small")].clone();
         let mut found = Totals::default();
-        hunt(0..60, 2, false, &run, &mut found, &mut Progress::begin());
+        hunt(0..60, 2, false, &run, &mut found, &Progress::begin());
         assert_eq!(found.failures[0].0, 21);
         assert!(found.seeds < 60, "{}", found.seeds);
         let mut all = Totals::default();
-        hunt(0..60, 2, true, &run, &mut all, &mut Progress::begin());
+        hunt(0..60, 2, true, &run, &mut all, &Progress::begin());
         let failed: Vec<u64> = all.failures.iter().map(|(seed, _)| *seed).collect();
         assert_eq!((all.seeds, failed), (60, vec![21, 28, 35, 42, 49, 56]));
         assert!(all.summary().contains("60  seeds"));

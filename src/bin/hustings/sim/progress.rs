@@ -1,19 +1,15 @@
 //! One line on the terminal that says how far a long command is, and Ctrl-C that ends it in order.
 
-use std::io::{IsTerminal, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-/// Between two updates of the line.
-const PACE: Duration = Duration::from_millis(100);
+use indicatif::{HumanCount, ProgressBar, ProgressStyle};
 
 /// The line. It is written only where somebody sees it: on a terminal.
 #[derive(Debug)]
 pub(super) struct Progress {
-    began: Instant,
-    shown: Option<Instant>,
-    on: bool,
+    line: ProgressBar,
     interrupted: Arc<AtomicBool>,
 }
 
@@ -22,12 +18,8 @@ impl Progress {
     pub(super) fn begin() -> Progress {
         let interrupted = Arc::new(AtomicBool::new(false));
         listen(interrupted.clone());
-        Progress {
-            began: Instant::now(),
-            shown: None,
-            on: std::io::stderr().is_terminal(),
-            interrupted,
-        }
+        let style = ProgressStyle::with_template("{wide_msg}").expect("a valid template");
+        Progress { line: ProgressBar::no_length().with_style(style), interrupted }
     }
 
     /// Whether somebody has pressed Ctrl-C.
@@ -37,23 +29,19 @@ impl Progress {
 
     /// Since the beginning.
     pub(super) fn elapsed(&self) -> Duration {
-        self.began.elapsed()
+        self.line.elapsed()
     }
 
-    /// Shows the text, unless the last one is too fresh.
-    pub(super) fn show(&mut self, text: impl FnOnce(Duration) -> String) {
-        let due = self.shown.is_none_or(|shown| shown.elapsed() >= PACE);
-        if self.on && due {
-            self.shown = Some(Instant::now());
-            let _ = write!(std::io::stderr(), "\r\x1b[K{}", text(self.began.elapsed()));
+    /// Shows the text.
+    pub(super) fn show(&self, text: impl FnOnce(Duration) -> String) {
+        if !self.line.is_hidden() {
+            self.line.set_message(text(self.elapsed()));
         }
     }
 
     /// Takes the line away.
-    pub(super) fn end(&mut self) {
-        if self.shown.take().is_some() {
-            let _ = write!(std::io::stderr(), "\r\x1b[K");
-        }
+    pub(super) fn end(&self) {
+        self.line.finish_and_clear();
     }
 }
 
@@ -76,15 +64,7 @@ fn listen(interrupted: Arc<AtomicBool>) {
 
 /// A number with its thousands apart: `12,345`.
 pub(super) fn number(value: u64) -> String {
-    let digits = value.to_string();
-    let mut shown = String::new();
-    for (at, digit) in digits.chars().enumerate() {
-        if at > 0 && (digits.len() - at).is_multiple_of(3) {
-            shown.push(',');
-        }
-        shown.push(digit);
-    }
-    shown
+    HumanCount(value).to_string()
 }
 
 /// How many a second.
