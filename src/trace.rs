@@ -29,6 +29,8 @@
 //! - OTLP as JSON, one export a line: what the collector's file exporter writes;
 //! - what the APIs of Jaeger and Tempo answer, and what Jaeger's page downloads.
 //!
+//! Each may have gone through `jq` or a container's log. Other lines give [one flaw](Flaw::is_foreign).
+//!
 //! Records come in the order of the input. That of a node is [`Record::sequence`]; wall clocks
 //! order nothing. Spans and journals differ in what they tell, so that many fields are optional;
 //! the same event may be told by several records, and one that was exported twice comes twice.

@@ -12,4 +12,5 @@ mod trace {
     mod impasse;
     mod readers;
     mod render;
+    mod saved;
 }

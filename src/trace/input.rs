@@ -5,18 +5,16 @@ use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
 
 use flate2::read::MultiGzDecoder;
-use memchr::memchr;
+use memchr::{memchr, memchr2_iter, memmem};
 use serde::de::DeserializeSeed;
 
 use super::agents::Act;
 use super::journal::Journal;
-use super::name::{Name, Names};
-use super::span::Spans;
+use super::name::{Name, Names, printable};
+use super::span::{Found, Spans};
 use super::telling::Teller;
-use super::value::Fields;
 use super::{Flaw, Record, Source};
 
 /// How many bytes are read at once.
@@ -25,6 +23,8 @@ const BLOCK: usize = 64 * 1024;
 const LINE_KEPT_MAX: usize = 8 * 1024 * 1024;
 /// The most that may stand between two spans of a longer line, or in one of them.
 const SPAN_MAX: u64 = 16 * 1024 * 1024;
+/// How the flaw begins that sums up the foreign lines of a file.
+const FOREIGN: &str = "skipped what is neither a journal nor spans";
 
 /// Whoever takes what is read.
 pub type Each<'e> = &'e mut dyn FnMut(Result<Record, Flaw>);
@@ -36,29 +36,17 @@ pub trait Evidence {
     fn read(&self, reader: &mut Reader, each: Each<'_>);
 }
 
-impl Evidence for Path {
-    fn read(&self, reader: &mut Reader, each: Each<'_>) {
-        reader.read_file(self, each);
-    }
+macro_rules! evidence_in_file {
+    ($($path:ty),+) => {$(
+        impl Evidence for $path {
+            fn read(&self, reader: &mut Reader, each: Each<'_>) {
+                reader.read_file(self, each);
+            }
+        }
+    )+};
 }
 
-impl Evidence for PathBuf {
-    fn read(&self, reader: &mut Reader, each: Each<'_>) {
-        reader.read_file(self, each);
-    }
-}
-
-impl Evidence for str {
-    fn read(&self, reader: &mut Reader, each: Each<'_>) {
-        reader.read_file(self, each);
-    }
-}
-
-impl Evidence for String {
-    fn read(&self, reader: &mut Reader, each: Each<'_>) {
-        reader.read_file(self, each);
-    }
-}
+evidence_in_file!(Path, PathBuf, str, String);
 
 impl<E: Evidence + ?Sized> Evidence for &E {
     fn read(&self, reader: &mut Reader, each: Each<'_>) {
@@ -75,6 +63,13 @@ pub struct Reader {
     names: Names,
     journal: Journal,
     teller: Teller,
+    recognised: u64,
+    /// Of the foreign lines in this file: the first, the last, and how many.
+    foreign: Option<(u64, u64, u64)>,
+    /// The beginning of a line that a container runtime has split: on stdout, and on stderr.
+    split: [Vec<u8>; 2],
+    /// Whether the line was taken out of a container's log. That is done once.
+    is_unwrapped: bool,
 }
 
 impl Reader {
@@ -98,6 +93,12 @@ impl Reader {
         let mut known = HashSet::new();
         acts.retain(|act| known.insert((act.trace, act.id)));
         acts
+    }
+
+    /// How many spans and lines of journals were read, whether they gave records or not.
+    #[must_use]
+    pub fn recognised(&self) -> u64 {
+        self.recognised
     }
 
     /// Reads a file; `-` is the standard input. Gives each record and each flaw to `each`, in the
@@ -139,9 +140,18 @@ impl Reader {
             Ok(_) => self.read_lines(&mut place, from, each),
             Err(error) => Err(error),
         };
+        (0..2).for_each(|stream| self.join(&place, stream, b"", true, each));
         self.journal.end(each);
         if let Err(error) = read {
             each(Err(place.flaw(format!("cannot be read further: {error}"))));
+        }
+        if let Some((line, last, count)) = self.foreign.take() {
+            let more = if count > 1 {
+                format!(", here and in {} more, up to line {last}", count - 1)
+            } else {
+                String::new()
+            };
+            each(Err(Flaw { line, ..place.flaw(format!("{FOREIGN}{more}")) }));
         }
     }
 
@@ -156,98 +166,208 @@ impl Reader {
             place.line += 1;
             let ahead = from.fill_buf()?;
             // Nearly every line stands there as a whole, and need not be copied.
-            if let Some(end) = memchr(b'\n', ahead).filter(|_| place.line > 1) {
-                let text = ahead[..end].trim_ascii();
-                if !text.is_empty() {
-                    self.read_line(place, text, each);
-                }
+            if let Some(end) = memchr(b'\n', ahead).filter(|end| opening(&ahead[..*end]).is_none())
+            {
+                self.read_line(place, &ahead[..end], each);
                 from.consume(end + 1);
                 continue;
             }
             bytes.clear();
             let read = (&mut from).take(LINE_KEPT_MAX as u64).read_until(b'\n', &mut bytes)?;
-            let text = bytes.trim_ascii();
             if read == 0 {
                 return Ok(());
             }
-            // Whoever writes a document for people leaves its first bracket alone in a line.
-            if place.line == 1 && !text.is_empty() && !text.contains(&b'"') && text != b"{}" {
-                let mut all = Part::new(bytes.chain(from), None);
-                return self.stream(place, &mut all, each);
-            }
-            if read == LINE_KEPT_MAX && !bytes.ends_with(b"\n") {
-                let mut line = Part::new((&bytes[..]).chain(&mut from), Some(b'\n'));
-                self.stream(place, &mut line, each)?;
-                line.skip()?;
-            } else if !text.is_empty() {
-                self.read_line(place, text, each);
+            let is_long = read == LINE_KEPT_MAX && !bytes.ends_with(b"\n");
+            match opening(&bytes) {
+                _ if is_long => {
+                    let line = json_in(&bytes).unwrap_or(&bytes);
+                    self.stream(place, line.chain(&mut from), false, each)?;
+                }
+                // If the next line begins alike, this one is torn.
+                Some(first) if !from.fill_buf()?.starts_with(&first[..first.len().min(6)]) => {
+                    self.stream(place, first.chain(&mut from), true, each)?;
+                }
+                _ => self.read_line(place, bytes.strip_suffix(b"\n").unwrap_or(&bytes), each),
             }
         }
     }
 
-    fn read_line(&mut self, place: &Place, text: &[u8], each: Each<'_>) {
-        if text.starts_with(b"{\"v\":") {
-            return self.read_journal(place, text, each);
+    fn read_line(&mut self, place: &Place, line: &[u8], each: Each<'_>) {
+        if let Some((stream, is_last, part)) = cri(line).filter(|_| !self.is_unwrapped) {
+            return self.join(place, stream, part, is_last, each);
         }
-        let Reader { names, teller, .. } = self;
-        // Once for the whole line: a good part of the time would go into looking at each text.
-        let Ok(text) = std::str::from_utf8(text) else {
-            return each(Err(place.flaw("is no text".to_owned())));
+        let line = line.trim_ascii();
+        let line = line.strip_suffix(b"\x1b[0m").unwrap_or(line);
+        let Some(json) = json_in(line) else {
+            return if !line.is_empty() {
+                self.skip(place)
+            };
         };
-        let mut json = serde_json::Deserializer::from_str(text);
-        let mut recognised = false;
-        let mut tell = |span: &Fields<'_>| teller.tell(names, place, span, each);
-        let spans = Spans { each: &mut tell, recognised: &mut recognised };
-        let read = spans.deserialize(&mut json).and_then(|()| json.end());
-        match read {
-            Err(error) => each(Err(place.no_json(&error))),
-            Ok(()) if recognised => {}
-            // A journal whose fields somebody has sorted, or nothing that is known here.
-            Ok(()) => self.read_journal(place, text.as_bytes(), each),
+        if json.starts_with(b"{\"v\":")
+            && self.journal.read_line(&mut self.names, place, json, each).is_ok()
+        {
+            self.recognised += 1;
+            return;
+        }
+        // Once for the whole line: a good part of the time would go into looking at each text.
+        let flaw = match std::str::from_utf8(json).map(serde_json::Deserializer::from_str) {
+            Ok(json) => self
+                .documents(place, json, &Bounds::default(), each)
+                .err()
+                .map(|error| place.no_json(&error)),
+            Err(_) => Some(place.flaw("is no text".to_owned())),
+        };
+        // Brackets in the message of a log are no damaged evidence. All evidence names an incarnation.
+        let is_evidence = || {
+            json.len() == line.len()
+                || json.starts_with(b"{\"v\":")
+                || memmem::find(line, b"incarnation\"").is_some()
+        };
+        match flaw {
+            Some(flaw) if is_evidence() => each(Err(flaw)),
+            Some(_) => self.skip(place),
+            None => {}
         }
     }
 
-    fn read_journal(&mut self, place: &Place, text: &[u8], each: Each<'_>) {
-        if let Err(flaw) = self.journal.read_line(&mut self.names, place, text, each) {
-            each(Err(flaw));
-        }
-    }
-
-    /// Reads what is too long to be kept.
-    fn stream(
+    /// Reads one document, and those that follow it in its last line.
+    fn documents<'de>(
         &mut self,
         place: &Place,
-        from: &mut Part<impl BufRead>,
+        mut json: serde_json::Deserializer<impl serde_json::de::Read<'de>>,
+        bounds: &Bounds,
         each: Each<'_>,
-    ) -> io::Result<()> {
-        let Reader { names, teller, .. } = self;
-        let left = Rc::clone(&from.left);
-        let from = BufReader::with_capacity(BLOCK, from);
-        let mut json = serde_json::Deserializer::from_reader(from);
-        let mut recognised = false;
-        let read = loop {
-            let mut tell = |span: &Fields<'_>| {
-                left.set(SPAN_MAX);
-                teller.tell(names, place, span, each);
+    ) -> serde_json::Result<()> {
+        loop {
+            let mut take = |found: Found<'_>| {
+                bounds.since_span.set(0);
+                self.take(place, found, each);
             };
-            let spans = Spans { each: &mut tell, recognised: &mut recognised };
-            let read = spans.deserialize(&mut json);
-            // One document may follow another.
-            if read.is_err() || json.end().is_ok() {
-                break read;
+            Spans { each: &mut take, is_outermost: true }.deserialize(&mut json)?;
+            let has_more_lines = bounds.has_more_lines.replace(false);
+            if json.end().is_ok() {
+                return Ok(());
+            }
+            bounds.has_more_lines.set(has_more_lines);
+        }
+    }
+
+    fn take(&mut self, place: &Place, found: Found<'_>, each: Each<'_>) {
+        let fields = match found {
+            Found::Other(fields) => fields,
+            Found::Span(span) => {
+                self.recognised += 1;
+                return self.teller.tell(&mut self.names, place, span, each);
             }
         };
-        match read {
-            Err(error) if error.is_io() && left.get() > 0 => return Err(error.into()),
+        let text = |name: &str| serde_json::from_str::<String>(fields.get(name)?.get()).ok();
+        let line = || serde_json::to_string(&fields).unwrap_or_default().replace(['\r', '\n'], "");
+        // Bunyan's logs have version 0.
+        if fields.get("v").is_some_and(|version| version.get() != "0") {
+            match self.journal.read_line(&mut self.names, place, line().as_bytes(), each) {
+                Ok(()) => self.recognised += 1,
+                Err(flaw) => each(Err(flaw)),
+            }
+        } else if fields.contains_key("endTimeUnixNano") || fields.contains_key("operationName") {
+            self.take(place, Found::Span(&serde_json::from_str(&line()).unwrap_or_default()), each);
+        } else if let Some(part) =
+            text("log").or_else(|| text("MESSAGE")).filter(|_| !self.is_unwrapped)
+        {
+            // Docker splits lines at 16 KiB. Log shippers and journald drop the line feed.
+            let is_last = part.ends_with('\n') || (part.ends_with('}') && part.len() < 16_000);
+            let stream = usize::from(text("stream").is_some_and(|stream| stream == "stderr"));
+            self.join(
+                place,
+                stream,
+                part.as_bytes(),
+                is_last || !fields.contains_key("stream"),
+                each,
+            );
+        } else {
+            self.skip(place);
+        }
+    }
+
+    /// Takes a part of a line from a container's log.
+    fn join(&mut self, place: &Place, stream: usize, part: &[u8], is_last: bool, each: Each<'_>) {
+        self.split[stream].extend(part);
+        if is_last || self.split[stream].len() > LINE_KEPT_MAX {
+            let line = std::mem::take(&mut self.split[stream]);
+            self.is_unwrapped = true;
+            self.read_line(place, &line, each);
+            self.is_unwrapped = false;
+        }
+    }
+
+    fn skip(&mut self, place: &Place) {
+        let (_, last, count) = self.foreign.get_or_insert((place.line, 0, 0));
+        *count += u64::from(std::mem::replace(last, place.line) != place.line);
+    }
+
+    /// Reads an indented document, or a line that is too long to be kept.
+    fn stream(
+        &mut self,
+        place: &mut Place,
+        from: impl BufRead,
+        has_more_lines: bool,
+        each: Each<'_>,
+    ) -> io::Result<()> {
+        let bounds = Bounds { has_more_lines: has_more_lines.into(), ..Bounds::default() };
+        let mut part = Part { from, bounds: &bounds, is_line_over: false, lines: 0 };
+        let json = serde_json::Deserializer::from_reader(BufReader::new(&mut part));
+        match self.documents(place, json, &bounds, each) {
+            Err(error) if error.is_io() && bounds.since_span.get() <= SPAN_MAX => {
+                return Err(error.into());
+            }
             Err(error) if error.is_io() => {
-                let reason = format!("has {SPAN_MAX} bytes without a whole span: left out");
-                each(Err(place.flaw(reason)));
+                each(Err(
+                    place.flaw(format!("has {SPAN_MAX} bytes without a whole span: left out"))
+                ));
             }
             Err(error) => each(Err(place.no_json(&error))),
-            Ok(()) if recognised => {}
-            Ok(()) => each(Err(place.unknown())),
+            Ok(()) => {}
         }
-        Ok(())
+        place.line += part.lines;
+        if part.is_line_over { Ok(()) } else { part.from.skip_until(b'\n').map(drop) }
+    }
+}
+
+/// The line from where JSON begins: after a byte order mark, or the prefix that a log has added.
+fn json_in(line: &[u8]) -> Option<&[u8]> {
+    let begins = |json: &&[u8]| {
+        matches!(
+            (json[0], json[1..].trim_ascii_start().first()),
+            (_, None) | (b'{', Some(b'"')) | (b'[', Some(b'{'))
+        )
+    };
+    Some(line)
+        .filter(|line| line.starts_with(b"{\""))
+        .or_else(|| memchr2_iter(b'{', b'[', line).map(|at| &line[at..]).find(begins))
+}
+
+/// The line, if it is the first of a document with several.
+fn opening(line: &[u8]) -> Option<&[u8]> {
+    line.trim_ascii_end().last().filter(|last| b"{[,".contains(last))?;
+    let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii_start();
+    json_in(line).filter(|json| json.len() == line.len() && !json.starts_with(b"{\"v\":"))
+}
+
+/// `2026-11-20T08:18:37Z stdout F text`, as Kubernetes stores logs: which stream, whether the part
+/// is the last of its line, and the part.
+fn cri(line: &[u8]) -> Option<(usize, bool, &[u8])> {
+    line.first().filter(|first| first.is_ascii_digit())?;
+    let mut words = line.strip_suffix(b"\r").unwrap_or(line).splitn(4, |byte| *byte == b' ');
+    let stream = words.nth(1)?;
+    let stream = [b"stdout", b"stderr"].iter().position(|name| *name == stream)?;
+    let tag = words.next().filter(|tag| matches!(*tag, b"F" | b"P"))?;
+    Some((stream, tag == b"F", words.next().unwrap_or_default()))
+}
+
+impl Flaw {
+    /// Whether it sums up the lines of a file that are no evidence: a banner, another program's log.
+    #[must_use]
+    pub fn is_foreign(&self) -> bool {
+        self.reason.starts_with(FOREIGN)
     }
 }
 
@@ -264,6 +384,7 @@ impl Place {
     }
 
     pub(super) fn flaw(&self, reason: String) -> Flaw {
+        let reason = printable(&reason).into_owned();
         Flaw { file: self.file.clone(), line: self.line, reason, torn: false }
     }
 
@@ -280,48 +401,38 @@ impl Place {
     }
 }
 
-/// A part of the input: up to a byte, or to the end. Between two spans it gives so many bytes at most.
-struct Part<R> {
+/// How far a [`Part`] goes. Its reader changes that while serde holds the part.
+#[derive(Default)]
+struct Bounds {
+    has_more_lines: Cell<bool>,
+    /// Bytes.
+    since_span: Cell<u64>,
+}
+
+/// The input line by line, so that no buffer takes what follows a document.
+struct Part<'b, R> {
     from: R,
-    until: Option<u8>,
-    over: bool,
-    left: Rc<Cell<u64>>,
+    bounds: &'b Bounds,
+    is_line_over: bool,
+    /// How many were begun after the first.
+    lines: u64,
 }
 
-impl<R: BufRead> Part<R> {
-    fn new(from: R, until: Option<u8>) -> Part<R> {
-        Part { from, until, over: false, left: Rc::new(Cell::new(SPAN_MAX)) }
-    }
-
-    /// Goes to its end.
-    fn skip(&mut self) -> io::Result<()> {
-        let mut block = [0; 4096];
-        while !self.over {
-            self.left.set(SPAN_MAX);
-            if self.read(&mut block)? == 0 {
-                break;
-            }
-        }
-        Ok(())
-    }
-}
-
-impl<R: BufRead> Read for Part<R> {
+impl<R: BufRead> Read for Part<'_, R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        if self.over {
+        let Bounds { has_more_lines, since_span } = self.bounds;
+        if self.is_line_over && !has_more_lines.get() {
             return Ok(0);
         }
         let bytes = self.from.fill_buf()?;
-        let mut len = bytes.len().min(into.len());
-        if let Some(end) = bytes[..len].iter().position(|byte| Some(*byte) == self.until) {
-            len = end + 1;
-            self.over = true;
-        }
-        let left = self.left.get().saturating_sub(len as u64);
-        self.left.set(left);
-        if left == 0 {
+        let len = bytes.len().min(into.len());
+        let len = memchr(b'\n', &bytes[..len]).map_or(len, |end| end + 1);
+        since_span.set(since_span.get() + len as u64);
+        if since_span.get() > SPAN_MAX {
             return Err(io::Error::other("too long"));
         }
+        self.lines += u64::from(self.is_line_over);
+        self.is_line_over = bytes[..len].ends_with(b"\n");
         into[..len].copy_from_slice(&bytes[..len]);
         self.from.consume(len);
         Ok(len)

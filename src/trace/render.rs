@@ -47,7 +47,7 @@ use lane::Lane;
 use leadership::Leadership;
 use moment::Band;
 pub use moment::{NoTime, When};
-pub(super) use moment::{clock, date, length, nanos};
+pub(super) use moment::{clock, date, duration, length, nanos, signed};
 pub(super) use network::network;
 use tasks::Tasks;
 pub(super) use words::plain;

@@ -1,21 +1,36 @@
 //! Spans, however they are wrapped: OTLP as JSON, and what Jaeger and Tempo make of it.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD_PAD_INDIFFERENT, URL_SAFE_PAD_INDIFFERENT};
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde_json::value::RawValue;
 
 use super::LogId;
 use super::name::{Name, Names};
+use super::render::signed;
 use super::value::{Fields, Text, Value};
 
 /// Finds the spans in a document, and gives them away one by one.
 pub(super) struct Spans<'s> {
-    pub(super) each: &'s mut dyn FnMut(&Fields<'_>),
-    /// Whether it is a document that may have spans, even if it has none.
-    pub(super) recognised: &'s mut bool,
+    pub(super) each: &'s mut dyn FnMut(Found<'_>),
+    /// Whether nothing but lists is around it.
+    pub(super) is_outermost: bool,
 }
+
+/// What a document holds.
+pub(super) enum Found<'f> {
+    Span(&'f Fields<'f>),
+    /// An outermost object that wraps no spans: its first fields, as they are written.
+    Other(BTreeMap<String, Box<RawValue>>),
+}
+
+/// More fields than a line of a journal or a log has.
+const FIELDS_MAX: usize = 64;
 
 /// What spans are wrapped in: by the collector, by Tempo (two versions), by Jaeger (two).
 const WRAPPERS: &[&str] = &[
@@ -44,24 +59,31 @@ impl<'de> Visitor<'de> for Spans<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
-        let Spans { each, recognised } = self;
+        let Spans { each, is_outermost } = self;
+        let (mut other, mut wraps) = (BTreeMap::new(), false);
         while let Some(Text(name)) = entries.next_key()? {
             if name == "spans" {
-                *recognised = true;
+                wraps = true;
                 entries.next_value_seed(Whole { each })?;
             } else if WRAPPERS.contains(&&*name) {
-                *recognised = true;
-                entries.next_value_seed(Spans { each, recognised })?;
+                wraps = true;
+                entries.next_value_seed(Spans { each, is_outermost: false })?;
+            } else if is_outermost && other.len() < FIELDS_MAX {
+                other.insert(name.into_owned(), entries.next_value()?);
             } else {
                 entries.next_value::<IgnoredAny>()?;
             }
+        }
+        // A line of a JSON log may have `spans` or `data`, too.
+        if is_outermost && (!wraps || other.contains_key("level")) {
+            each(Found::Other(other));
         }
         Ok(())
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
-        let Spans { each, recognised } = self;
-        while items.next_element_seed(Spans { each, recognised })?.is_some() {}
+        let Spans { each, is_outermost } = self;
+        while items.next_element_seed(Spans { each, is_outermost })?.is_some() {}
         Ok(())
     }
 
@@ -87,7 +109,7 @@ impl<'de> Visitor<'de> for Spans<'_> {
 
 /// A list of spans, each read as a whole.
 struct Whole<'s> {
-    each: &'s mut dyn FnMut(&Fields<'_>),
+    each: &'s mut dyn FnMut(Found<'_>),
 }
 
 impl<'de> DeserializeSeed<'de> for Whole<'_> {
@@ -107,7 +129,7 @@ impl<'de> Visitor<'de> for Whole<'_> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
         while let Some(span) = items.next_element::<Fields<'_>>()? {
-            (self.each)(&span);
+            (self.each)(Found::Span(&span));
         }
         Ok(())
     }
@@ -241,45 +263,21 @@ fn parent_of(reference: &Value<'_>) -> Option<u64> {
 /// By how many nanoseconds Jaeger has moved a span: `This span's timestamps were adjusted by
 /// -1m2.5s`.
 fn moved_by(warning: &str) -> Option<i128> {
-    let (_, text) = warning.split_once("timestamps were adjusted by ")?;
-    let (sign, mut text) = text.strip_prefix('-').map_or((1.0, text), |text| (-1.0, text));
-    let mut nanos = 0.0;
-    while let Some(end) = text.find(|c: char| !c.is_ascii_digit() && c != '.') {
-        let (number, rest) = text.split_at(end);
-        let unit = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
-        let (unit, rest) = rest.split_at(unit);
-        let scale = match unit {
-            "h" => 3.6e12,
-            "m" => 6e10,
-            "s" => 1e9,
-            "ms" => 1e6,
-            "ns" => 1.0,
-            _ => 1e3,
-        };
-        nanos += number.parse::<f64>().ok()? * scale;
-        text = rest;
-    }
-    #[expect(clippy::cast_possible_truncation, reason = "a float saturates")]
-    Some((sign * nanos) as i128)
+    signed(warning.split_once("timestamps were adjusted by ")?.1)
 }
 
 /// An id in hexadecimal, or in base64 as Tempo writes it; 0 if it is neither.
 fn id(text: &str) -> u128 {
-    if !text.ends_with('=') {
-        return u128::from_str_radix(text, 16).unwrap_or_default();
-    }
-    const DIGITS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let (mut value, mut bits, mut id) = (0_u32, 0, 0_u128);
-    for byte in text.bytes().take_while(|byte| *byte != b'=') {
-        let Some(digit) = DIGITS.iter().position(|known| *known == byte) else { return 0 };
-        value = value << 6 | digit as u32;
-        bits += 6;
-        if bits >= 8 {
-            bits -= 8;
-            id = id << 8 | u128::from(value >> bits & 0xff);
-        }
-    }
-    id
+    u128::from_str_radix(text, 16).unwrap_or_else(|_| {
+        let engine = if text.contains(['-', '_']) {
+            &URL_SAFE_PAD_INDIFFERENT
+        } else {
+            &STANDARD_PAD_INDIFFERENT
+        };
+        let mut bytes = [0; 18];
+        let len = engine.decode_slice(text, &mut bytes).ok().filter(|len| [8, 16].contains(len));
+        bytes[..len.unwrap_or(0)].iter().fold(0, |id, byte| id << 8 | u128::from(*byte))
+    })
 }
 
 fn short(id: u128) -> u64 {
@@ -320,20 +318,11 @@ impl<'a> Attributes<'a> {
     }
 
     pub(super) fn flag(&self, key: &str) -> Option<bool> {
-        match self.get(key)? {
-            Value::Flag(flag) => Some(*flag),
-            _ => None,
-        }
+        self.get(key)?.flag()
     }
 
-    /// A number with a fraction, or without.
-    #[expect(clippy::cast_precision_loss, reason = "a whole number is small")]
     pub(super) fn float(&self, key: &str) -> Option<f64> {
-        match self.get(key)? {
-            Value::Float(number) => Some(*number),
-            Value::Number(number) => Some(*number as f64),
-            _ => None,
-        }
+        self.get(key)?.float()
     }
 
     pub(super) fn seconds(&self, key: &str) -> Option<Duration> {

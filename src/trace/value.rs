@@ -4,7 +4,8 @@ use std::borrow::Cow;
 use std::fmt;
 use std::time::Duration;
 
-use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde::Deserialize;
+use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 
 use super::LogId;
 
@@ -37,12 +38,31 @@ impl Value<'_> {
         }
     }
 
-    /// A number, also one that is written as text: OTLP writes those of 64 bits so.
+    /// A whole number, also as text, as OTLP writes those of 64 bits, or as `1.8e+18`, as `jq` does.
     pub(super) fn number(&self) -> Option<u64> {
+        let is_whole =
+            |float: &f64| float.fract() == 0.0 && (0.0..=u64::MAX as f64).contains(float);
+        let rounded = || self.float().filter(is_whole).map(|float| float as u64);
         match self {
             Value::Number(number) => Some(*number),
-            Value::Text(text) => text.parse().ok(),
-            _ => None,
+            other => other.text().and_then(|text| text.parse().ok()).or_else(rounded),
+        }
+    }
+
+    /// A number with a fraction or without, also as text.
+    pub(super) fn float(&self) -> Option<f64> {
+        match self {
+            Value::Float(number) => Some(*number),
+            Value::Number(number) => Some(*number as f64),
+            other => other.text()?.parse().ok().filter(|float: &f64| float.is_finite()),
+        }
+    }
+
+    /// Also as text.
+    pub(super) fn flag(&self) -> Option<bool> {
+        match self {
+            Value::Flag(flag) => Some(*flag),
+            other => other.text()?.to_ascii_lowercase().parse().ok(),
         }
     }
 
@@ -77,10 +97,7 @@ impl Fields<'_> {
     }
 
     pub(super) fn flag(&self, name: &str) -> Option<bool> {
-        match self.get(name)? {
-            Value::Flag(flag) => Some(*flag),
-            _ => None,
-        }
+        self.get(name)?.flag()
     }
 
     pub(super) fn list(&self, name: &str) -> &[Value<'_>] {
@@ -121,27 +138,9 @@ impl<'de: 'a, 'a> Deserialize<'de> for Fields<'a> {
 }
 
 /// A text that is borrowed if it has no escapes.
-pub(super) struct Text<'a>(pub(super) Cow<'a, str>);
-
-impl<'de: 'a, 'a> Deserialize<'de> for Text<'a> {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        struct AnyText;
-        impl<'de> Visitor<'de> for AnyText {
-            type Value = Text<'de>;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a text")
-            }
-            fn visit_borrowed_str<E>(self, text: &'de str) -> Result<Text<'de>, E> {
-                Ok(Text(Cow::Borrowed(text)))
-            }
-            fn visit_str<E>(self, text: &str) -> Result<Text<'de>, E> {
-                Ok(Text(Cow::Owned(text.to_owned())))
-            }
-        }
-        from.deserialize_str(AnyText)
-    }
-}
+#[derive(Deserialize)]
+#[serde(transparent)]
+pub(super) struct Text<'a>(#[serde(borrow)] pub(super) Cow<'a, str>);
 
 struct AnyValue;
 
@@ -190,10 +189,18 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value<'de>, A::Error> {
-        let mut fields = Vec::with_capacity(4);
+        let mut fields = Fields(Vec::with_capacity(4));
         while let Some(Text(name)) = entries.next_key()? {
-            fields.push((name, entries.next_value()?));
+            let mut value = entries.next_value()?;
+            // Some tools turn a text of digits, such as the name of member 1, into a number.
+            if let Value::Number(number) = value
+                && (matches!(&*name, "stringValue" | "spanId" | "spanID" | "parentSpanId")
+                    || (name == "value" && fields.text("type") == Some("string")))
+            {
+                value = Value::Text(number.to_string().into());
+            }
+            fields.0.push((name, value));
         }
-        Ok(Value::Object(Fields(fields)))
+        Ok(Value::Object(fields))
     }
 }

@@ -118,7 +118,7 @@ fn the_short_way_through_a_journal_reads_the_same() {
         line.replace("\"a\"", "\"\\u0061\""),
         line.replace("\"sequence\":1,", "\"sequence\":01,"),
         line.replace("\"sequence\":1,", "\"sequence\":1.5,"),
-        line.replace("}}}", "}}}}"),
+        line.replace("}}}", "}]}}"),
         line.replace("}}}", "}}"),
     ];
     let (records, flaws) = read_text(odd.join("\n").as_bytes());
@@ -170,9 +170,9 @@ fn a_broken_line_is_named_and_costs_no_other() {
     let (records, flaws) = read_text(broken.join("\n").as_bytes());
     assert_eq!(records.len(), 2);
     let told: Vec<String> = flaws.iter().map(ToString::to_string).collect();
-    assert_eq!(flaws.iter().map(|flaw| flaw.line).collect::<Vec<_>>(), [2, 4, 5, 6], "{told:?}");
+    assert_eq!(flaws.iter().map(|flaw| flaw.line).collect::<Vec<_>>(), [2, 4, 5], "{told:?}");
     assert!(flaws[0].torn && told[0].starts_with("text:2: breaks off"), "{told:?}");
-    assert!(told[1].contains("version 9") && told[3].contains("neither"), "{told:?}");
+    assert!(told[1].contains("version 9") && told[2].ends_with("1 more, up to line 6"), "{told:?}");
 }
 
 #[test]

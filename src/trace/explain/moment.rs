@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+pub(super) use crate::trace::render::duration;
 use crate::trace::render::{When, clock, date, length, nanos};
 
 /// A moment by the wall clock, in nanoseconds since 1970.
@@ -42,33 +43,15 @@ impl Moment {
         clock(self.0)
     }
 
-    /// Reads `2026-12-20T11:13:58.853Z`, with less precision or a space in place of the `T` too, or
-    /// a time of day alone: the one that is nearest to `newest`. `90min` is so long before that.
+    /// Reads a time in any form of [`When`]. A time of day alone is the one that is nearest to
+    /// `newest`, and `90min` is so long before that. `now` is by this machine's clock.
     ///
     /// # Errors
     /// What is wrong with the text, and what would be right.
     pub fn parse(text: &str, newest: Moment) -> Result<Moment, String> {
-        if let Some(before) = duration(text) {
-            return Ok(newest.before(before));
-        }
         let named: When = text.parse().map_err(|error| format!("{text:?} is no time: {error}"))?;
         Ok(Moment(named.nearest(newest.0)))
     }
-}
-
-/// `2.5s`, `150ms`, `2min`, `1h` or `3d`.
-pub(super) fn duration(text: &str) -> Option<Duration> {
-    let unit = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-    let (number, unit) = text.split_at(unit);
-    let seconds = match unit.trim() {
-        "ms" => 0.001,
-        "s" => 1.0,
-        "min" => 60.0,
-        "h" => 3600.0,
-        "d" => 86_400.0,
-        _ => return None,
-    };
-    Duration::try_from_secs_f64(number.parse::<f64>().ok()? * seconds).ok()
 }
 
 /// `2026-12-20 11:13:58.853`, in UTC.

@@ -4,19 +4,33 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use jiff::civil::{Date, Time};
+use jiff::fmt::strtime;
+use jiff::tz::Offset;
+use jiff::{Span, SpanRelativeTo, Timestamp};
+
 const SECOND: u64 = 1_000_000_000;
 const DAY: u64 = 86_400 * SECOND;
 /// Clocks that differ by more are not looked at.
 const NEAR: u64 = 600 * SECOND;
 
-/// A time as a person names it. What it leaves open it covers: `08:18` is a whole minute, and
-/// `08:18:37` a second. Without a date it is the last such time.
+/// A time as a person names it; [`NoTime`] shows the forms. What it leaves open it covers: `08:18`
+/// is a whole minute, and `08:18:37` a second. Without a date it is the last such time. A duration
+/// counts back from the end of the trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct When {
-    /// In nanoseconds since 1970, or since midnight.
+    /// In nanoseconds from the origin.
     from: u64,
     len: u64,
-    has_date: bool,
+    origin: Origin,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    Epoch,
+    Midnight,
+    /// Backwards.
+    End,
 }
 
 /// A text that is no time.
@@ -25,7 +39,10 @@ pub struct NoTime;
 
 impl fmt::Display for NoTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("write 08:18, 08:18:37 or 2026-11-20T08:18:37.648, in UTC")
+        f.write_str(
+            "write 08:18, 08:18:37, 2026-11-20, 2026-11-20T08:18:37.648 (in UTC, or with an offset \
+             such as +02:00), 30m, 1h30m, 2d, now, now-1h, or Unix time in s, ms, µs or ns",
+        )
     }
 }
 
@@ -35,14 +52,17 @@ impl FromStr for When {
     type Err = NoTime;
 
     fn from_str(text: &str) -> Result<When, NoTime> {
-        let text = text.trim().trim_end_matches('Z');
-        let (date, time) = match text.split_once(['T', ' ']) {
-            Some((date, time)) => (Some(date), time),
-            None => (None, text),
-        };
-        let day = date.map_or(Some(0), days).ok_or(NoTime)?;
-        let (since_midnight, len) = time_of_day(time).ok_or(NoTime)?;
-        Ok(When { from: day * DAY + since_midnight, len, has_date: date.is_some() })
+        let text = text.trim();
+        let minute = |from: u64, origin: Origin| When { from, len: 60 * SECOND, origin };
+        if let Some(shift) = text.strip_prefix("now") {
+            let shift = if shift.is_empty() { Some(0) } else { signed(&shift.replace(' ', "")) };
+            let at = Timestamp::now().as_nanosecond() + shift.ok_or(NoTime)?;
+            return Ok(minute(at.try_into().map_err(|_| NoTime)?, Origin::Epoch));
+        }
+        // `1h ago` is negative.
+        let before = signed(text).and_then(|before| before.abs().try_into().ok());
+        let before = before.map(|before| minute(before, Origin::End));
+        before.or_else(|| unix(text)).or_else(|| civil(&text.to_uppercase())).ok_or(NoTime)
     }
 }
 
@@ -50,10 +70,10 @@ impl When {
     /// Whether a wall clock may mean that time, in whatever way it is wrong.
     pub(super) fn is_near(self, wall: u64) -> bool {
         let apart = |from: u64, wall: u64| {
-            wall.saturating_add(NEAR) >= from && wall <= from + self.len + NEAR
+            wall.saturating_add(NEAR) >= from && wall.saturating_sub(self.len + NEAR) <= from
         };
-        if self.has_date {
-            return apart(self.from, wall);
+        if self.origin != Origin::Midnight {
+            return self.origin == Origin::End || apart(self.from, wall);
         }
         // Shortly before midnight is near to shortly after it.
         let wall = wall % DAY;
@@ -62,63 +82,75 @@ impl When {
 
     /// Its beginning; without a date that on the day on which it is nearest to `wall`.
     pub(in crate::trace) fn nearest(self, wall: u64) -> u64 {
-        if self.has_date {
-            return self.from;
-        }
         let today = (wall - wall % DAY).saturating_add(self.from);
-        let days = [today.saturating_sub(DAY), today, today.saturating_add(DAY)];
-        days.into_iter().min_by_key(|day| day.abs_diff(wall)).unwrap_or(today)
+        let days = [today.saturating_sub(DAY), today, today.saturating_add(DAY)].into_iter();
+        match self.origin {
+            Origin::Epoch => self.from,
+            Origin::Midnight => days.min_by_key(|day| day.abs_diff(wall)).unwrap_or(today),
+            Origin::End => wall.saturating_sub(self.from),
+        }
     }
 
     /// That time in a trace; `None` if it lies outside.
     pub(super) fn within(self, trace: Band) -> Option<Band> {
-        let on = |day: u64| {
-            let from = (day * DAY).saturating_add(self.from);
-            Band::new(from, from.saturating_add(self.len))
-        };
-        if self.has_date {
-            return Some(on(0)).filter(|band| band.meets(trace));
-        }
-        let last = trace.to / DAY;
-        [last, last.saturating_sub(1)].map(on).into_iter().find(|band| band.meets(trace))
+        let from = self.nearest(trace.to);
+        let days = if self.origin == Origin::Midnight { 2 } else { 1 };
+        let band = |from: u64| Band::new(from, from.saturating_add(self.len));
+        [from, from.saturating_sub(DAY)].map(band).into_iter().take(days).find(|at| at.meets(trace))
     }
 }
 
-/// The days from 1970 to `2026-11-20` (Hinnant, *chrono-compatible low-level date algorithms*).
-fn days(date: &str) -> Option<u64> {
-    let mut parts = date.split('-').map(|part| part.parse::<u64>().ok());
-    let (year, month, day) = (parts.next()??, parts.next()??, parts.next()??);
-    let is_date = (1970..2500).contains(&year) && (1..=12).contains(&month);
-    if !is_date || !(1..=31).contains(&day) || parts.next().is_some() {
-        return None;
-    }
-    let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-    let (era, of_era) = (year / 400, year % 400);
-    let of_year = (153 * month + 2) / 5 + day - 1;
-    Some(era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468)
+/// `150ms`, `2.5s`, `30m`, `90min`, `1h30m` or `2d`. A day has 24 hours.
+pub(in crate::trace) fn duration(text: &str) -> Option<Duration> {
+    Some(Duration::from_nanos(signed(text.trim())?.try_into().ok()?))
 }
 
-/// Since midnight, and how much the text leaves open.
-fn time_of_day(time: &str) -> Option<(u64, u64)> {
-    let (whole, fraction) = time.split_once('.').map_or((time, None), |(a, b)| (a, Some(b)));
-    let mut parts = whole.split(':').map(|part| part.parse::<u64>().ok());
-    let (hour, minute) = (parts.next()??, parts.next()??);
-    let second = parts.next();
-    if hour > 23 || minute > 59 || parts.next().is_some() {
-        return None;
+/// A duration that may be negative, in nanoseconds.
+pub(in crate::trace) fn signed(text: &str) -> Option<i128> {
+    // jiff takes no fraction of a day, and no `.5s`; and it would take `08:18:37`.
+    if let Some(days) = text.strip_suffix('d').filter(|days| days.trim().parse::<f64>().is_ok()) {
+        return Some(signed(&format!("{days}h"))? * 24);
     }
-    let minutes = (hour * 60 + minute) * 60 * SECOND;
-    let second = match (second, fraction) {
-        (None, None) => return Some((minutes, 60 * SECOND)),
-        (second, _) => second??,
+    let zero = if text.starts_with('.') { "0" } else { "" };
+    let span: Span = format!("{zero}{text}").parse().ok().filter(|_| !text.contains(':'))?;
+    Some(span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.as_nanos())
+}
+
+/// Unix time. The number of its digits shows the unit.
+fn unix(text: &str) -> Option<When> {
+    let (unit, len) = match text.split('.').next()?.parse::<u64>().ok()?.checked_ilog10()? + 1 {
+        9 | 10 => ("s", SECOND),
+        12 | 13 => ("ms", 1_000_000),
+        15 | 16 => ("us", 1_000),
+        18 | 19 => ("ns", 1),
+        _ => return None,
     };
-    let Some(fraction) = fraction else {
-        return (second < 60).then_some((minutes + second * SECOND, SECOND));
+    Some(When { from: nanos(duration(&format!("{text}{unit}"))?), len, origin: Origin::Epoch })
+}
+
+/// A date, a time of day or both, and perhaps an offset.
+fn civil(text: &str) -> Option<When> {
+    let text = text.trim_end_matches("UTC").trim_end_matches("GMT").trim_end_matches(['Z', ' ']);
+    let (date, time, origin) = match text.split_once(['T', ' ']).unwrap_or((text, "")) {
+        (date, time) if !date.contains(':') => (date, time, Origin::Epoch),
+        _ => ("1970-01-02", text, Origin::Midnight),
     };
-    let digits = u32::try_from(fraction.len()).ok().filter(|digits| (1..=9).contains(digits))?;
-    let unit = SECOND / 10_u64.pow(digits);
-    let fraction = fraction.parse::<u64>().ok()? * unit;
-    (second < 60).then_some((minutes + second * SECOND + fraction, unit))
+    let (time, offset) = time.split_at(time.find(['+', '-']).unwrap_or(time.len()));
+    let read = |form| strtime::parse(form, offset).ok()?.offset();
+    let offset =
+        ["%z", "%:::z"].into_iter().find_map(read).or(offset.is_empty().then_some(Offset::UTC));
+    let time = time.trim();
+    let (form, len) = match (time.matches(':').count(), time.split_once('.')) {
+        _ if time.is_empty() => ("", DAY),
+        (1, _) => ("%H:%M", 60 * SECOND),
+        (_, None) => ("%H:%M:%S", SECOND),
+        (_, Some((_, digits))) => ("%H:%M:%S%.f", SECOND / 10_u64.pow(digits.len().min(9) as u32)),
+    };
+    // jiff reads second 60 as 59.
+    let time = Time::strptime(form, time).ok().filter(|_| !time.contains(":60"))?;
+    let at = offset?.to_timestamp(Date::strptime("%Y-%m-%d", date).ok()?.to_datetime(time)).ok()?;
+    let from = u64::try_from(at.as_nanosecond()).ok()?;
+    Some(When { from: if origin == Origin::Midnight { from % DAY } else { from }, len, origin })
 }
 
 /// From one moment to another, in nanoseconds since 1970.
@@ -184,14 +216,10 @@ pub(in crate::trace) fn clock(at: u64) -> String {
 
 /// `2026-11-20`
 pub(in crate::trace) fn date(at: u64) -> String {
-    let day = at / DAY + 719_468;
-    let (era, of_era) = (day / 146_097, day % 146_097);
-    let year = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year + year / 4 - year / 100);
-    let month = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * month + 2) / 5 + 1;
-    let (year, month) = if month < 10 { (year, month + 3) } else { (year + 1, month - 9) };
-    format!("{:04}-{month:02}-{day:02}", year + era * 400)
+    Offset::UTC
+        .to_datetime(Timestamp::from_nanosecond(at.into()).unwrap_or_default())
+        .date()
+        .to_string()
 }
 
 /// `0.35 ms`, `2.4 ms`, `120 ms`, `6.10 s`, `2 min 5 s`, `3 h 12 min`
