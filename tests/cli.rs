@@ -4,6 +4,7 @@ mod support;
 
 mod cli {
     mod commands;
+    mod files;
     mod members;
     #[cfg(feature = "agent")]
     mod released;

@@ -214,7 +214,9 @@ fn partial_checkers(source: &Source) -> Vec<String> {
 }
 
 fn stray_telemetry(source: &Source) -> Vec<String> {
-    if matches!(source.module(), Some("telemetry" | "agent")) {
+    // The tool only decodes OTLP's messages.
+    let decodes = source.path == "src/bin/hustings/input/protobuf.rs";
+    if decodes || matches!(source.module(), Some("telemetry" | "agent")) {
         return Vec::new();
     }
     let named = source.production().filter(|(_, code)| code.contains("opentelemetry"));

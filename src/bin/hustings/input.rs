@@ -1,129 +1,118 @@
 //! Where traces come from: files, and the backends that have them.
 
-use std::collections::BTreeSet;
-use std::io::{self, IsTerminal, Write};
+mod files;
+mod format;
+mod protobuf;
+mod selection;
+mod stream;
+
+use std::cell::OnceCell;
+use std::io::{self, Write};
 use std::path::PathBuf;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use hustings::trace::agents::Act;
 use hustings::trace::explain::Moment;
-use hustings::trace::{Flaw, Reader, Record};
+use hustings::trace::{Each, Flaw, Reader, Record, printable};
+use indicatif::{ProgressBar, ProgressStyle};
 
 use super::store::{Client, Range, Store, Subject};
+use files::Seen;
+use selection::{Selection, Window};
 
 /// How many broken lines are told one by one.
 const FLAWS_MAX: usize = 5;
-/// How often a person is told that it goes on.
-const PROGRESS_EVERY: Duration = Duration::from_millis(500);
+/// After so many events a person is told that it goes on.
+const PROGRESS_EVERY: u64 = 50_000;
+/// How far back a backend is asked without `--since`.
+const SINCE_DEFAULT: Duration = Duration::from_secs(3600);
 /// What belongs to one trace is looked for so long before and after it.
 const AROUND: Duration = Duration::from_secs(600);
 
 /// Where the traces are.
 #[derive(Debug, Default, Args)]
 pub(crate) struct Input {
-    /// Journals, files of the collector (OTLP as JSON), answers of Jaeger or Tempo, also compressed and
-    /// in any mixture; - is the standard input.
+    /// Journals, files of the collector (OTLP as JSON or protobuf), answers of Jaeger or Tempo, or
+    /// container logs with these; also as gzip, zstd, tar or a directory. - is the standard input.
     #[arg(value_name = "FILE", required_unless_present_any = ["jaeger", "tempo"])]
     pub(crate) files: Vec<PathBuf>,
+    /// This cluster only.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) cluster: Option<String>,
     /// This group only: GROUP, or CLUSTER/GROUP.
     #[arg(long, value_name = "GROUP")]
     pub(crate) group: Option<String>,
+    /// Only what happened since this time: 08:18 or 2026-11-20T08:18 (UTC, or with an offset), now-1h,
+    /// Unix time, or a duration before --until or now, such as 30m. Default: all of a file, 1h of a
+    /// backend.
+    #[arg(long, value_name = "TIME")]
+    pub(crate) since: Option<String>,
+    /// Only what happened until this time.
+    #[arg(long, value_name = "TIME")]
+    pub(crate) until: Option<String>,
     /// Forgive nothing that is missing: a line that cannot be used, or a rule that is not proven.
     #[arg(long)]
     pub(crate) strict: bool,
     #[command(flatten)]
     pub(crate) stores: Stores,
+    /// `since` and `until`, resolved once.
+    #[arg(skip)]
+    pub(crate) times: Times,
 }
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Times(OnceCell<Result<Window, String>>);
 
 /// Backends that are asked over the network.
 #[derive(Debug, Default, Args)]
-#[command(next_help_heading = "Backends")]
 pub(crate) struct Stores {
     /// Ask Jaeger, by the address of its page: http://127.0.0.1:16686.
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", help_heading = "Backends")]
     jaeger: Option<String>,
     /// Ask Tempo, by the address of its API: http://127.0.0.1:3200.
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", help_heading = "Backends")]
     tempo: Option<String>,
-    /// Ask for this cluster only.
-    #[arg(long, value_name = "NAME")]
-    cluster: Option<String>,
-    /// Ask for what happened after this time, in UTC, or for so long: 08:18, 90min, 2h.
-    #[arg(long, value_name = "TIME", default_value = "1h")]
-    since: String,
-    /// Ask for what happened before this time.
-    #[arg(long, value_name = "TIME")]
-    until: Option<String>,
     /// Send this header along: "Authorization: Bearer TOKEN".
-    #[arg(long, value_name = "HEADER")]
+    #[arg(long, value_name = "HEADER", help_heading = "Backends")]
     header: Vec<String>,
 }
 
 impl Input {
-    /// Gives away each record and each flaw: of the whole time, or of that around a trace.
+    /// Gives away each record and each flaw: of the whole time, or of that around a trace. If there is
+    /// no record, it prints why, and leaves the verdict to the caller.
     ///
     /// # Errors
-    /// No such group, or a backend that does not answer with everything: what follows from the rest
-    /// would look whole.
-    pub(crate) fn read(
-        &self,
-        around: Option<u128>,
-        each: &mut dyn FnMut(Result<Record, Flaw>),
-    ) -> Result<(), String> {
-        self.read_by(&mut Reader::new(), around, each)
-    }
-
-    fn read_by(
-        &self,
-        reader: &mut Reader,
-        around: Option<u128>,
-        each: &mut dyn FnMut(Result<Record, Flaw>),
-    ) -> Result<(), String> {
-        let mut progress = Progress::new();
-        let (mut is_there, mut others) = (self.group.is_none(), BTreeSet::new());
-        let mut take = |read: Result<Record, Flaw>| {
-            progress.tell();
-            match read {
-                Ok(record) if !self.is_asked_for(&record) => {
-                    others.insert(format!("{}/{}", record.who.cluster, record.who.group));
-                }
-                read => {
-                    is_there |= read.is_ok();
-                    each(read);
-                }
+    /// A flag is wrong or selects nothing, or a backend does not answer with everything: what follows
+    /// from the rest would look whole.
+    pub(crate) fn read(&self, around: Option<u128>, each: Each<'_>) -> Result<(), String> {
+        let mut reading = Reading::new(self, Reader::new())?;
+        reading.records(around, each)?;
+        if reading.taken == 0 && !reading.has_unopened {
+            if let Some(reason) = reading.selection.why_nothing() {
+                return Err(reason);
             }
-        };
-        for file in &self.files {
-            reader.read_file(file, &mut take);
+            let _ = writeln!(io::stderr(), "error: {}", reading.no_events());
         }
-        let asked =
-            self.stores.read(around, &mut |store, answer| reader.read(store, answer, &mut take));
-        progress.end();
-        asked?;
-        if is_there || others.is_empty() {
-            return Ok(());
-        }
-        let others: Vec<String> = others.into_iter().collect();
-        Err(format!("no such group; there are {}", others.join(", ")))
+        reading.end(each);
+        Ok(())
     }
 
     /// Gives away each record, and tells the first flaws.
     ///
     /// # Errors
-    /// As [`read`](Input::read), and a file that cannot be opened: without the side of one member the
-    /// rest would be wrong, and not look so.
+    /// As [`read`](Input::read); there is no record; or a file cannot be opened: without the side of
+    /// one member the rest would be wrong, and not look so.
     pub(crate) fn records(
         &self,
         around: Option<u128>,
         take: &mut dyn FnMut(Record),
     ) -> Result<(), String> {
-        let mut flaws = Flaws { is_strict: self.strict, ..Flaws::default() };
-        self.read(around, &mut |read| match read {
-            Ok(record) => take(record),
-            Err(flaw) => flaws.note(flaw),
-        })?;
-        flaws.end()
+        let (mut reading, mut flaws) = (Reading::new(self, Reader::new())?, Flaws::default());
+        reading
+            .records(around, &mut |read| read.map_or_else(|flaw| flaws.note(flaw), &mut *take))?;
+        let nothing = (reading.taken == 0).then(|| reading.no_events());
+        reading.conclude(flaws, nothing)
     }
 
     /// Gives away each record, and gives back what agents did in the same time.
@@ -134,27 +123,28 @@ impl Input {
         &self,
         take: &mut dyn FnMut(Record),
     ) -> Result<Vec<Act>, String> {
-        let mut flaws = Flaws { is_strict: self.strict, ..Flaws::default() };
-        let mut reader = Reader::new().with_acts();
-        self.read_by(&mut reader, None, &mut |read| match read {
-            Ok(record) => take(record),
-            Err(flaw) => flaws.note(flaw),
-        })?;
+        let mut reading = Reading::new(self, Reader::new().with_acts())?;
+        let mut flaws = Flaws::default();
+        reading.records(None, &mut |read| read.map_or_else(|flaw| flaws.note(flaw), &mut *take))?;
+        let nothing = (reading.taken == 0).then(|| reading.no_events());
         let mut note = |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.note(flaw), drop);
-        self.stores.read_acts(&mut reader, &mut note)?;
-        flaws.end()?;
-        Ok(reader.take_acts())
+        self.stores.read_acts(self.range()?, &mut reading.reader, &mut note)?;
+        let mut acts = reading.reader.take_acts();
+        // A request that no leader took on names no group: the commands place it.
+        Selection::new(self.window_of_acts(None)?, None, None).retain(&mut acts);
+        reading.conclude(flaws, nothing).map(|()| acts)
     }
 
     /// What agents did: in one trace, or all of it.
     ///
     /// # Errors
-    /// As [`records`](Input::records).
+    /// As [`records`](Input::records), and agents did nothing.
     pub(crate) fn acts(&self, trace: Option<u128>) -> Result<Vec<Act>, String> {
-        let mut flaws = Flaws { is_strict: self.strict, ..Flaws::default() };
+        let mut reading = Reading::new(self, Reader::new().with_acts())?;
+        let mut flaws = Flaws::default();
         let mut note = |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.note(flaw), drop);
-        let mut reader = Reader::new().with_acts();
-        self.files.iter().for_each(|file| reader.read_file(file, &mut note));
+        let Reading { reader, seen, selection, .. } = &mut reading;
+        *seen = files::read(&self.files, reader, &mut note);
         match trace {
             Some(id) => {
                 let client = Client::new(&self.stores.header)?;
@@ -162,19 +152,35 @@ impl Input {
                     reader.read(store.url(), &store.trace(&client, id)?[..], &mut note);
                 }
             }
-            None => self.stores.read_acts(&mut reader, &mut note)?,
+            None => self.stores.read_acts(self.range()?, reader, &mut note)?,
         }
-        flaws.end()?;
-        let acts = reader.take_acts().into_iter();
-        Ok(acts.filter(|act| trace.is_none_or(|trace| act.trace == trace)).collect())
+        let mut acts = reader.take_acts();
+        let had_acts = !acts.is_empty();
+        if let Some(id) = trace {
+            // The name of a task may look like an id.
+            let is_task = |act: &&Act| act.task.as_deref().and_then(trace_id) == Some(id);
+            let traces: Vec<u128> = acts.iter().filter(is_task).map(|act| act.trace).collect();
+            acts.retain(|act| act.trace == id || traces.contains(&act.trace));
+        }
+        selection.window = self.window_of_acts(trace)?;
+        selection.retain(&mut acts);
+        let nothing = acts.is_empty().then(|| match trace.filter(|_| had_acts) {
+            Some(id) => reading.nothing(&format!("trace {id:032x}"), "it has other traces"),
+            None => reading.nothing("agent spans", NO_AGENTS),
+        });
+        reading.conclude(flaws, nothing).map(|()| acts)
+    }
+
+    /// Up to when the cluster is asked about: `--until`, or else now.
+    pub(crate) fn observed_until(&self) -> Moment {
+        self.window().ok().and_then(|window| window.until).unwrap_or_else(now)
     }
 
     /// Takes the id of a trace out of the files: whatever looks like one and is no file.
     pub(crate) fn take_trace_id(&mut self) -> Option<u128> {
         let first =
             self.files.first().filter(|_| self.files.len() > 1 || self.stores.are_asked())?;
-        let text = first.to_str().filter(|text| text.len() == 32 && !first.exists())?;
-        let id = u128::from_str_radix(text, 16).ok()?;
+        let id = first.to_str().filter(|_| !first.exists()).and_then(trace_id)?;
         self.files.remove(0);
         Some(id)
     }
@@ -197,12 +203,174 @@ impl Input {
         }
     }
 
-    fn is_asked_for(&self, record: &Record) -> bool {
-        let Some(group) = &self.group else { return true };
-        let (cluster, name) = (&*record.who.cluster, &*record.who.group);
-        // All foundings of it.
-        let name = name.split_once(" (founding ").map_or(name, |(name, _)| name);
-        group == name || group.split_once('/') == Some((cluster, name))
+    fn window(&self) -> Result<Window, String> {
+        self.times.0.get_or_init(|| self.resolve_window()).clone()
+    }
+
+    fn resolve_window(&self) -> Result<Window, String> {
+        let parse = |flag: &str, text: &str, base: Moment| {
+            Moment::parse(text, base).map_err(|reason| format!("{flag} {reason}"))
+        };
+        // A time of day is meant on the day of the files, as with --at.
+        let (now, newest) = (now(), OnceCell::new());
+        let base = |text: &str| {
+            let is_of_day =
+                text.contains(':') && Moment::parse(text, now) != Moment::parse(text, Moment(0));
+            is_of_day.then(|| *newest.get_or_init(|| self.newest())).flatten().unwrap_or(now)
+        };
+        let until =
+            self.until.as_ref().map(|text| parse("--until", text, base(text))).transpose()?;
+        let since = |text: &String| parse("--since", text, until.unwrap_or_else(|| base(text)));
+        let since = self.since.as_ref().map(since).transpose()?;
+        match (since, until.or(self.stores.are_asked().then_some(now))) {
+            (Some(since), Some(until)) if since >= until => {
+                Err(format!("--since {since} is not before --until {until}"))
+            }
+            _ => Ok(Window { since, until }),
+        }
+    }
+
+    /// The time of the newest record in the files that can be read twice.
+    fn newest(&self) -> Option<Moment> {
+        let stored = self.files.iter().filter(|file| file.is_file() || file.is_dir());
+        let (mut reader, mut newest) = (Reader::new().with_acts(), None);
+        files::read(&stored.cloned().collect::<Vec<_>>(), &mut reader, &mut |read| {
+            newest = newest.max(read.ok().and_then(|record| record.wall));
+        });
+        newest.max(reader.take_acts().iter().map(|act| act.end).max()).map(Moment)
+    }
+
+    /// What backends are asked for.
+    fn range(&self) -> Result<Range, String> {
+        let until = self.observed_until();
+        Ok(Range { from: self.window()?.since.unwrap_or(until.before(SINCE_DEFAULT)), until })
+    }
+
+    /// A backend that is asked for a time selects whole traces by itself.
+    fn window_of_acts(&self, trace: Option<u128>) -> Result<Window, String> {
+        if self.files.is_empty() && trace.is_none() { Ok(Window::default()) } else { self.window() }
+    }
+}
+
+const NO_AGENTS: &str =
+    "it has no spans of hustings::agent or of OpenTelemetry's GenAI conventions";
+const NO_ELECTIONS: &str = "it has no election events; for spans of agents use `hustings costs`";
+
+/// One pass over the input.
+struct Reading<'r> {
+    input: &'r Input,
+    reader: Reader,
+    selection: Selection<'r>,
+    seen: Vec<Seen>,
+    taken: u64,
+    has_unopened: bool,
+    /// The lines that are no evidence, summed up for each file.
+    foreign: Vec<Flaw>,
+}
+
+impl<'r> Reading<'r> {
+    fn new(input: &'r Input, reader: Reader) -> Result<Reading<'r>, String> {
+        if !input.stores.header.is_empty() && !input.stores.are_asked() {
+            return Err("--header is sent to a backend: add --jaeger or --tempo".to_owned());
+        }
+        let selection =
+            Selection::new(input.window()?, input.cluster.as_deref(), input.group.as_deref());
+        let (seen, foreign) = Default::default();
+        Ok(Reading { input, reader, selection, seen, taken: 0, has_unopened: false, foreign })
+    }
+
+    fn records(&mut self, around: Option<u128>, each: Each<'_>) -> Result<(), String> {
+        let Reading { input, reader, selection, seen, taken, has_unopened, foreign } = self;
+        let style = ProgressStyle::with_template("{human_pos} events").expect("a valid template");
+        let (progress, mut events) = (ProgressBar::no_length().with_style(style), 0_u64);
+        let mut take = |selection: &mut Selection<'_>, read: Result<Record, Flaw>| {
+            events += 1;
+            if events.is_multiple_of(PROGRESS_EVERY) {
+                progress.set_position(events);
+            }
+            match read {
+                Ok(record) if !selection.takes(&record) => {}
+                Err(flaw) if flaw.is_foreign() && !input.strict => foreign.push(flaw),
+                read => {
+                    *taken += u64::from(read.is_ok());
+                    *has_unopened |= read.as_ref().is_err_and(|flaw| flaw.line == 0);
+                    each(read);
+                }
+            }
+        };
+        *seen = files::read(&input.files, reader, &mut |read| take(selection, read));
+        // A backend that is asked for a time selects whole traces by itself.
+        let window = selection.window;
+        selection.window = around.map_or_else(Window::default, |_| window);
+        let subject = Subject::Elections(input.cluster.as_deref());
+        let asked = input.stores.read(subject, input.range()?, around, &mut |store, answer| {
+            reader.read(store, answer, &mut |read| take(selection, read));
+        });
+        selection.window = window;
+        progress.finish_and_clear();
+        asked
+    }
+
+    fn no_events(&self) -> String {
+        self.nothing("hustings events", NO_ELECTIONS)
+    }
+
+    /// Says where `what` was looked for. `otherwise` describes a file that could be read.
+    fn nothing(&self, what: &str, otherwise: &str) -> String {
+        if let Some(reason) = self.selection.why_nothing() {
+            return reason;
+        }
+        let Input { cluster, stores, .. } = self.input;
+        let cluster = cluster.as_deref().map(|name| format!(" of cluster `{}`", printable(name)));
+        let time =
+            self.input.range().map(|Range { from, until }| format!(" from {from} to {until} UTC"));
+        let asked = format!(
+            "no election or agent{}{}",
+            cluster.unwrap_or_default(),
+            time.unwrap_or_default()
+        );
+        let backend =
+            |store: Store| format!("{} ({asked}; try an earlier --since)", printable(store.url()));
+        let files = Some(files::list(self.seen.iter(), otherwise)).filter(|list| !list.is_empty());
+        let places: Vec<String> = files.into_iter().chain(stores.asked().map(backend)).collect();
+        format!("no {what} found in {}", places.join("; "))
+    }
+
+    /// Warns of what was passed over, and gives a flaw for each file that should have been evidence.
+    fn end(self, each: Each<'_>) {
+        let mut skipped = Vec::new();
+        for seen in &self.seen {
+            match &seen.instead {
+                Some(what) if seen.is_missed => {
+                    let reason = format!("no hustings events found ({what})");
+                    each(Err(Flaw { file: (*seen.name).into(), line: 1, reason, torn: false }));
+                }
+                Some(_) => skipped.push(seen),
+                None => {}
+            }
+        }
+        if !skipped.is_empty() && self.seen.iter().any(|seen| seen.instead.is_none()) {
+            warn(&format!("no evidence in {}", files::list(skipped.into_iter(), "")));
+        }
+        warn_of(&self.foreign, self.foreign.len());
+        if let untimed @ 1.. = self.selection.untimed {
+            warn(&format!(
+                "--since or --until left out {untimed} events without a wall-clock time"
+            ));
+        }
+    }
+
+    /// Tells the flaws. `nothing` says why nothing was found.
+    fn conclude(self, mut flaws: Flaws, nothing: Option<String>) -> Result<(), String> {
+        let is_strict = self.input.strict;
+        if nothing.is_none() {
+            self.end(&mut |read| read.map_or_else(|flaw| flaws.note(flaw), drop));
+        }
+        if let Some(fatal) = flaws.unopened.as_ref().or(flaws.first.first().filter(|_| is_strict)) {
+            return Err(fatal.to_string());
+        }
+        warn_of(&flaws.first, flaws.count);
+        nothing.map_or(Ok(()), Err)
     }
 }
 
@@ -211,14 +379,19 @@ impl Stores {
         self.jaeger.is_some() || self.tempo.is_some()
     }
 
-    fn read(&self, trace: Option<u128>, each: &mut dyn FnMut(&str, &[u8])) -> Result<(), String> {
+    fn read(
+        &self,
+        subject: Subject<'_>,
+        range: Range,
+        trace: Option<u128>,
+        each: &mut dyn FnMut(&str, &[u8]),
+    ) -> Result<(), String> {
         let client = Client::new(&self.header)?;
-        let subject = Subject::Elections(self.cluster.as_deref());
         for store in self.asked() {
             let range = match trace {
                 Some(id) => around(&store.trace(&client, id)?)
                     .ok_or_else(|| format!("the trace {id:032x} tells of no election"))?,
-                None => self.range()?,
+                None => range,
             };
             store.search(&client, subject, range, &mut |answer| {
                 each(store.url(), answer);
@@ -228,14 +401,10 @@ impl Stores {
     }
 
     /// Reads what agents did.
-    fn read_acts(
-        &self,
-        reader: &mut Reader,
-        each: &mut dyn FnMut(Result<Record, Flaw>),
-    ) -> Result<(), String> {
+    fn read_acts(&self, range: Range, reader: &mut Reader, each: Each<'_>) -> Result<(), String> {
         let client = Client::new(&self.header)?;
         for store in self.asked() {
-            store.search(&client, Subject::Agents, self.range()?, &mut |answer| {
+            store.search(&client, Subject::Agents, range, &mut |answer| {
                 reader.read(store.url(), answer, each);
             })?;
         }
@@ -246,46 +415,47 @@ impl Stores {
         let jaeger = self.jaeger.as_deref().map(Store::jaeger);
         jaeger.into_iter().chain(self.tempo.as_deref().map(Store::tempo))
     }
-
-    fn range(&self) -> Result<Range, String> {
-        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now = Moment::default().after(since_1970);
-        let until = self.until.as_ref().map_or(Ok(now), |until| Moment::parse(until, now))?;
-        let from = Moment::parse(&self.since, until)?;
-        if from >= until {
-            return Err(format!("--since {from} is not before --until {until}"));
-        }
-        Ok(Range { from, until })
-    }
 }
 
-/// What could not be read. The first ones are told one by one.
+/// What could not be read.
 #[derive(Default)]
 struct Flaws {
-    is_strict: bool,
-    fatal: Option<Flaw>,
+    unopened: Option<Flaw>,
+    first: Vec<Flaw>,
     count: usize,
 }
 
 impl Flaws {
     fn note(&mut self, flaw: Flaw) {
-        if flaw.line == 0 || self.is_strict {
-            self.fatal.get_or_insert(flaw);
-            return;
-        }
         self.count += 1;
-        if self.count <= FLAWS_MAX {
-            let _ = writeln!(io::stderr(), "warning: {flaw}");
+        if flaw.line == 0 {
+            self.unopened.get_or_insert(flaw);
+        } else if self.first.len() < FLAWS_MAX {
+            self.first.push(flaw);
         }
     }
+}
 
-    fn end(self) -> Result<(), String> {
-        if self.count > FLAWS_MAX {
-            let more = self.count - FLAWS_MAX;
-            let _ = writeln!(io::stderr(), "warning: {more} more of that kind");
-        }
-        self.fatal.map_or(Ok(()), |flaw| Err(flaw.to_string()))
+/// Tells the first of so many flaws one by one.
+fn warn_of(flaws: &[Flaw], count: usize) {
+    flaws.iter().take(FLAWS_MAX).for_each(|flaw| warn(&flaw.to_string()));
+    if count > FLAWS_MAX {
+        warn(&format!("{} more of that kind", count - FLAWS_MAX));
     }
+}
+
+fn warn(text: &str) {
+    let _ = writeln!(io::stderr(), "warning: {text}");
+}
+
+fn now() -> Moment {
+    Moment::default().after(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+}
+
+/// Tempo drops the leading zeros of an id, and some ids have 64 bits only.
+fn trace_id(text: &str) -> Option<u128> {
+    let is_id = (12..=32).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_hexdigit());
+    u128::from_str_radix(text, 16).ok().filter(|_| is_id)
 }
 
 /// The time in which a trace has its neighbours.
@@ -296,35 +466,4 @@ fn around(answer: &[u8]) -> Option<Range> {
     });
     let (first, last) = (walls.iter().min()?, walls.iter().max()?);
     Some(Range { from: Moment(*first).before(AROUND), until: Moment(*last).after(AROUND) })
-}
-
-/// Says on a terminal that it goes on.
-struct Progress {
-    events: u64,
-    told: Instant,
-    is_seen: bool,
-}
-
-impl Progress {
-    fn new() -> Progress {
-        Progress { events: 0, told: Instant::now(), is_seen: io::stderr().is_terminal() }
-    }
-
-    fn tell(&mut self) {
-        self.events += 1;
-        if self.is_seen
-            && self.events.is_multiple_of(10_000)
-            && self.told.elapsed() > PROGRESS_EVERY
-        {
-            self.told = Instant::now();
-            let _ = write!(io::stderr(), "\r{} thousand events", self.events / 1000);
-        }
-    }
-
-    /// Leaves nothing on the line.
-    fn end(&self) {
-        if self.is_seen && self.events >= 10_000 {
-            let _ = write!(io::stderr(), "\r\x1b[K");
-        }
-    }
 }

@@ -1,0 +1,212 @@
+//! Opens files and directories, and unpacks them until there is text for the reader.
+
+use std::collections::{BTreeMap, HashSet};
+use std::fs::{self, File};
+use std::io::{self, BufReader, Read};
+use std::path::{Path, PathBuf};
+
+use encoding_rs_io::DecodeReaderBytesBuilder;
+use flate2::read::MultiGzDecoder;
+use hustings::trace::{Each, Flaw, Reader, printable};
+
+use super::format::{self, Format};
+use super::protobuf::Protobuf;
+use super::stream::{Expansion, Peeked, Zstd};
+
+/// More layers than a compressed archive of compressed protobuf files has.
+const LAYERS_MAX: usize = 6;
+/// How many flaws of one file are kept.
+const FLAWS_MAX: usize = 1000;
+/// How many files of one kind are named.
+const NAMES_MAX: usize = 12;
+
+/// A file that was read, or a member of an archive.
+#[derive(Debug)]
+pub(super) struct Seen {
+    pub(super) name: String,
+    /// What it is, if it has neither spans nor lines of a journal.
+    pub(super) instead: Option<String>,
+    /// Whether the user gave it as evidence, or it is evidence that is damaged.
+    pub(super) is_missed: bool,
+}
+
+/// Reads everything under these paths; `-` is the standard input.
+pub(super) fn read(paths: &[PathBuf], reader: &mut Reader, each: Each<'_>) -> Vec<Seen> {
+    let mut files = Files { reader, each, seen: Vec::new(), directories: HashSet::new() };
+    paths.iter().for_each(|path| files.path(path, true));
+    files.seen
+}
+
+/// Names files, and what they are: ``"`a`, `b` (it looks like ...); `c` (it is empty)"``.
+pub(super) fn list<'s>(seen: impl Iterator<Item = &'s Seen>, otherwise: &str) -> String {
+    let mut kinds: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for Seen { name, instead, .. } in seen {
+        let names = kinds.entry(instead.as_deref().unwrap_or(otherwise)).or_default();
+        names.push(format!("`{}`", printable(name)));
+    }
+    let kind = |(what, mut names): (&str, Vec<String>)| {
+        let more = names.len().saturating_sub(NAMES_MAX);
+        names.truncate(NAMES_MAX);
+        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+        format!("{}{more} ({what})", names.join(", "))
+    };
+    kinds.into_iter().map(kind).collect::<Vec<_>>().join("; ")
+}
+
+struct Files<'f> {
+    reader: &'f mut Reader,
+    each: Each<'f>,
+    seen: Vec<Seen>,
+    /// Links may lead in a circle.
+    directories: HashSet<PathBuf>,
+}
+
+/// Where a stream comes from.
+#[derive(Clone, Copy)]
+struct Origin<'o> {
+    name: &'o str,
+    /// Whether it is an argument, and not in a directory or an archive.
+    is_named: bool,
+    layers: usize,
+    expansion: &'o Expansion,
+}
+
+impl Files<'_> {
+    fn path(&mut self, path: &Path, is_named: bool) {
+        let name = path.display().to_string();
+        let opened = if path.as_os_str() == "-" {
+            return self.file("(standard input)", io::stdin().lock(), true);
+        } else if path.is_dir() {
+            self.directory(path)
+        } else if is_named || path.is_file() {
+            File::open(path).map(|file| self.file(&name, file, is_named))
+        } else {
+            return self.pass_over(&name, "it is no regular file", false);
+        };
+        if let Err(error) = opened {
+            self.flaw(&name, 0, format!("cannot be opened: {error}"));
+        }
+    }
+
+    fn directory(&mut self, path: &Path) -> io::Result<()> {
+        if !self.directories.insert(path.canonicalize()?) {
+            return Ok(());
+        }
+        let entries = fs::read_dir(path)?.map(|entry| Ok(entry?.path()));
+        let mut entries = entries.collect::<io::Result<Vec<_>>>()?;
+        if entries.is_empty() {
+            self.pass_over(&path.display().to_string(), "it is an empty directory", false);
+        }
+        entries.sort_by_cached_key(|entry| oldest_first(entry));
+        entries.iter().for_each(|entry| self.path(entry, false));
+        Ok(())
+    }
+
+    fn file(&mut self, name: &str, from: impl Read, is_named: bool) {
+        let expansion = &Expansion::default();
+        self.unpack(Origin { name, is_named, layers: 0, expansion }, &mut expansion.input(from));
+    }
+
+    fn unpack(&mut self, origin: Origin<'_>, from: &mut dyn Read) {
+        let Origin { name, is_named, layers, expansion } = origin;
+        let inner = Origin { layers: layers + 1, ..origin };
+        let mut from = Peeked::new(from);
+        match Format::of(from.head()) {
+            Format::Text => self.text(origin, &mut from),
+            Format::Other(what) => self.pass_over(name, what, is_named),
+            _ if layers >= LAYERS_MAX => {
+                self.pass_over(name, "it is packed too many times; unpack it first", true);
+            }
+            Format::Gzip => self.unpack(inner, &mut expansion.output(MultiGzDecoder::new(from))),
+            Format::Zstd => {
+                self.unpack(inner, &mut expansion.output(Zstd::new(BufReader::new(from))));
+            }
+            Format::Protobuf => {
+                self.unpack(inner, &mut expansion.output(Protobuf::new(BufReader::new(from))));
+            }
+            Format::Utf16 { missing_mark } => {
+                let mut decoder = DecodeReaderBytesBuilder::new();
+                self.unpack(inner, &mut decoder.strip_bom(true).build(missing_mark.chain(from)));
+            }
+            Format::Tar => {
+                if let Err(error) = self.archive(inner, &mut from) {
+                    self.flaw(name, 1, format!("cannot be read further: {error}"));
+                }
+            }
+        }
+    }
+
+    fn archive(&mut self, origin: Origin<'_>, from: &mut dyn Read) -> io::Result<()> {
+        let before = self.seen.len();
+        for entry in tar::Archive::new(from).entries()? {
+            let entry = entry?;
+            let kind = entry.header().entry_type();
+            let name = &format!("{}/{}", origin.name, String::from_utf8_lossy(&entry.path_bytes()));
+            if kind.is_file() || kind.is_gnu_sparse() {
+                let member = Origin { name, is_named: false, ..origin };
+                self.unpack(member, &mut origin.expansion.output(entry));
+            } else if kind.is_symlink() {
+                self.pass_over(name, "it is a link; pack its target with `tar -h`", false);
+            }
+        }
+        if self.seen.len() == before {
+            self.pass_over(origin.name, "it is an archive without files", false);
+        }
+        Ok(())
+    }
+
+    fn text(&mut self, origin: Origin<'_>, from: &mut Peeked<'_>) {
+        let Files { reader, each, .. } = self;
+        let (before, mut flaws, mut more) = (reader.recognised(), Vec::new(), 0);
+        reader.read(origin.name, &mut *from, &mut |read| match read {
+            Ok(record) => each(Ok(record)),
+            Err(flaw) if flaws.len() < FLAWS_MAX => flaws.push(flaw),
+            Err(_) => more += 1,
+        });
+        if reader.recognised() > before {
+            let line = flaws.last().map_or(1, |last: &Flaw| last.line);
+            flaws.into_iter().for_each(|flaw| each(Err(flaw)));
+            if more > 0 {
+                self.flaw(origin.name, line, format!("{more} more lines cannot be used"));
+            }
+            let name = origin.name.to_owned();
+            return self.seen.push(Seen { name, instead: None, is_missed: false });
+        }
+        let (looks, damage) =
+            (format::looks(from.head()), flaws.iter().find(|it| !it.is_foreign()));
+        match (from.failure(), looks, damage) {
+            (Some(error), ..) => {
+                self.pass_over(
+                    origin.name,
+                    &format!("it cannot be read: {}", printable(error)),
+                    true,
+                );
+            }
+            (None, None, Some(Flaw { line, reason, torn, .. })) => {
+                self.pass_over(origin.name, &format!("line {line} {reason}"), !torn);
+            }
+            (None, looks, _) => {
+                let looks = looks.unwrap_or("it is an export without spans");
+                self.pass_over(origin.name, looks, origin.is_named && !flaws.is_empty());
+            }
+        }
+    }
+
+    fn pass_over(&mut self, name: &str, what: &str, is_missed: bool) {
+        self.seen.push(Seen { name: name.to_owned(), instead: Some(what.to_owned()), is_missed });
+    }
+
+    fn flaw(&mut self, name: &str, line: u64, mut reason: String) {
+        reason = printable(&reason).into_owned();
+        (self.each)(Err(Flaw { file: name.into(), line, reason, torn: false }));
+    }
+}
+
+/// Sorts `journal.2.gz` before `journal.1` before `journal`: an older part helps to read a newer one.
+fn oldest_first(path: &Path) -> (String, std::cmp::Reverse<u64>) {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let name = name.trim_end_matches(".gz").trim_end_matches(".zst");
+    let rotated = name.rsplit_once('.').and_then(|(stem, age)| Some((stem, age.parse().ok()?)));
+    let (stem, age) = rotated.unwrap_or((name, 0));
+    (stem.to_owned(), std::cmp::Reverse(age))
+}

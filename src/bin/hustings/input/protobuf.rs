@@ -1,0 +1,153 @@
+//! OTLP protobuf as lines of OTLP JSON, one for each span. Only one span is decoded at a time: decoded,
+//! a message may be a hundred times as large.
+
+use std::io::{self, BufRead, Cursor, Read};
+
+use bytes::{Buf, Bytes};
+use opentelemetry_proto::tonic::common::v1::InstrumentationScope;
+use opentelemetry_proto::tonic::resource::v1::Resource;
+use opentelemetry_proto::tonic::trace::v1::Span;
+use prost::{Message, decode_length_delimiter};
+use serde::Serialize;
+
+use super::stream::skip_length;
+
+/// The most bytes that the spans of one resource may have in one export.
+const BATCH_MAX: usize = 64 * 1024 * 1024;
+/// The most bytes of one span: what a collector accepts in one request by default.
+const SPAN_MAX: usize = 4 * 1024 * 1024;
+
+/// The key of field 1: the `ResourceSpans` of an export, their resource, the scope of `ScopeSpans`.
+const FIRST: u8 = 0x0a;
+/// Of field 2: the `ScopeSpans` of `ResourceSpans`, and their spans.
+const SECOND: u8 = 0x12;
+/// Of field 3: the schema URL of both.
+const THIRD: u8 = 0x1a;
+
+/// Whether an export begins like this, with or without its length.
+pub(super) fn begins(mut head: &[u8]) -> bool {
+    skip_length(&mut head).is_ok()
+        && head.try_get_u8() == Ok(FIRST)
+        && decode_length_delimiter(&mut head).is_ok()
+        && matches!(head.first(), Some(&(FIRST | SECOND | THIRD)))
+}
+
+pub(super) struct Protobuf<R> {
+    from: R,
+    resource: Level,
+    scope: Level,
+    line: Cursor<Vec<u8>>,
+}
+
+/// `ResourceSpans` or `ScopeSpans`.
+#[derive(Default)]
+struct Level {
+    /// The resource or the scope, as JSON.
+    head: String,
+    /// The fields that were not read yet.
+    rest: Bytes,
+}
+
+impl<R: BufRead> Protobuf<R> {
+    pub(super) fn new(from: R) -> Protobuf<R> {
+        let (resource, scope) = Default::default();
+        Protobuf { from, resource, scope, line: Cursor::default() }
+    }
+
+    /// Empty at the end.
+    fn next_line(&mut self) -> io::Result<String> {
+        loop {
+            if let Some(span) = next_field(&mut self.scope.rest, SECOND)? {
+                let span: Span = decode(span)?;
+                if span.trace_id.len() != 16 {
+                    return Err(no_traces(&"a span has no trace id"));
+                }
+                let (resource, scope, span) =
+                    (&self.resource.head, &self.scope.head, serde_json::to_string(&span)?);
+                let scope = format!(r#"{{"scope":{scope},"spans":[{span}]}}"#);
+                return Ok(format!(
+                    r#"{{"resourceSpans":[{{"resource":{resource},"scopeSpans":[{scope}]}}]}}"#
+                ) + "\n");
+            } else if let Some(scope) = next_field(&mut self.resource.rest, SECOND)? {
+                self.scope = Level::of::<InstrumentationScope>(scope)?;
+            } else if let Some(batch) = self.next_batch()? {
+                self.resource = Level::of::<Resource>(batch)?;
+            } else {
+                return Ok(String::new());
+            }
+        }
+    }
+
+    fn next_batch(&mut self) -> io::Result<Option<Bytes>> {
+        while skip_length(&mut self.from)? {}
+        let mut bytes = (&mut self.from).bytes();
+        match bytes.next().transpose()? {
+            None => return Ok(None),
+            Some(FIRST) => {}
+            Some(_) => return Err(no_traces(&"an unknown field")),
+        }
+        let mut digits = Vec::new();
+        while digits.len() < 10 && digits.last().is_none_or(|last| *last >= 0x80) {
+            digits.push(bytes.next().ok_or_else(truncated)??);
+        }
+        let len = decode_length_delimiter(&digits[..]).map_err(|error| no_traces(&error))?;
+        let mut batch = Vec::new();
+        if (&mut self.from).take(at_most(len, BATCH_MAX)? as u64).read_to_end(&mut batch)? < len {
+            return Err(truncated());
+        }
+        Ok(Some(batch.into()))
+    }
+}
+
+impl<R: BufRead> Read for Protobuf<R> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        if !self.line.has_remaining() {
+            self.line = Cursor::new(self.next_line()?.into_bytes());
+        }
+        self.line.read(into)
+    }
+}
+
+impl Level {
+    /// Fields may come in any order.
+    fn of<Head: Message + Default + Serialize>(rest: Bytes) -> io::Result<Level> {
+        let head: Head = decode(next_field(&mut rest.clone(), FIRST)?.unwrap_or_default())?;
+        Ok(Level { head: serde_json::to_string(&head)?, rest })
+    }
+}
+
+/// Takes fields up to the next one with that key. All fields of a [`Level`] have a length.
+fn next_field(fields: &mut Bytes, wanted: u8) -> io::Result<Option<Bytes>> {
+    while fields.has_remaining() {
+        let mut number =
+            || decode_length_delimiter(&mut *fields).map_err(|error| no_traces(&error));
+        let (key, len) = (number()?, number()?);
+        if key & 7 != 2 || len > fields.len() {
+            return Err(no_traces(&"an unknown field"));
+        }
+        let field = fields.split_to(len);
+        if key == usize::from(wanted) {
+            return Ok(Some(field));
+        }
+    }
+    Ok(None)
+}
+
+fn decode<M: Message + Default>(bytes: Bytes) -> io::Result<M> {
+    at_most(bytes.len(), SPAN_MAX)?;
+    M::decode(bytes).map_err(|error| no_traces(&error))
+}
+
+fn at_most(len: usize, max: usize) -> io::Result<usize> {
+    let error =
+        || format!("a protobuf message has {len} bytes, and {max} are the most; export JSON");
+    if len > max { Err(io::Error::other(error())) } else { Ok(len) }
+}
+
+fn truncated() -> io::Error {
+    io::Error::other("the last protobuf message is truncated")
+}
+
+fn no_traces(error: &dyn std::fmt::Display) -> io::Error {
+    io::Error::other(format!("protobuf that is damaged, or is not OTLP traces ({error})"))
+}

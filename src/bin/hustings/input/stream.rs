@@ -1,0 +1,160 @@
+//! Readers between a file and its text.
+
+use std::cell::Cell;
+use std::io::{self, BufRead, Cursor, Read};
+
+use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
+use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
+
+/// How many bytes tell the format.
+const HEAD: u64 = 4096;
+/// A file may unpack to so many bytes, and to [`RATIO_MAX`] times its size more.
+const UNPACKED_FREE: u64 = 64 * 1024 * 1024;
+/// Traces shrink 10 to 50 times.
+const RATIO_MAX: u64 = 400;
+
+/// A stream whose first bytes can be looked at.
+pub(super) struct Peeked<'p> {
+    head: Cursor<Vec<u8>>,
+    rest: &'p mut dyn Read,
+    failure: Option<String>,
+}
+
+impl<'p> Peeked<'p> {
+    pub(super) fn new(rest: &'p mut dyn Read) -> Peeked<'p> {
+        let mut head = Vec::new();
+        let failure = rest.take(HEAD).read_to_end(&mut head).err().map(|error| error.to_string());
+        Peeked { head: Cursor::new(head), rest, failure }
+    }
+
+    pub(super) fn head(&self) -> &[u8] {
+        self.head.get_ref()
+    }
+
+    /// Why it could not be read to its end.
+    pub(super) fn failure(&self) -> Option<&str> {
+        self.failure.as_deref()
+    }
+}
+
+impl Read for Peeked<'_> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        match (self.head.read(into)?, &self.failure) {
+            (0, Some(failure)) => Err(io::Error::other(failure.clone())),
+            (0, None) => self.rest.read(into).inspect_err(|error| {
+                if error.kind() != io::ErrorKind::Interrupted {
+                    self.failure = Some(error.to_string());
+                }
+            }),
+            (len, _) => Ok(len),
+        }
+    }
+}
+
+/// Stops a decompression bomb: compares what a file unpacks to with how much of it was read.
+#[derive(Default)]
+pub(super) struct Expansion {
+    input: Cell<u64>,
+    output: Cell<u64>,
+}
+
+impl Expansion {
+    pub(super) fn input(&self, mut from: impl Read) -> impl Read {
+        Reading(move |into: &mut [u8]| {
+            from.read(into).inspect(|len| self.input.set(self.input.get() + *len as u64))
+        })
+    }
+
+    pub(super) fn output(&self, mut from: impl Read) -> impl Read {
+        Reading(move |into: &mut [u8]| {
+            if self.output.get() > UNPACKED_FREE + RATIO_MAX * self.input.get() {
+                return Err(io::Error::other(format!(
+                    "it unpacks to more than {RATIO_MAX} times its size; if you trust it, unpack it first"
+                )));
+            }
+            from.read(into).inspect(|len| self.output.set(self.output.get() + *len as u64))
+        })
+    }
+}
+
+struct Reading<F>(F);
+
+impl<F: FnMut(&mut [u8]) -> io::Result<usize>> Read for Reading<F> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        (self.0)(into)
+    }
+}
+
+/// Skips the four bytes of length that the collector's file exporter writes before a message, and
+/// says whether they were there. No message begins with so small a byte.
+pub(super) fn skip_length(from: &mut impl BufRead) -> io::Result<bool> {
+    let is_there = from.fill_buf()?.first().is_some_and(|first| *first < 8);
+    if is_there {
+        from.read_exact(&mut [0; 4])?;
+    }
+    Ok(is_there)
+}
+
+/// Unpacks one zstd frame after another.
+pub(super) struct Zstd<R> {
+    from: R,
+    frame: FrameDecoder,
+    /// The first byte that was unpacked.
+    first: Option<u8>,
+    /// Of the frame that is being read: whether it is one export of the collector.
+    is_export: Option<bool>,
+}
+
+impl<R: BufRead> Zstd<R> {
+    pub(super) fn new(from: R) -> Zstd<R> {
+        Zstd { from, frame: FrameDecoder::new(), first: None, is_export: None }
+    }
+
+    fn begin_frame(&mut self) -> io::Result<()> {
+        let is_export = skip_length(&mut self.from)?;
+        match self.frame.reset(&mut self.from) {
+            Ok(()) => self.is_export = Some(is_export),
+            Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame {
+                length,
+                ..
+            })) => drop(io::copy(&mut (&mut self.from).take(length.into()), &mut io::sink())?),
+            Err(error) => return Err(damaged(&error)),
+        }
+        Ok(())
+    }
+}
+
+impl<R: BufRead> Read for Zstd<R> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        while !into.is_empty() {
+            if self.is_export.is_none() {
+                if self.from.fill_buf()?.is_empty() {
+                    break;
+                }
+                self.begin_frame()?;
+            } else if self.frame.can_collect() > 0 {
+                let len = self.frame.read(into)?;
+                self.first.get_or_insert(into[0]);
+                return Ok(len);
+            } else if !self.frame.is_finished() {
+                let one = BlockDecodingStrategy::UptoBlocks(1);
+                self.frame.decode_blocks(&mut self.from, one).map_err(|error| damaged(&error))?;
+            } else {
+                let stored = self.frame.get_checksum_from_data();
+                if stored.is_some() && stored != self.frame.get_calculated_checksum() {
+                    return Err(damaged(&"wrong checksum"));
+                }
+                // An export in JSON has no line feed of its own.
+                if self.is_export.take() == Some(true) && self.first == Some(b'{') {
+                    into[0] = b'\n';
+                    return Ok(1);
+                }
+            }
+        }
+        Ok(0)
+    }
+}
+
+fn damaged(error: &dyn std::fmt::Display) -> io::Error {
+    io::Error::other(format!("truncated or damaged zstd ({error})"))
+}

@@ -1,0 +1,302 @@
+//! Files and flags as users bring them: containers, encodings, other formats, and slices of time.
+
+use std::fs;
+use std::io::Write;
+use std::path::Path;
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use hustings::trace::explain::Moment;
+use opentelemetry_proto::tonic::trace::v1::TracesData;
+use prost::Message;
+use ruzstd::encoding::{CompressionLevel, compress_to_vec};
+
+use super::commands::run;
+use crate::support::samples::{self, JOURNALS, plain};
+
+type Answer = (i32, String, String);
+
+/// Runs a command on files with these names and contents. The folder's name is taken out of the answer.
+fn on(command: &[&str], files: &[(&str, &[u8])]) -> Answer {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut paths = Vec::new();
+    for (name, bytes) in files {
+        let path = folder.path().join(name);
+        fs::create_dir_all(path.parent().expect("a parent")).expect("a folder");
+        fs::write(path, bytes).expect("a file");
+        let top = Path::new(name).iter().next().expect("a name");
+        paths.push(folder.path().join(top).display().to_string());
+    }
+    paths.dedup();
+    let paths: Vec<&str> = paths.iter().map(String::as_str).collect();
+    let (status, out, err) = run(&[command, &paths].concat());
+    let folder = format!("{}{}", folder.path().display(), std::path::MAIN_SEPARATOR);
+    (status, out.replace(&folder, ""), err.replace(&folder, ""))
+}
+
+fn journals() -> String {
+    JOURNALS.iter().copied().map(plain).collect()
+}
+
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut packed = GzEncoder::new(Vec::new(), Compression::default());
+    packed.write_all(bytes).expect("memory");
+    packed.finish().expect("memory")
+}
+
+fn zstd(bytes: &[u8]) -> Vec<u8> {
+    compress_to_vec(bytes, CompressionLevel::Fastest)
+}
+
+/// As the collector's file exporter writes messages.
+fn framed(messages: impl Iterator<Item = Vec<u8>>) -> Vec<u8> {
+    let frame = |message: Vec<u8>| [(message.len() as u32).to_be_bytes().to_vec(), message];
+    messages.flat_map(frame).flatten().collect()
+}
+
+fn tar(files: &[(&str, &[u8])]) -> Vec<u8> {
+    let mut archive = tar::Builder::new(Vec::new());
+    for (name, bytes) in files {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(bytes.len() as u64);
+        archive.append_data(&mut header, name, *bytes).expect("memory");
+    }
+    archive.into_inner().expect("memory")
+}
+
+fn protobuf(line: &str) -> Vec<u8> {
+    serde_json::from_str::<TracesData>(line).expect("OTLP").encode_to_vec()
+}
+
+#[test]
+fn every_container_and_encoding_gives_the_same_events() {
+    let text = plain("otlp.jsonl.gz");
+    let merged = |bytes: &[u8]| on(&["merge", "--strict"], &[("file", bytes)]);
+    let expected = merged(text.as_bytes());
+    assert!(expected.0 == 0 && expected.1.lines().count() > 100, "{expected:?}");
+    let wide = |mark: &str, bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
+        format!("{mark}{text}").encode_utf16().flat_map(bytes).collect()
+    };
+    let messages = || text.lines().map(protobuf);
+    let forms = [
+        ("UTF-16 LE", wide("\u{feff}", u16::to_le_bytes)),
+        ("UTF-16 BE", wide("\u{feff}", u16::to_be_bytes)),
+        ("UTF-16 LE without a mark", wide("", u16::to_le_bytes)),
+        ("UTF-16 BE without a mark", wide("", u16::to_be_bytes)),
+        ("zstd", zstd(text.as_bytes())),
+        ("framed zstd", framed(text.lines().map(|line| zstd(line.as_bytes())))),
+        ("protobuf", messages().flatten().collect()),
+        ("framed protobuf", framed(messages())),
+        ("framed zstd of protobuf", framed(messages().map(|message| zstd(&message)))),
+        ("tar", tar(&[("spans.jsonl", text.as_bytes())])),
+        ("tar of gzip", tar(&[("spans.jsonl.gz", &gzip(text.as_bytes()))])),
+    ];
+    for (form, bytes) in forms {
+        assert_eq!(merged(&bytes), expected, "{form}");
+        assert_eq!(merged(&gzip(&bytes)), expected, "gzip of {form}");
+    }
+}
+
+#[test]
+fn a_truncated_file_is_read_up_to_the_cut_and_says_so() {
+    let text = plain("otlp.jsonl.gz");
+    for whole in
+        [framed(text.lines().map(protobuf)), framed(text.lines().map(|line| zstd(line.as_bytes())))]
+    {
+        let (status, out, err) = on(&["terms"], &[("cut", &whole[..whole.len() - 20])]);
+        assert!(
+            status == 0 && out.contains("demo/main") && err.contains("truncated"),
+            "{out}{err}"
+        );
+    }
+}
+
+#[test]
+fn a_directory_is_read_whole_and_other_files_are_named() {
+    let [a, b, c] = [0, 1, 2].map(|at| plain(JOURNALS[at]));
+    let (older, newer) = a.split_at(a.match_indices('\n').nth(30).expect("lines").0 + 1);
+    let files: [(&str, &[u8]); 6] = [
+        ("data/a/journal", newer.as_bytes()),
+        ("data/a/journal.1", older.as_bytes()),
+        ("data/a/main.0", b"hustings\0\0\0\x01"),
+        ("data/b/deep/journal", b.as_bytes()),
+        ("data/c/journal", c.as_bytes()),
+        ("data/notes.json", b"{\n  // no JSON\n}\n"),
+    ];
+    let (status, out, err) = on(&["merge"], &files);
+    assert_eq!((status, out), (0, on(&["merge"], &[("all", journals().as_bytes())]).1));
+    assert!(
+        err.contains("main.0` (it looks like a member's state file") && err.contains("notes.json"),
+        "{err}"
+    );
+    assert_eq!(err.lines().count(), 1, "{err}");
+    assert_eq!(on(&["check"], &files).0, 0);
+}
+
+#[test]
+fn a_banner_is_one_warning_and_fails_only_a_strict_check() {
+    let text = format!("starting planner\n{}stopped\n", journals());
+    let (status, _, err) = on(&["check"], &[("log", text.as_bytes())]);
+    assert!(
+        status == 0 && err.starts_with("warning: log:1: skipped") && err.lines().count() == 1,
+        "{err}"
+    );
+    assert_eq!(on(&["terms", "--strict"], &[("log", text.as_bytes())]).0, 2);
+}
+
+#[test]
+fn another_format_is_named_with_a_remedy() {
+    let zipkin = br#"[{"traceId":"1f","id":"2a","name":"raft.vote","localEndpoint":{}}]"#;
+    let (_, _, err) = on(&["why"], &[("a.log", &gzip(zipkin))]);
+    let sentence =
+        "no hustings events found in `a.log` (it looks like Zipkin JSON; export OTLP JSON instead)";
+    assert_eq!(err, format!("error: {sentence}\n"));
+    let formats: [(&[u8], &str); 9] = [
+        (b"PK\x03\x04\x14\0", "unzip"),
+        (b"\xfd7zXZ\0\0", "xz -d"),
+        (b"BZh91AY", "bzip2 -d"),
+        (b"trace,span,name\n1,2,raft.vote\n", "CSV"),
+        (b"<!DOCTYPE html>\n<html>", "HTML"),
+        (b"12:00 INFO elected\n", "plain text"),
+        (b"{\"data\":[],\"total\":0}", "without spans"),
+        (b"{\"v\":9,\"event\":{}}", "version 9"),
+        (b"", "empty"),
+    ];
+    for (bytes, named) in formats {
+        for command in ["terms", "check", "stats", "costs"] {
+            let (status, _, err) = on(&[command], &[("file", bytes)]);
+            assert!(
+                status == 2 && err.contains("`file` (") && err.contains(named),
+                "{command}: {err}"
+            );
+        }
+    }
+    let beside: [(&str, &[u8]); 2] = [("all", &journals().into_bytes()), ("more", zipkin)];
+    assert_eq!(on(&["check"], &beside).0, 2, "evidence that was given is missing");
+}
+
+#[cfg(unix)]
+#[test]
+fn the_name_of_a_file_reaches_no_terminal_raw() {
+    let (_, _, err) = on(&["why"], &[("a\x1b[2J", b"text")]);
+    assert!(err.contains(r"a\u{1b}[2J") && !err.contains('\x1b'), "{err}");
+}
+
+#[test]
+fn bombs_are_refused() {
+    // A zstd frame of 100 GB: blocks of 128 KiB that repeat one byte.
+    let blocks = b"\x02\0\x10x".repeat(800_000);
+    let bomb = [b"\x28\xb5\x2f\xfd\0\x58", &blocks[..]].concat();
+    let deep = (0..20).fold(journals().into_bytes(), |bytes, _| gzip(&bytes));
+    let long = b"\x0a\xff\xff\xff\xff\x0f\x0a\0";
+    for (bytes, reason) in
+        [(&bomb[..], "times its size"), (&deep, "too many times"), (long, "the most")]
+    {
+        let (status, _, err) = on(&["why"], &[("file", bytes)]);
+        assert!(status == 2 && err.contains(reason), "{err}");
+    }
+}
+
+#[test]
+fn since_and_until_select_a_time_in_files() {
+    let text = plain("a.journal.gz");
+    let events = |flags: &[&str]| {
+        let (status, out, err) = on(&[&["merge"], flags].concat(), &[("a", text.as_bytes())]);
+        assert_eq!(status, 0, "{flags:?}: {err}");
+        out.lines().count()
+    };
+    let (before, after) =
+        (events(&["--until", "2026-12-20T11:14Z"]), events(&["--since", "2026-12-20T11:14Z"]));
+    assert!(before > 0 && after > 0 && before + after == events(&[]), "{before} {after}");
+    assert_eq!(events(&["--since", "11:14"]), after, "on the day of the file");
+    assert_eq!(events(&["--since", "1h", "--until", "2026-12-20T14:14+02:00"]), after);
+}
+
+#[test]
+fn flags_that_select_nothing_are_errors() {
+    let file = samples::path("agents.jsonl.gz").display().to_string();
+    for command in [
+        &["why"][..],
+        &["check"],
+        &["stats"],
+        &["who", "--term", "1"],
+        &["costs"],
+        &["graph"],
+        &["request"],
+    ] {
+        for (flags, error) in [
+            (["--since", "garbage"], "--since \"garbage\" is no time: write 08:18"),
+            (["--until", "2026-02-31"], "is no time"),
+            (["--since", "2100-01-01"], "the input covers 2026-"),
+            (["--until", "2020-01-01"], "the input covers 2026-"),
+            (["--cluster", "nosuch"], "no such cluster `nosuch`; there are "),
+            (["--group", "nosuch"], "no such group; there are "),
+            (["--header", "a: b"], "add --jaeger or --tempo"),
+        ] {
+            let (status, _, err) = run(&[command, &flags, &[&file]].concat());
+            assert!(status == 2 && err.contains(error), "{command:?} {flags:?}: {err}");
+        }
+    }
+}
+
+#[test]
+fn a_cluster_or_group_is_selected_by_the_name_that_is_listed() {
+    let run = r#"{"v":2,"run":{"cluster":"C","cluster_hash":H,"group":"main","node":"b","incarnation":H,"wall_unix_ns":1797765238853866526,"at":7}}
+{"v":2,"event":{"at":7,"sequence":1,"who":{"cluster":"C","cluster_hash":H,"group":"main","node":"b","incarnation":H},"term":H,"role":"leader","leader":"b","voted_for":"b","kind":{"event":"elected","barrier":{"secs":0,"nanos":0}}}}
+"#;
+    let runs = [("one", "1"), ("one", "2"), ("two", "3")];
+    let text = runs.map(|(cluster, hash)| run.replace('C', cluster).replace('H', hash)).concat();
+    let merged = |flags: &[&str]| on(&[&["merge"], flags].concat(), &[("all", text.as_bytes())]);
+    let (_, _, err) = merged(&["--group", "nosuch"]);
+    let listed: Vec<&str> =
+        err.split_once("there are ").expect("a list").1.trim().split(", ").collect();
+    assert_eq!(listed, ["one/main", "one/main (founding 0000000000000002)", "two/main"]);
+    for (flags, events) in [
+        (["--group", listed[0]], 2),
+        (["--group", listed[1]], 1),
+        (["--group", "main (founding 00000000…)"], 1),
+        (["--group", "main"], 3),
+        (["--cluster", "two"], 1),
+    ] {
+        assert_eq!(merged(&flags).1.lines().count(), events, "{flags:?}");
+    }
+}
+
+/// The clock of b is 2 s ahead, so that a cut in time separates votes from their elections.
+#[test]
+fn no_slice_of_time_shows_a_violation() {
+    for sample in [JOURNALS, &["otlp.jsonl.gz"]] {
+        let files: Vec<String> =
+            sample.iter().map(|file| samples::path(file).display().to_string()).collect();
+        let files: Vec<&str> = files.iter().map(String::as_str).collect();
+        let mut walls: Vec<u64> =
+            samples::read(sample).0.iter().filter_map(|record| record.wall).collect();
+        walls.sort_unstable();
+        for wall in walls.iter().step_by(9) {
+            for flag in ["--since", "--until"] {
+                let (status, out, err) =
+                    run(&[&["check", flag, &wall.to_string()], &files[..]].concat());
+                assert!(status != 1 && err.is_empty(), "{flag} {}: {out}{err}", Moment(*wall));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_trace_id_may_lack_its_leading_zeros() {
+    let file = samples::path("otlp.jsonl.gz").display().to_string();
+    let whole = run(&["why", "00727b2e6707835793b143dafca1e665", &file]);
+    assert_eq!(whole.0, 0, "{whole:?}");
+    assert_eq!(run(&["why", "727b2e6707835793b143dafca1e665", &file]), whole);
+}
+
+#[test]
+fn only_the_flags_of_backends_stand_under_their_heading() {
+    for command in ["why", "render", "costs", "check"] {
+        let (_, help, _) = run(&[command, "--help"]);
+        let section = help.split_once("Backends:").expect("a heading").1;
+        let words = section.lines().filter_map(|line| line.split_whitespace().next());
+        let flags: Vec<&str> = words.filter(|word| word.starts_with('-')).collect();
+        assert_eq!(flags, ["--jaeger", "--tempo", "--header"], "{command}");
+    }
+}
