@@ -9,7 +9,7 @@
 //!
 //! let journal = r#"{"v":2,"event":{"at":7,"sequence":1,"who":{"cluster":"planner","group":"main","node":"b",
 //!     "incarnation":3},"term":4,"role":"leader","leader":"b","voted_for":"b",
-//!     "kind":{"event":"elected","barrier":{"secs":0,"nanos":0}}}}"#.replace('\n', "");
+//!     "kind":{"event":"elected","barrier":{"secs":0,"nanos":0}}},"wall_unix_ns":1800000000000000000}"#.replace('\n', "");
 //! let mut leaders = Vec::new();
 //! Reader::new().read("planner.journal", journal.as_bytes(), &mut |read| match read {
 //!     Ok(record) if matches!(record.fact, Fact::Elected { .. }) => leaders.push((record.term, record.who)),
@@ -35,7 +35,8 @@
 //! order nothing. Spans and journals differ in what they tell, so that many fields are optional;
 //! the same event may be told by several records, and one that was exported twice comes twice.
 //!
-//! Memory does not grow with the input: a record is given away as soon as it is read.
+//! Memory does not grow with the input: a record is given away as soon as its cluster and its time
+//! are known, and at the latest when its file ends.
 
 pub mod agents;
 mod check;
@@ -45,6 +46,7 @@ mod fact;
 mod happening;
 mod input;
 mod journal;
+mod lives;
 mod name;
 pub mod render;
 mod report;
@@ -69,8 +71,8 @@ pub use name::{Name, printable};
 pub struct Record {
     /// The start of the node that tells it.
     pub who: Arc<Who>,
-    /// When, by the wall clock of the node: nanoseconds since 1970. `None` in a journal whose
-    /// beginning is missing.
+    /// When, by the wall clock of the node: nanoseconds since 1970. `None` in a part of an older
+    /// journal that lacks its `run` line.
     pub wall: Option<u64>,
     /// When, by the node's own clock, in nanoseconds: journals only. It is never set, and comparable
     /// within one start of the node.
@@ -98,10 +100,10 @@ pub struct Who {
     pub node: Name,
     /// Counts the starts of the node on its disk.
     pub incarnation: u64,
-    /// The disk: journals only.
+    /// The disk. Older spans name none.
     pub disk: Option<u128>,
-    /// A random number that tells this start from any other, also from one on a copy of the disk:
-    /// journals only.
+    /// A random number that tells this start from any other, also from one on a copy of the disk.
+    /// Older spans name none.
     pub start: Option<u64>,
 }
 

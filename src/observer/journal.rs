@@ -1,22 +1,53 @@
-//! The journal: every event of a node as a line of JSON, for the time after.
+//! The journal: every event of a node as a line of JSON, and a sign of life every few seconds.
 //!
 //! Each line names its version and is one of four:
 //!
 //! ```text
 //! {"v":2,"run":{"library":"0.1.0","cluster":"planner","group":"main","node":"n3",...,"wall_unix_ns":...,"at":...}}
-//! {"v":2,"event":{"at":153204000,"sequence":7,"who":{...},"term":4,...,"kind":{"event":"term_advanced","from":3}}}
-//! {"v":2,"repeated":{"who":{...},"since":...,"until":...,"events":9240,"elections":[["quorum_unreachable",840]]}}
+//! {"v":2,"event":{"at":153204000,"sequence":7,"who":{...},"term":4,...,"kind":{"event":"term_advanced","from":3}},"wall_unix_ns":...}
+//! {"v":2,"repeated":{"who":{...},"since":...,"until":...,"events":9240,"elections":[["quorum_unreachable",840]]},"wall_unix_ns":...}
 //! {"v":2,"dropped":12}
 //! ```
 //!
 //! A `run` opens what one start of a node in a group reports: its `at` is the node's clock at the
-//! wall-clock time beside it. It comes again, with a new reading of both clocks that counts from
-//! there on, after an hour and when the wall clock was set by 100 ms or more. An `event` is
-//! complete by itself, so that a line that was found by `grep` needs no other.
+//! wall-clock time beside it. The clocks are read again after an hour, and when the wall clock was
+//! set by 100 ms or more. Every line but `dropped` names its node and its wall-clock time, so that
+//! any slice of a journal can be read alone: a rotated file, the output of `tail` or `grep`.
+//!
+//! # Reports
+//!
+//! A [`MemberReport`] is a `run` with further fields. [`Reader`] gives it as [`Line::Run`];
+//! `hustings::trace::Reader` reads all of it.
+//!
+//! ```text
+//! {"v":2,"run":{...,"start":"fa245a6eba009d64"},"alive":"leader","timeout_ms":150,"stall_ms":1,"peers":"n1=140 n2=silent","term":4}
+//! {"v":2,"run":{...},"peer_lost":"n2","cause":"silent","silent_ms":201,"role":"leader","term":4}
+//! {"v":2,"run":{...},"peer_regained":"n2","role":"leader","term":4}
+//! {"v":2,"run":{...},"condition":"no_quorum","holds":true,"peers":"n1=tls n2=silent","text":"...","role":"follower","term":4}
+//! ```
+//!
+//! | field | meaning | if absent |
+//! |---|---|---|
+//! | `start` | the `start_id` of the events, in hexadecimal | |
+//! | `alive`, `role` | the node's role | |
+//! | `leader` | the leader that it knows | itself if it leads, else none |
+//! | `vote` | its vote in the term | the leader |
+//! | `exclusive`, `working` | whether it holds the exclusive lease, and whether work runs | true if it leads |
+//! | `interval_s` | the next sign of life is due within this time | 5 |
+//! | `timeout_ms` | the smallest election timeout in force | |
+//! | `stall_ms` | the longest delay of its timers since the previous sign of life | |
+//! | `peers` | each with a round trip in microseconds, `ok`, or why it is lost, and with `non_voter`; the name alone if nothing is known. A leader that is in contact is left out | |
+//! | `conditions` | the codes of the conditions that hold | none |
+//!
+//! An idle member writes at most 0.3 MB an hour, with up to 60 groups. See
+//! [`SignOfLife`](super::SignOfLife) for the interval.
+//!
+//! # Limits
 //!
 //! While no leader is known, elections that fail again in the same way are not written, but counted:
 //! a `repeated` line tells them once a minute, and before anything else happens. An election that
-//! ends in another way is written from its start.
+//! ends in another way is written from its start. Reports are written at once, so they may stand
+//! before events that happened earlier.
 //!
 //! **It never blocks the driver.** Events go into a queue, a thread of its own writes them. A disk
 //! that stands still fills the queue; what no longer fits is counted, and a `dropped` line tells
@@ -146,7 +177,7 @@ impl JournalError {
     }
 }
 
-/// Writes every event it is shown as a line of JSON.
+/// Writes every event and every report it is shown as a line of JSON.
 ///
 /// Clones share one file: give one to the driver, keep one for [`Journal::flush`]. Dropping the
 /// last one writes what still waits, and waits for it, but for no more than two seconds: a disk

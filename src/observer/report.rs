@@ -40,7 +40,7 @@ pub enum ReportKind {
     /// The driver's loop runs. A stalled or dead driver sends none.
     Alive(SignOfLife),
     /// A follower of this leader, or a voter of this member without a leader, has not answered for
-    /// an election timeout, or cannot be called. Comes again when the cause changes. After a burst
+    /// the configured election timeout, or cannot be called. Comes again when the cause changes. After a burst
     /// of ten for one peer, at most one comes every ten seconds.
     #[non_exhaustive]
     PeerLost {
@@ -72,7 +72,7 @@ pub enum ReportKind {
 ///
 /// The interval is longer where an idle journal would grow by more than 0.3 MB an hour: with long
 /// names, more than five members, or several groups. The groups of a process share that budget, so
-/// three groups report every 15 s each. The longest interval is five minutes.
+/// three groups report every 15 s each. The longest interval is five minutes, from 60 groups on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SignOfLife {

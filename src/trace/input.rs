@@ -12,6 +12,7 @@ use serde::de::DeserializeSeed;
 
 use super::agents::Act;
 use super::journal::Journal;
+use super::lives::Lives;
 use super::name::{Name, Names, printable};
 use super::span::{Found, Spans};
 use super::telling::Teller;
@@ -61,6 +62,7 @@ impl<E: Evidence + ?Sized> Evidence for &E {
 #[derive(Debug, Default)]
 pub struct Reader {
     names: Names,
+    lives: Lives,
     journal: Journal,
     teller: Teller,
     recognised: u64,
@@ -141,7 +143,7 @@ impl Reader {
             Err(error) => Err(error),
         };
         (0..2).for_each(|stream| self.join(&place, stream, b"", true, each));
-        self.journal.end(each);
+        self.lives.end(each);
         if let Err(error) = read {
             each(Err(place.flaw(format!("cannot be read further: {error}"))));
         }
@@ -204,7 +206,7 @@ impl Reader {
             };
         };
         if json.starts_with(b"{\"v\":")
-            && self.journal.read_line(&mut self.names, place, json, each).is_ok()
+            && self.journal.read_line((&mut self.names, &mut self.lives), place, json, each).is_ok()
         {
             self.recognised += 1;
             return;
@@ -255,16 +257,22 @@ impl Reader {
     fn take(&mut self, place: &Place, found: Found<'_>, each: Each<'_>) {
         let fields = match found {
             Found::Other(fields) => fields,
+            Found::Resource(resource) => return self.teller.enter(&mut self.names, resource),
             Found::Span(span) => {
                 self.recognised += 1;
-                return self.teller.tell(&mut self.names, place, span, each);
+                return self.teller.tell((&mut self.names, &mut self.lives), place, span, each);
             }
         };
         let text = |name: &str| serde_json::from_str::<String>(fields.get(name)?.get()).ok();
         let line = || serde_json::to_string(&fields).unwrap_or_default().replace(['\r', '\n'], "");
         // Bunyan's logs have version 0.
         if fields.get("v").is_some_and(|version| version.get() != "0") {
-            match self.journal.read_line(&mut self.names, place, line().as_bytes(), each) {
+            match self.journal.read_line(
+                (&mut self.names, &mut self.lives),
+                place,
+                line().as_bytes(),
+                each,
+            ) {
                 Ok(()) => self.recognised += 1,
                 Err(flaw) => each(Err(flaw)),
             }

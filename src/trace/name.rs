@@ -1,7 +1,7 @@
 //! Names, each kept once however often it is read.
 
 use std::borrow::{Borrow, Cow};
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -89,8 +89,6 @@ pub(super) struct Names {
     kept: HashSet<Name>,
     /// The newest of those that are alike in length and ends.
     near: Vec<Option<Name>>,
-    /// The first founding that was read of each cluster.
-    foundings: HashMap<(Name, Name), u64>,
 }
 
 impl Names {
@@ -118,21 +116,6 @@ impl Names {
             self.kept.insert(name.clone());
         }
         name
-    }
-
-    /// The name of a group. Whoever deletes the data of all members and starts them again founds
-    /// another cluster of the same name, whose terms begin anew: its groups get names of their own.
-    /// `founding` is the hash of the cluster's first record, 0 where none is told.
-    pub(super) fn group(&mut self, cluster: &Name, group: &str, founding: u64) -> Name {
-        let group = self.get(group);
-        if founding == 0 || self.foundings.len() >= KEPT_MAX {
-            return group;
-        }
-        let first = self.foundings.entry((cluster.clone(), group.clone())).or_insert(founding);
-        if *first == founding {
-            return group;
-        }
-        self.get(&format!("{group} (founding {founding:016x})"))
     }
 }
 

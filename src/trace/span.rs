@@ -25,6 +25,8 @@ pub(super) struct Spans<'s> {
 /// What a document holds.
 pub(super) enum Found<'f> {
     Span(&'f Fields<'f>),
+    /// The resource of the spans that follow; empty after the last of them.
+    Resource(&'f Fields<'f>),
     /// An outermost object that wraps no spans: its first fields, as they are written.
     Other(BTreeMap<String, Box<RawValue>>),
 }
@@ -60,7 +62,7 @@ impl<'de> Visitor<'de> for Spans<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
         let Spans { each, is_outermost } = self;
-        let (mut other, mut wraps) = (BTreeMap::new(), false);
+        let (mut other, mut wraps, mut resource) = (BTreeMap::new(), false, None);
         while let Some(Text(name)) = entries.next_key()? {
             if name == "spans" {
                 wraps = true;
@@ -68,12 +70,16 @@ impl<'de> Visitor<'de> for Spans<'_> {
             } else if WRAPPERS.contains(&&*name) {
                 wraps = true;
                 entries.next_value_seed(Spans { each, is_outermost: false })?;
+            } else if name == "resource" && !is_outermost {
+                let read: &Value<'_> = resource.insert(entries.next_value()?);
+                each(Found::Resource(read.fields().unwrap_or(&Fields::default())));
             } else if is_outermost && other.len() < FIELDS_MAX {
                 other.insert(name.into_owned(), entries.next_value()?);
             } else {
                 entries.next_value::<IgnoredAny>()?;
             }
         }
+        resource.inspect(|_| each(Found::Resource(&Fields::default())));
         // A line of a JSON log may have `spans` or `data`, too.
         if is_outermost && (!wraps || other.contains_key("level")) {
             each(Found::Other(other));
@@ -289,7 +295,7 @@ fn short(id: u128) -> u64 {
 pub(super) struct Attributes<'a>(Vec<(&'a str, &'a Value<'a>)>);
 
 impl<'a> Attributes<'a> {
-    fn of(pairs: &'a [Value<'_>]) -> Attributes<'a> {
+    pub(super) fn of(pairs: &'a [Value<'_>]) -> Attributes<'a> {
         let pair = |pair: &'a Value<'_>| {
             let pair = pair.fields()?;
             let value = pair.get("value")?;

@@ -1,27 +1,23 @@
 //! What the spans of the trace tell, as records. Spans of applications are passed over.
 
-use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::agents::Act;
 use super::fact::{Ballot, Fact, Timeout};
 use super::input::{Each, Place};
+use super::lives::{Lives, Resource};
 use super::name::{Name, Names};
 use super::span::{Attributes, Span};
 use super::value::Fields;
 use super::{Record, Who, happening, report};
 
-/// More starts of nodes than a trace has. Then all are forgotten, and known anew from then on.
-const LIVES_MAX: usize = 64 * 1024;
-
 /// More acts of agents than these are not kept: about half a gigabyte.
 const ACTS_MAX: usize = 1 << 20;
 
-/// Remembers who spoke, so that its records share that.
+/// What is remembered from one span to the next.
 #[derive(Debug, Default)]
 pub(super) struct Teller {
-    lives: HashMap<Who, Arc<Who>>,
+    resource: Resource,
     /// What agents did, if somebody asks for it.
     pub(super) acts: Option<Vec<Act>>,
     /// Whether there were more, and somebody was told so.
@@ -29,29 +25,33 @@ pub(super) struct Teller {
 }
 
 impl Teller {
+    /// Takes the resource of the spans that follow.
+    pub(super) fn enter(&mut self, names: &mut Names, resource: &Fields<'_>) {
+        const PLACES: [&str; 4] =
+            ["service.instance.id", "service.namespace", "k8s.namespace.name", "k8s.cluster.name"];
+        let attributes = Attributes::of(resource.list("attributes"));
+        let environment = attributes.text("deployment.environment.name");
+        let environment = environment.or_else(|| attributes.text("deployment.environment"));
+        let process = format!("{environment:?} {:?}", PLACES.map(|key| attributes.text(key)));
+        self.resource = (Some(names.get(&process)), environment.map(|name| names.get(name)));
+    }
+
     /// Gives the records of a span away.
     pub(super) fn tell(
         &mut self,
-        names: &mut Names,
+        (names, lives): (&mut Names, &mut Lives),
         place: &Place,
         fields: &Fields<'_>,
         each: Each<'_>,
     ) {
         let Some(span) = Span::of(fields) else { return };
         self.take_act(names, place, &span, fields, each);
-        let Some(who) = self.who(names, &span) else { return };
+        let Some((who, hash)) = who(names, &span) else { return };
+        lives.select(who, hash, self.resource.clone(), each);
         let source = place.source(Some((span.trace, span.id)));
         let mut give = |wall: u64, sequence: Option<u64>, term: Option<u64>, fact: Fact| {
-            each(Ok(Record {
-                who: Arc::clone(&who),
-                wall: Some(wall),
-                local: None,
-                sequence,
-                term,
-                state: None,
-                fact,
-                source: source.clone(),
-            }));
+            let record = lives.record(Some(wall), fact, source.clone());
+            lives.give(Record { sequence, term, ..record }, each);
         };
         if let Some(report) = report::of_span(&span, names) {
             return give(span.start, None, span.attributes.number(TERM), report);
@@ -105,34 +105,22 @@ impl Teller {
             each(Err(place.flaw(reason)));
         }
     }
+}
 
-    /// `None` for a span that is not of an election.
-    fn who(&mut self, names: &mut Names, span: &Span<'_>) -> Option<Arc<Who>> {
-        let Span { name, attributes, .. } = span;
-        let cluster = attributes.text("raft.cluster.id").filter(|_| name.starts_with("raft."))?;
-        let cluster = names.get(cluster);
-        let hex = |key| u64::from_str_radix(attributes.text(key)?, 16).ok();
-        let founding = hex("raft.cluster.hash").unwrap_or(0);
-        let who = Who {
-            group: names.group(&cluster, attributes.text("raft.group.id")?, founding),
-            cluster,
-            node: names.get(attributes.text("raft.node.id")?),
-            incarnation: attributes.number("raft.node.incarnation")?,
-            disk: attributes
-                .text("raft.node.disk")
-                .and_then(|id| u128::from_str_radix(id, 16).ok()),
-            start: hex("raft.node.start").filter(|start| *start != 0),
-        };
-        if let Some(known) = self.lives.get(&who) {
-            return Some(Arc::clone(known));
-        }
-        if self.lives.len() >= LIVES_MAX {
-            self.lives.clear();
-        }
-        let shared = Arc::new(who.clone());
-        self.lives.insert(who, Arc::clone(&shared));
-        Some(shared)
-    }
+/// The start that speaks, and the hash of its bootstrap. `None` for a span that is not of an election.
+fn who(names: &mut Names, span: &Span<'_>) -> Option<(Who, u64)> {
+    let attributes = Some(&span.attributes).filter(|_| span.name.starts_with("raft."))?;
+    let hex = |key| u128::from_str_radix(attributes.text(key)?, 16).ok();
+    let id = |key| u64::try_from(hex(key)?).ok();
+    let who = Who {
+        cluster: names.get(attributes.text("raft.cluster.id")?),
+        group: names.get(attributes.text("raft.group.id")?),
+        node: names.get(attributes.text("raft.node.id")?),
+        incarnation: attributes.number("raft.node.incarnation")?,
+        disk: hex("raft.node.disk"),
+        start: id("raft.node.start"),
+    };
+    Some((who, id("raft.cluster.hash").unwrap_or(0)))
 }
 
 const SEQUENCE: &str = "raft.event.sequence";
@@ -191,7 +179,7 @@ impl Telling<'_> {
     fn closing(&mut self) -> [Option<Fact>; 2] {
         let Span { name, attributes, is_server, .. } = self.span;
         let one = match base(name) {
-            "raft.election" => return [self.established(), self.election_ended()],
+            "raft.election" => return [self.established(), election_ended(attributes, self.names)],
             "raft.pre_vote" | "raft.vote" if !is_server => self.round_ended(),
             "raft.pre_vote.request" | "raft.vote.request" => self.vote_counted(),
             "raft.pre_vote.grant" | "raft.pre_vote.deny" | "raft.vote.grant" | "raft.vote.deny" => {
@@ -270,10 +258,6 @@ impl Telling<'_> {
             time_to_leadership,
             leaderless: attributes.seconds("raft.leaderless.duration"),
         })
-    }
-
-    fn election_ended(&mut self) -> Option<Fact> {
-        election_ended(&self.span.attributes, self.names)
     }
 
     fn acknowledged(&mut self) -> Option<Fact> {

@@ -11,7 +11,8 @@ use hustings::storage::file::FileStorage;
 use hustings::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, Term};
 use serde_json::Value;
 
-const JOURNALS: [(&str, u64); 2] = [("journal-v1", 1), ("journal-v2", 2)];
+const JOURNALS: [(&str, u64); 3] =
+    [("journal-v1", 1), ("journal-v2", 2), ("journal-v2-reports", 2)];
 
 #[test]
 fn a_state_file_of_version_1_opens() {

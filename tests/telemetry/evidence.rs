@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use hustings::config::Timing;
 use hustings::elector::{Elector, ElectorBuilder};
@@ -15,7 +15,7 @@ use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 
 use super::stage::{Exported, node};
 use crate::support::electors::steady;
-use crate::support::waiting::{patiently, until};
+use crate::support::waiting::{patiently, until, until_told};
 
 /// Members with disks, journals and spans.
 struct Recorded {
@@ -126,7 +126,7 @@ impl Recorded {
         };
         assert_eq!(lives(&journals), lives(&spans));
         assert!(lives(&spans).iter().all(|who| who.disk.is_some() && who.start.is_some()));
-        for records in [&journals, &spans] {
+        for records in [&journals[..], &spans, &[&journals[..], &spans].concat()] {
             let mut checker = Checker::new();
             records.iter().for_each(|record| checker.add(record));
             let judged = format!("{:?}", checker.finish());
@@ -252,6 +252,58 @@ pub(crate) async fn a_member_that_reaches_nobody_reports_from_its_start() {
     assert_eq!(cluster.next(0, 0, waits_for(1)).await.0, "waits_for_members");
     cluster.next(0, 0, return_of(1)).await;
     cluster.assert_alike(vec![alone, second]).await;
+}
+
+#[tokio::test]
+async fn a_member_of_another_cluster_is_reported_once() {
+    let cluster = Recorded::new(3, steady());
+    let member = cluster.start(cluster.builder(0)).await;
+    let stranger = cluster.start(cluster.builder(1).cluster("other")).await;
+    let is_stranger = |fact: &Fact| loss_of(1)(fact).filter(|(cause, _)| cause == "other_cluster");
+    cluster.next(0, 0, is_stranger).await;
+    let known = cluster.journal(0).len();
+    let sign = cluster.sign(0, known, |_| true).await;
+    assert_eq!(sign.peers[0].cause.as_deref(), Some("other_cluster"));
+    assert_eq!(cluster.journal(0)[known..].iter().find_map(|read| loss_of(1)(&read.fact)), None);
+    cluster.assert_alike(vec![member, stranger]).await;
+}
+
+#[tokio::test]
+async fn a_peer_that_flaps_is_reported_ten_times_and_then_rarely() {
+    let (began, cluster) = (Instant::now(), Recorded::new(3, steady()));
+    let mut electors = cluster.start_all(|builder| builder).await;
+    let leader = cluster.settled().await;
+    let (at, leading) = ((leader + 1) % 3, electors[leader].clone());
+    let is_silent = async || {
+        let state = leading.collective_state().await.expect("it runs");
+        state.member(&name(at)).expect("a member").contact_age > Some(steady().heartbeat * 3 / 2)
+    };
+    for _ in 0..15 {
+        patiently(electors[at].shutdown()).await;
+        until_told("the leader misses it", async || is_silent().await).await;
+        electors[at] = cluster.start(cluster.builder(at)).await;
+        until_told("the leader hears it", async || !is_silent().await).await;
+    }
+    cluster.assert_alike(electors).await;
+    let losses = cluster.journal(leader).iter().filter_map(|read| loss_of(at)(&read.fact)).count();
+    assert!((10..=10 + began.elapsed().as_secs() / 10).contains(&(losses as u64)), "{losses}");
+}
+
+#[tokio::test]
+async fn signs_of_life_end_no_count_of_repeated_elections() {
+    let cluster = Recorded::new(3, Timing::of(Duration::from_millis(100)));
+    let mut electors = cluster.start_all(|builder| builder).await;
+    until("it follows or leads", || electors[0].view().leader.is_some()).await;
+    (1..3).for_each(|at| cluster.network.kill(&name(at)));
+    let is_alone = |sign: &SignOfLife| sign.conditions.iter().any(|code| *code == "no_quorum");
+    cluster.sign(0, 0, is_alone).await;
+    cluster.sign(0, cluster.journal(0).len(), is_alone).await;
+    let known = cluster.journal(0).len();
+    cluster.sign(0, known, is_alone).await;
+    assert!(cluster.journal(0)[known..].iter().all(|read| read.sequence.is_none()));
+    patiently(electors.remove(0).shutdown()).await;
+    let counts = cluster.journal(0).split_off(known).into_iter();
+    assert_eq!(counts.filter(|read| matches!(read.fact, Fact::Repeated { .. })).count(), 1);
 }
 
 /// The drivers run on this thread, and stall with it.

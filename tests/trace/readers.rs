@@ -98,7 +98,7 @@ fn the_wall_clock_of_a_journal_is_that_of_its_run() {
     let text = plain("a.journal.gz");
     let rest = text.split_once('\n').expect("more lines").1;
     let (records, flaws) = read_text(rest.lines().next().expect("a line").as_bytes());
-    assert_eq!((records.len(), flaws.len()), (1, 0));
+    assert_eq!((records.len(), flaws.len()), (1, 1));
     assert!(records[0].wall.is_none() && records[0].local.is_some());
 }
 
@@ -115,6 +115,7 @@ fn the_short_way_through_a_journal_reads_the_same() {
     }
     let line = plain("a.journal.gz").lines().nth(1).expect("a line").to_owned();
     let odd = [
+        plain("a.journal.gz").lines().next().expect("its run").to_owned(),
         line.replace("\"a\"", "\"\\u0061\""),
         line.replace("\"sequence\":1,", "\"sequence\":01,"),
         line.replace("\"sequence\":1,", "\"sequence\":1.5,"),
@@ -188,7 +189,7 @@ fn a_file_that_is_missing_is_named() {
 fn depth_and_length_are_bounded() {
     let deep = "[".repeat(100_000);
     let good = plain("a.journal.gz");
-    let good = good.lines().nth(1).expect("a line");
+    let good = good.lines().take(2).collect::<Vec<_>>().join("\n");
     // Longer than what is kept of a line, and without a single span.
     let long = format!("{{\"data\":[\"{}\"]}}", "x".repeat(40 << 20));
     let (records, flaws) = read_text(format!("{{\"data\":{deep}\n{long}\n{good}\n").as_bytes());

@@ -150,7 +150,7 @@ impl Reach {
                     continue;
                 }
             }
-            peer.judge(now, node.timing().election_timeout_min, known);
+            peer.judge(now, patience(node), known);
             news.extend(peer.news(now));
         }
         news
@@ -158,23 +158,18 @@ impl Reach {
 
     /// The contacts for a sign of life. Begins the next measurement of round trips.
     pub(super) fn take_contacts(&mut self, now: Time, node: &Node) -> Vec<PeerContact> {
-        let (leads, timing) = (node.role() == Role::Leader, node.timing());
+        let (leads, patience) = (node.role() == Role::Leader, patience(node));
         let is_leader = |peer: &Peer| self.leader.as_ref() == Some(&peer.node);
         let cause = |peer: &Peer| {
             let is_heard = |within| peer.heard.is_some_and(|heard| now.since(heard) < within);
             match (&peer.lost, &self.leader) {
                 (Some(cause), _) => cause.clone(),
                 (None, Some(_)) if !is_leader(peer) => PeerCause::Untried,
-                _ if is_heard(timing.election_timeout_min) => PeerCause::Answers,
+                _ if is_heard(patience) => PeerCause::Answers,
                 _ if peer.heard < Some(self.woke) => PeerCause::Untried,
                 (None, Some(_)) => PeerCause::Silent,
                 // Without a leader, attempts are an election timeout or more apart.
-                _ if !leads
-                    && peer.asked.is_none()
-                    && is_heard(timing.election_timeout_max * 2) =>
-                {
-                    PeerCause::Answers
-                }
+                _ if !leads && peer.asked.is_none() && is_heard(patience * 4) => PeerCause::Answers,
                 _ => PeerCause::Untried,
             }
         };
@@ -259,6 +254,12 @@ impl Peer {
         self.round_trips_us.clear();
         median.map(|micros| Duration::from_micros(micros.into()))
     }
+}
+
+/// How long a peer may be silent: the election timeout. Not the shorter one of quick heartbeats, which
+/// a busy machine exceeds without harm.
+fn patience(node: &Node) -> Duration {
+    node.timing().election_timeout_min.max(node.config().timing.election_timeout_min)
 }
 
 /// Whether two causes say the same. A transport that gives up a silent connection and tries another

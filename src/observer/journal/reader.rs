@@ -20,13 +20,14 @@ const LINE_MAX: u64 = 128 * 1024;
 /// A line of a journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Line {
-    /// A start of a node in a group begins to report, or has read its clocks again.
+    /// A start of a node in a group begins to report, has read its clocks again, or shows that
+    /// it runs.
     Run(Run),
     /// What happened.
     Event(Box<Event>),
     /// Events that were the same as some before.
     Repeated(Repeated),
-    /// That many events are missing here.
+    /// That many events and reports are missing here.
     Dropped(u64),
 }
 

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use super::super::fact::{Ballot, Fact, Role, Timeout};
+use super::super::lives::Life;
 use super::super::name::{Name, Names};
 use super::super::value::{Fields, Value};
-use super::{ASKED_MAX, Asked, Event, Life};
+use super::{ASKED_MAX, Asked, Event};
 
 /// The part of an event that says what happened.
 pub(super) struct Kind<'k> {
@@ -21,21 +22,9 @@ impl Kind<'_> {
         let fact = match name {
             "request_sent" | "request_received" | "request_answered" | "reply_received"
             | "call_failed" => self.message(name),
-            "election_started" | "election_ended" | "round_started" | "round_ended" => {
-                self.election(name)
-            }
-            "record_appended" | "record_accepted" | "record_adopted" | "committed"
-            | "members_changed" | "persist_started" | "persist_ended" | "persist_failed"
-            | "persist_stalled" => self.storage(name),
-            "started"
-            | "stopped"
-            | "role_changed"
-            | "term_advanced"
-            | "paused"
-            | "alarmed"
-            | "willingness_changed"
-            | "contention_changed" => self.node(name),
-            _ => self.leadership(name),
+            _ => (self.election(name).or_else(|| self.storage(name)))
+                .or_else(|| self.node(name))
+                .or_else(|| self.leadership(name)),
         };
         fact.unwrap_or_else(|| Fact::Other { name: self.names.get(name) })
     }
@@ -56,10 +45,11 @@ impl Kind<'_> {
             "term_advanced" => Fact::TermAdvanced { from: fields.number("from")? },
             "paused" => Fact::Paused { lag: fields.duration("duration")? },
             "alarmed" => Fact::Alarm { alarm: self.name("alarm")?, about: self.name("about") },
-            _ => Fact::WillingnessChanged {
+            "willingness_changed" | "contention_changed" => Fact::WillingnessChanged {
                 willingness: self.name("willingness").or_else(|| self.name("contention"))?,
                 why: self.name("why"),
             },
+            _ => return None,
         })
     }
 
@@ -93,7 +83,7 @@ impl Kind<'_> {
                 voters: fields.number("voters")?,
                 last: fields.entry("last"),
             },
-            _ => Fact::RoundEnded {
+            "round_ended" => Fact::RoundEnded {
                 ballot: self.ballot(),
                 round: fields.number("round")?,
                 won: fields.flag("won").or_else(|| Some(fields.text("outcome")? == "won")),
@@ -101,6 +91,7 @@ impl Kind<'_> {
                 denied: fields.number("denied"),
                 unanswered: Some(fields.list("unanswered").len() as u64),
             },
+            _ => return None,
         })
     }
 
@@ -272,11 +263,12 @@ impl Kind<'_> {
             "persist_stalled" => {
                 Fact::PersistStalled { outstanding: fields.duration("outstanding")? }
             }
-            _ => Fact::PersistEnded {
+            "persist_ended" | "persist_failed" => Fact::PersistEnded {
                 write: fields.number("write")?,
                 took: fields.duration("took").unwrap_or_default(),
                 error: self.name("error"),
             },
+            _ => return None,
         })
     }
 

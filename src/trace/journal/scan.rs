@@ -39,7 +39,7 @@ pub(super) fn event<'a>(
     let at = scanner.field("{\"v\":2,\"event\":{\"at\":")?;
     let sequence = scanner.field(",\"sequence\":")?;
     scanner.take(",\"who\":")?;
-    let who = scanner.who(speaker.filter(|speaker| !speaker.is_empty()))?;
+    let who = scanner.who(speaker)?;
     let term = scanner.field(",\"term\":")?;
     scanner.take(",\"role\":\"")?;
     let role = scanner.text()?;

@@ -1,0 +1,237 @@
+//! Assigns records to starts of nodes, and starts to clusters.
+//!
+//! Clusters of one name differ in the hash of their bootstrap. A node does not know it at its first
+//! start, so these records wait for a later one of the same start, or for the end of the input.
+
+use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::sync::Arc;
+
+use super::input::Each;
+use super::journal::Asked;
+use super::{Fact, Flaw, Name, Record, Source, Who};
+
+/// How many starts are remembered, and how many records wait. Hostile input must not fill the memory.
+pub(super) const KEPT_MAX: usize = 64 * 1024;
+/// `jq` turns 64-bit numbers into doubles, which moves them by less than this.
+const ROUNDING_MAX: u64 = 4096;
+const UNTIMED: &str = "has no wall-clock times: this part of an older journal lacks its `run` line. \
+                       Read the whole journal, or put the file with that line first";
+const AMBIGUOUS: &str = "has spans from before a bootstrap that fit two clusters of one name, and are \
+                         left out. Read the spans of each cluster separately";
+
+#[derive(Debug, Default)]
+pub(super) struct Lives {
+    /// By what they say of themselves; spans that name no start also by their resource.
+    known: HashMap<(Who, Option<Name>), usize>,
+    lives: Vec<Life>,
+    /// The start that speaks, and its place among the bootstraps of that start.
+    current: (usize, Option<usize>),
+    /// How a journal wrote that start: nearly always its next line says the same.
+    pub(super) written: Option<Box<str>>,
+    /// By cluster and group, in the order in which they were read.
+    clusters: HashMap<(Name, Name), Vec<Cluster>>,
+    ids: BTreeSet<u64>,
+    waiting: usize,
+    /// The flaws that this input was reported for.
+    reported: Vec<&'static str>,
+}
+
+/// Where spans come from: what tells their process from others, and its deployment environment.
+pub(super) type Resource = (Option<Name>, Option<Name>);
+
+#[derive(Debug)]
+struct Cluster {
+    /// 0 while it is unknown.
+    hash: u64,
+    environment: Option<Name>,
+    group: Name,
+}
+
+#[derive(Debug)]
+pub(super) struct Life {
+    /// With the plain name of the group.
+    pub(super) who: Arc<Who>,
+    /// Its wall clock minus its own clock.
+    pub(super) offset: Option<i128>,
+    /// Who asked it for votes and was not answered yet.
+    pub(super) asked: VecDeque<Asked>,
+    environment: Option<Name>,
+    /// Each with the first and last time in it. Several if spans do not tell starts apart.
+    bootstraps: Vec<(u64, Arc<Who>, u64, u64)>,
+    waiting: Vec<Record>,
+}
+
+impl Lives {
+    /// Makes a start the speaker. `hash` is 0 if it does not know its bootstrap.
+    pub(super) fn select(&mut self, mut who: Who, hash: u64, resource: Resource, each: Each<'_>) {
+        if self.lives.len().max(self.ids.len()) >= KEPT_MAX {
+            self.end(each);
+            *self = Lives::default();
+        }
+        // An earlier release says 0.
+        who.start = who.start.filter(|start| *start != 0).map(|start| self.id(start));
+        let (hash, (process, environment)) = (self.id(hash), resource);
+        let process = process.filter(|_| who.start.is_none());
+        let at = *self.known.entry((who, process)).or_insert_with_key(|(who, _)| {
+            let (who, offset, asked) = (Arc::new(who.clone()), None, VecDeque::new());
+            let (bootstraps, waiting) = (Vec::new(), Vec::new());
+            self.lives.push(Life { who, offset, asked, environment, bootstraps, waiting });
+            self.lives.len() - 1
+        });
+        let mut bootstrap = self.lives[at].bootstraps.iter().position(|known| known.0 == hash);
+        if bootstrap.is_none() && hash != 0 {
+            let who = self.in_cluster(at, hash);
+            bootstrap = Some(self.lives[at].bootstraps.len());
+            self.lives[at].bootstraps.push((hash, who, u64::MAX, 0));
+        }
+        (self.current, self.written) = ((at, bootstrap), None);
+    }
+
+    /// The first number that was read of those that `jq` makes alike.
+    fn id(&mut self, id: u64) -> u64 {
+        let slack = if id >> f64::MANTISSA_DIGITS == 0 { 0 } else { ROUNDING_MAX };
+        let known = self.ids.range(id - slack..=id.saturating_add(slack)).next().copied();
+        self.ids.extend(known.is_none().then_some(id));
+        known.unwrap_or(id)
+    }
+
+    /// The first cluster of a name keeps the plain name of its group, and later ones get a suffix.
+    fn in_cluster(&mut self, life: usize, hash: u64) -> Arc<Who> {
+        let Life { who, environment, .. } = &self.lives[life];
+        let clusters = self.clusters.entry((who.cluster.clone(), who.group.clone())).or_default();
+        let fits =
+            |other: &Option<Name>| other.is_none() || environment.is_none() || other == environment;
+        let find = |hash| {
+            clusters
+                .iter()
+                .position(|one| one.hash == hash && (hash != 0 || fits(&one.environment)))
+        };
+        let mut fitting = clusters.iter().enumerate().filter(|(_, one)| fits(&one.environment));
+        let only = fitting.next().filter(|_| hash == 0 && fitting.next().is_none());
+        let at = only.map(|(at, _)| at).or(find(hash)).or(find(0)).unwrap_or_else(|| {
+            let digits = if hash == 0 { "unknown".to_owned() } else { format!("{hash:016x}") };
+            let group = match (clusters.first(), environment) {
+                (None, _) => who.group.to_string(),
+                (Some(first), Some(own)) if first.environment != *environment => {
+                    format!("{} (founding {digits}, {own})", who.group)
+                }
+                _ => format!("{} (founding {digits})", who.group),
+            };
+            clusters.push(Cluster {
+                hash,
+                environment: environment.clone(),
+                group: (*group).into(),
+            });
+            clusters.len() - 1
+        });
+        clusters[at].hash = clusters[at].hash.max(hash);
+        Arc::new(Who { group: clusters[at].group.clone(), ..Who::clone(who) })
+    }
+
+    /// The start that speaks; `None` before the first.
+    pub(super) fn current(&mut self) -> Option<&mut Life> {
+        self.lives.get_mut(self.current.0)
+    }
+
+    /// A record of the start that speaks.
+    pub(super) fn record(&self, wall: Option<u64>, fact: Fact, source: Source) -> Record {
+        let life = &self.lives[self.current.0];
+        let who = Arc::clone(self.current.1.map_or(&life.who, |at| &life.bootstraps[at].1));
+        Record { who, wall, local: None, sequence: None, term: None, state: None, fact, source }
+    }
+
+    /// Gives that record away, once its cluster and its time are known.
+    pub(super) fn give(&mut self, mut record: Record, each: Each<'_>) {
+        let (at, bootstrap) = self.current;
+        let life = &mut self.lives[at];
+        let is_timed = life.time(&mut record);
+        if let Some((.., first, last)) = bootstrap.map(|at| &mut life.bootstraps[at])
+            && let Some(wall) = record.wall.filter(|_| is_timed)
+        {
+            (*first, *last) = (wall.min(*first), wall.max(*last));
+            if !life.waiting.is_empty() && (record.local.is_some() || life.who.start.is_some()) {
+                self.release(at, Some(&record.who), each);
+            }
+            return each(Ok(record));
+        }
+        // A count of dropped events has no time of its own.
+        if bootstrap.is_some() && is_timed && life.waiting.is_empty() {
+            return each(Ok(record));
+        }
+        life.waiting.push(record);
+        self.waiting += 1;
+        if self.waiting >= KEPT_MAX {
+            (0..self.lives.len()).for_each(|life| self.release(life, None, each));
+        }
+    }
+
+    /// Gives away what still waits at the end of an input.
+    pub(super) fn end(&mut self, each: Each<'_>) {
+        (0..self.lives.len()).for_each(|life| self.release(life, None, each));
+        self.reported.clear();
+    }
+
+    fn release(&mut self, at: usize, who: Option<&Arc<Who>>, each: Each<'_>) {
+        let mut stray = None;
+        for mut record in std::mem::take(&mut self.lives[at].waiting) {
+            self.waiting -= 1;
+            if !self.lives[at].time(&mut record) {
+                self.report(&record.source, UNTIMED, each);
+            }
+            let life = &self.lives[at];
+            let who = match who {
+                _ if !Arc::ptr_eq(&record.who, &life.who) => Some(&record.who),
+                None if life.bootstraps.is_empty() => {
+                    Some(&*stray.get_or_insert_with(|| self.stray(at, &record)))
+                }
+                None => life.bootstrap_after(record.wall.unwrap_or(0)),
+                known => known,
+            };
+            match who.cloned() {
+                Some(who) => each(Ok(Record { who, ..record })),
+                None => self.report(&record.source, AMBIGUOUS, each),
+            }
+        }
+    }
+
+    /// A start that never knew its bootstrap, as on a wiped disk, is of the only cluster that fits.
+    /// Among several, a journal stays with the start of that node before it.
+    fn stray(&mut self, at: usize, record: &Record) -> Arc<Who> {
+        let name = |who: &Who| (who.cluster.clone(), who.group.clone(), who.node.clone());
+        let before =
+            self.lives[..at].iter().rev().filter(|life| name(&life.who) == name(&record.who));
+        match before.flat_map(|life| life.bootstraps.last()).next() {
+            Some((hash, ..)) if record.local.is_some() => self.in_cluster(at, *hash),
+            _ => self.in_cluster(at, 0),
+        }
+    }
+
+    fn report(&mut self, source: &Source, reason: &'static str, each: Each<'_>) {
+        if !self.reported.contains(&reason) {
+            self.reported.push(reason);
+            let (file, line) = (source.file.clone(), source.line);
+            each(Err(Flaw { file, line, reason: reason.to_owned(), torn: false }));
+        }
+    }
+}
+
+impl Life {
+    /// Adds the wall time. Returns `false` if the record needs one and there is none yet.
+    fn time(&self, record: &mut Record) -> bool {
+        let wall = || u64::try_from(self.offset? + i128::from(record.local?)).ok();
+        record.wall = record.wall.or_else(wall);
+        record.local.is_none() || record.wall.is_some() || self.offset.is_some()
+    }
+
+    /// The bootstrap that came next after that time, else the last. `None` if two ran at once.
+    fn bootstrap_after(&self, wall: u64) -> Option<&Arc<Who>> {
+        if let [(_, only, ..)] = &self.bootstraps[..] {
+            return Some(only);
+        }
+        let later = self.bootstraps.iter().filter(|(.., last)| *last >= wall);
+        let Some((_, who, _, until)) = later.clone().min_by_key(|(.., first, _)| *first) else {
+            return self.bootstraps.iter().max_by_key(|(.., last)| *last).map(|known| &known.1);
+        };
+        (later.filter(|(.., first, _)| first <= until).count() == 1).then_some(who)
+    }
+}
