@@ -17,7 +17,7 @@
 //! ```
 //!
 //! Records may come from any mixture of files, in any order of them, and more than once. Memory grows
-//! with the number of nodes and terms, not with the length of the trace.
+//! with the number of nodes, terms and gaps, not with the length of the trace.
 //!
 //! # What no trace shows
 //!
@@ -27,8 +27,8 @@
 //! round trip or a margin, and a promise that is broken before anybody else leads (E2, E3), remain
 //! unseen.
 //!
-//! Spans name no disk: what differs between two starts may be due to a disk that was replaced. Where
-//! S2, S3, S4, S5 and D1 depend on that, they take journals.
+//! Older spans name no disk: what differs between two starts may be due to a disk that was
+//! replaced. Where S2, S3, S4, S5 and D1 depend on that, they need journals.
 
 mod clocks;
 mod elections;
@@ -44,7 +44,7 @@ mod votes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Name, Record, Source, Who};
+use super::{Fact, Name, Record, Source, Who};
 use group::Group;
 
 pub use elections::{BallotCast, Ballots};
@@ -98,6 +98,14 @@ impl Checker {
 
     /// Takes note of a record.
     pub fn add(&mut self, record: &Record) {
+        // What a node says of its own health is no evidence.
+        if let Fact::Alive(_)
+        | Fact::Condition { .. }
+        | Fact::PeerLost { .. }
+        | Fact::PeerRegained { .. } = record.fact
+        {
+            return;
+        }
         let Who { cluster, group, .. } = &*record.who;
         // Nearly every trace is of one group.
         if let Some(mut only) = self.groups.first_entry()

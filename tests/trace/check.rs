@@ -309,3 +309,52 @@ fn a_cluster_that_was_founded_anew_is_another_one() {
     assert_eq!((apart.overall(true), apart.reports.len()), (Overall::Holds, 2), "{apart}");
     assert_eq!(&*apart.reports[1].group, "main (founding 0000000000000007)");
 }
+
+/// As if the journal had left events out before that line, and counted them in these `repeated` lines.
+fn with_repeats(journal: &mut Vec<Value>, at: usize, left_out: u64, counts: &[u64]) {
+    for event in journal[at..].iter_mut().filter_map(|line| line.get_mut("event")) {
+        event["sequence"] = json!(event["sequence"].as_u64().expect("a number") + left_out);
+    }
+    let next = journal[at]["event"].clone();
+    for (earlier, events) in (0..).zip(counts) {
+        let until = next["at"].as_u64().expect("a time") - earlier;
+        let repeated =
+            json!({ "who": next["who"], "since": until, "until": until, "events": events });
+        journal.insert(at, json!({ "v": 2, "repeated": repeated }));
+    }
+}
+
+fn overall(report: Report) -> Overall {
+    Outcome { reports: vec![report], ..Outcome::default() }.overall(true)
+}
+
+#[test]
+fn repeated_lines_fill_exactly_the_gap_that_they_count() {
+    let whole = journals();
+    let lines = &whole[1];
+    let time = |at: usize| lines[at]["event"]["at"].as_u64().unwrap_or(u64::MAX);
+    // Wherever time passed.
+    let places: Vec<usize> = (2..lines.len()).filter(|at| time(*at) > time(at - 1) + 9).collect();
+    assert!(places.len() > 20);
+    for pair in places.windows(2).step_by(3) {
+        let with = |counts: &[u64], later: &[u64]| {
+            let mut journals = whole.clone();
+            with_repeats(&mut journals[1], pair[1], 7, later);
+            with_repeats(&mut journals[1], pair[0], 180, counts);
+            journals
+        };
+        for counts in [&[180][..], &[100, 80]] {
+            let mut journals = with(counts, &[7]);
+            assert_eq!(overall(judge(&journals)), Overall::Holds, "{pair:?} {counts:?}");
+            // The rotated file after the current one, as a glob lists them, and all of it twice.
+            journals[1].rotate_left(pair[0] + 1);
+            journals[1].extend_from_within(..);
+            assert_eq!(overall(judge(&journals)), Overall::Holds, "{pair:?} {counts:?} rotated");
+        }
+        for (counts, later) in [(&[179][..], &[7][..]), (&[181], &[7]), (&[], &[7]), (&[187], &[])]
+        {
+            let verdict = overall(judge(&with(counts, later)));
+            assert_eq!(verdict, Overall::Unprovable, "{pair:?} {counts:?}");
+        }
+    }
+}

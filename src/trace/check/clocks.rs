@@ -48,11 +48,11 @@ impl Clocks {
         for (number, term) in terms.iter().filter_map(|term| group.terms.get_key_value(term)) {
             for cast in &term.casts {
                 let voter = &group.lives[cast.voter].who.node;
-                let mut asked_by = term.candidacies.iter().filter(|candidacy| {
-                    let who = &group.lives[candidacy.life].who;
-                    let start = cast.candidate_incarnation.unwrap_or(who.incarnation);
-                    who.node == cast.candidate && who.incarnation == start
-                });
+                let mut asked_by =
+                    term.candidacies_of(&cast.candidate, &group.lives).filter(|it| {
+                        let incarnation = group.lives[it.life].who.incarnation;
+                        cast.candidate_incarnation.is_none_or(|named| named == incarnation)
+                    });
                 // Two starts of a candidate in one term would be confused, and two of a voter: one may
                 // answer, and the next get the same request once more.
                 let (Some(candidacy), None) = (asked_by.next(), asked_by.next()) else { continue };

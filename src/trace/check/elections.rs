@@ -6,7 +6,7 @@ use std::fmt;
 use super::findings::Findings;
 use super::group::{Candidacy, Group, Term};
 use super::life::Life;
-use crate::trace::{Name, Source};
+use crate::trace::{Name, Source, printable};
 
 /// The smallest number that is more than half of the voters.
 pub(super) fn majority(voters: u64) -> u64 {
@@ -59,12 +59,8 @@ impl fmt::Display for Ballots {
             }
             ([leader], _) => writeln!(f, "{leader} leads by {}{of} votes", count(leader))?,
             (several, _) => {
-                let names: Vec<&str> = several.iter().map(|name| &**name).collect();
-                writeln!(
-                    f,
-                    "{} each have a quorum of the votes: equivocation",
-                    names.join(" and ")
-                )?;
+                let names = several.join(" and ");
+                writeln!(f, "{} each have a quorum of the votes: equivocation", printable(&names))?;
             }
         }
         for BallotCast { voter, candidate, confirmed, source } in votes {
@@ -94,14 +90,19 @@ impl Term {
         followed.chain(self.candidacies.iter().filter_map(led)).collect()
     }
 
+    /// What the starts of one node did as candidates.
+    pub(super) fn candidacies_of(
+        &self,
+        node: &Name,
+        lives: &[Life],
+    ) -> impl Iterator<Item = &Candidacy> {
+        self.candidacies.iter().filter(move |candidacy| lives[candidacy.life].who.node == *node)
+    }
+
     /// The votes for a candidate: those that voters tell themselves, and those that it tells.
     fn votes_for(&self, group: &Group, candidate: &Name) -> BTreeMap<Name, (bool, Option<Source>)> {
         let mut votes = BTreeMap::new();
-        let own = self
-            .candidacies
-            .iter()
-            .filter(|candidacy| group.lives[candidacy.life].who.node == *candidate);
-        for answer in own.flat_map(Candidacy::grants) {
+        for answer in self.candidacies_of(candidate, &group.lives).flat_map(Candidacy::grants) {
             votes.insert(answer.voter.clone(), (false, Some(answer.source.clone())));
         }
         for given in self.given(group).iter().filter(|given| given.candidate == candidate) {
@@ -150,9 +151,7 @@ impl Group {
             let says = format!("{who} took {quorum} of {voters} votes for a quorum in T{term}");
             return findings.violate("S7", says, candidacy.source());
         }
-        let is_complete = candidacy.began.as_ref().is_some_and(|(began, _)| {
-            self.lives[candidacy.life].has_all_between(*began, elected.at)
-        });
+        let is_complete = candidacy.is_complete(&self.lives, elected.at);
         let granted = candidacy.grants().filter(|answer| answer.at.time <= elected.at.time);
         let granted = granted.count() as u64 + 1;
         if (is_complete || elected.with_votes) && granted < quorum {
@@ -185,7 +184,7 @@ impl Group {
             return findings.prove("S1");
         }
         for (voter, _) in doubtful {
-            findings.lack("S1", format!("events of {voter}"), number);
+            findings.lack_events("S1", voter, number);
         }
     }
 
@@ -194,11 +193,9 @@ impl Group {
         let before = self.terms.range(..=number).rev().flat_map(|(_, term)| &term.candidacies);
         let voters = before.into_iter().find_map(|candidacy| candidacy.voters);
         let claimed: Vec<Name> = term.leaders(&self.lives).into_keys().cloned().collect();
-        let stood =
-            term.given(self).iter().map(|given| given.candidate.clone()).collect::<BTreeSet<_>>();
-        let mut votes = Vec::new();
-        let mut elected = Vec::new();
-        for candidate in stood.into_iter().chain(claimed.iter().cloned()).collect::<BTreeSet<_>>() {
+        let stood = term.given(self).into_iter().map(|given| given.candidate.clone());
+        let (mut votes, mut elected) = (Vec::new(), Vec::new());
+        for candidate in stood.chain(claimed.iter().cloned()).collect::<BTreeSet<_>>() {
             let given = term.votes_for(self, &candidate);
             if voters.is_some_and(|voters| given.len() as u64 >= majority(voters)) {
                 elected.push(candidate.clone());

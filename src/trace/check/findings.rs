@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::trace::Source;
+use crate::trace::{Name, Source};
 
 /// What the evidence says of one rule.
 #[derive(Debug, Clone)]
@@ -122,6 +122,10 @@ impl Findings {
     /// In that term it would take more evidence.
     pub(super) fn lack(&mut self, rule: &'static str, what: String, term: u64) {
         self.tally(rule).missing.entry(what).or_default().insert(term);
+    }
+
+    pub(super) fn lack_events(&mut self, rule: &'static str, of: &Name, term: u64) {
+        self.lack(rule, format!("events of {of}"), term);
     }
 
     pub(super) fn judge(mut self) -> Vec<Judgement> {

@@ -18,7 +18,8 @@ const FIRST: LogId = LogId { term: 0, index: 0 };
 #[derive(Debug, Default)]
 pub(super) struct Group {
     pub(super) lives: Vec<Life>,
-    known: BTreeMap<Arc<Who>, usize>,
+    /// By the start, and whether spans tell it.
+    known: BTreeMap<(Arc<Who>, bool), usize>,
     /// The life of the newest record: nearly always the next one is of the same.
     newest: usize,
     pub(super) terms: BTreeMap<u64, Term>,
@@ -54,12 +55,12 @@ pub(super) struct Cast {
     pub(super) source: Source,
 }
 
-/// A round of an election, and the span that tells it: spans do not tell a start on a new disk from
-/// the first one on the old.
+/// A round of an election, and the span that tells it: older spans do not tell a start on a new disk
+/// from the first one on the old.
 type Round = (u64, Option<(u128, u64)>);
 
 /// What a candidate did in a term, and the leader that it became.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Candidacy {
     pub(super) life: usize,
     /// When it began to ask for votes.
@@ -114,26 +115,6 @@ pub(super) struct Exclusive {
 }
 
 impl Candidacy {
-    fn new(life: usize) -> Candidacy {
-        Candidacy {
-            life,
-            began: None,
-            voters: None,
-            quorum: None,
-            logs: Vec::new(),
-            won: None,
-            first_request: None,
-            asked: Vec::new(),
-            answers: Vec::new(),
-            elected: Vec::new(),
-            established: None,
-            exclusive: None,
-            held: None,
-            ended: None,
-            revoked: false,
-        }
-    }
-
     /// The newest log entry with which it asked. Who is refused by a newer log adopts it, and asks
     /// again.
     pub(super) fn last(&self) -> Option<LogId> {
@@ -152,6 +133,13 @@ impl Candidacy {
         self.held.iter().chain(ended).max_by_key(|(at, _)| at.time)
     }
 
+    /// Whether its journal has every event from its request for votes to that moment.
+    pub(super) fn is_complete(&self, lives: &[Life], until: When) -> bool {
+        self.began
+            .as_ref()
+            .is_some_and(|(began, _)| lives[self.life].has_all_between(*began, until))
+    }
+
     /// Those that granted it their votes, as it says.
     pub(super) fn grants(&self) -> impl Iterator<Item = &Answer> {
         let of_this_round = |answer: &&Answer| match (answer.request, self.first_request) {
@@ -166,7 +154,7 @@ impl Term {
     fn candidacy(&mut self, life: usize) -> &mut Candidacy {
         let known = self.candidacies.iter().position(|candidacy| candidacy.life == life);
         let at = known.unwrap_or_else(|| {
-            self.candidacies.push(Candidacy::new(life));
+            self.candidacies.push(Candidacy { life, ..Candidacy::default() });
             self.candidacies.len() - 1
         });
         &mut self.candidacies[at]
@@ -211,20 +199,14 @@ impl Group {
     }
 
     fn life(&mut self, record: &Record) -> usize {
-        let who = &record.who;
-        if let Some(newest) = self.lives.get(self.newest)
-            && Arc::ptr_eq(&newest.who, who)
-        {
-            return self.newest;
-        }
-        self.newest = match self.known.get(who) {
-            Some(known) => *known,
-            None => {
+        let (who, is_span) = (&record.who, record.source.span.is_some());
+        let is_same = |it: &Life| Arc::ptr_eq(&it.who, who) && it.source.span.is_some() == is_span;
+        if !self.lives.get(self.newest).is_some_and(is_same) {
+            self.newest = *self.known.entry((Arc::clone(who), is_span)).or_insert_with(|| {
                 self.lives.push(Life::new(record));
-                self.known.insert(Arc::clone(who), self.lives.len() - 1);
                 self.lives.len() - 1
-            }
-        };
+            });
+        }
         self.newest
     }
 
@@ -261,12 +243,10 @@ impl Group {
         let same = |known: &&mut Cast| known.voter == voter && known.candidate == *candidate;
         match casts.iter_mut().find(same) {
             None => casts.push(cast),
-            Some(known) if known.granted == cast.granted => {
-                if cast.at.time < known.at.time {
-                    *known = cast;
-                }
+            // A grant outweighs a refusal.
+            Some(known) if (!cast.granted, at.time) < (!known.granted, known.at.time) => {
+                *known = cast
             }
-            Some(known) if cast.granted => *known = cast,
             Some(_) => {}
         }
     }
@@ -403,23 +383,22 @@ impl Group {
 
     pub(super) fn judge(mut self, cluster: Name, group: Name) -> Report {
         let mut findings = std::mem::take(&mut self.findings);
-        self.find_gaps();
+        for life in &mut self.lives {
+            self.gaps.entry(life.who.node.clone()).or_default().extend(life.find_gaps());
+        }
         self.judge_votes(&mut findings);
         self.judge_elections(&mut findings);
         self.judge_leases(&mut findings);
         self.judge_log(&mut findings);
         self.judge_starts(&mut findings);
         self.miss_events(&mut findings);
-        let mut nodes: Vec<Name> = self.lives.iter().map(|life| life.who.node.clone()).collect();
-        nodes.sort();
-        nodes.dedup();
         let ends = [self.terms.keys().next(), self.terms.keys().next_back()];
         let [first, last] = ends.map(|term| term.copied().unwrap_or_default());
         let led = self.terms.values().filter(|term| !term.leaders(&self.lives).is_empty()).count();
         Report {
             cluster,
             group,
-            nodes,
+            nodes: self.gaps.into_keys().collect(),
             terms: (first, last),
             leaderships: led as u64,
             judgements: findings.judge(),
@@ -434,18 +413,7 @@ impl Group {
             ["S3", "S4", "S5", "S6", "S7", "S8", "L3", "L4", "E1", "E8", "F1"];
         for (node, gaps) in &self.gaps {
             for (term, _) in gaps {
-                RULES
-                    .iter()
-                    .for_each(|rule| findings.lack(rule, format!("events of {node}"), *term));
-            }
-        }
-    }
-
-    fn find_gaps(&mut self) {
-        for life in &self.lives {
-            let gaps = life.gaps();
-            if !gaps.is_empty() {
-                self.gaps.entry(life.who.node.clone()).or_default().extend(gaps);
+                RULES.iter().for_each(|rule| findings.lack_events(rule, node, *term));
             }
         }
     }
@@ -458,7 +426,7 @@ impl Group {
 
     /// D1, and what S4 and S5 say of each start.
     fn judge_starts(&self, findings: &mut Findings) {
-        let mut starts: BTreeMap<(&Name, u128, u64), &Source> = BTreeMap::new();
+        let mut starts: BTreeMap<(&Name, u128, u64), &Life> = BTreeMap::new();
         for life in &self.lives {
             let Who { node, disk, incarnation, start, .. } = &*life.who;
             if life.first_term().is_some() {
@@ -469,14 +437,16 @@ impl Group {
             }
             // Storage that is empty after each start counts none.
             let (Some(disk), Some(_)) = (disk.filter(|disk| *disk != 0), start) else { continue };
-            match starts.insert((node, disk, *incarnation), &life.source) {
+            match starts.insert((node, disk, *incarnation), life) {
                 None => findings.prove("D1"),
+                // One process, in its journal and in its spans.
+                Some(same) if same.who.start == *start => {}
                 Some(twin) => {
                     let says = format!(
                         "two processes ran as {}: the disk was copied, or an older image of it was restored",
                         life.who
                     );
-                    findings.violate("D1", says, [twin, &life.source]);
+                    findings.violate("D1", says, [&twin.source, &life.source]);
                 }
             }
         }

@@ -38,9 +38,6 @@ impl Group {
                 }
                 before.push(sole);
             }
-            if before.len() > 16 {
-                before.drain(..8);
-            }
         }
     }
 
@@ -74,9 +71,7 @@ impl Group {
         free.sort_unstable();
         let others = usize::try_from(quorum).unwrap_or(usize::MAX).saturating_sub(1);
         let last = others.checked_sub(1).map_or(Some(Duration::ZERO), |at| free.get(at).copied());
-        let is_complete = candidacy.began.as_ref().is_some_and(|(began, _)| {
-            self.lives[candidacy.life].has_all_between(*began, elected.at)
-        });
+        let is_complete = candidacy.is_complete(&self.lives, elected.at);
         match last {
             Some(last) if last <= exclusive.after.saturating_add(ROUNDED) => {
                 findings.prove("E1");

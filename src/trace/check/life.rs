@@ -1,6 +1,6 @@
 //! What one start of a node was seen to do: its terms in their order, its votes, its writes.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::findings::Findings;
@@ -12,16 +12,16 @@ const WRITES_MAX: usize = 64;
 /// More than a node learns from refusals in its life.
 const ADOPTED_MAX: usize = 1024;
 
-/// A start of a node, as journals tell it or as spans do.
+/// A start of a node, as journals tell it or as spans do: never both, since their clocks differ.
 #[derive(Debug)]
 pub(super) struct Life {
     pub(super) who: Arc<Who>,
     /// Which events were seen: journals tell all of them.
     seen: Ranges,
-    /// The same, with those that the journal left out as it had told the like before.
+    /// The same, with those that `repeated` lines count: known when all is read.
     told: Ranges,
-    /// How many it left out since its last event.
-    left_out: u64,
+    /// How many events each `repeated` line counts, by the time of the last one.
+    repeated: BTreeMap<u64, u64>,
     is_journal: bool,
     /// Rising by term.
     eras: Vec<Era>,
@@ -37,7 +37,7 @@ pub(super) struct Life {
 }
 
 /// What happened in one term.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Era {
     term: u64,
     first: u64,
@@ -121,8 +121,8 @@ impl Life {
             source: record.source.clone(),
             seen: Ranges::default(),
             told: Ranges::default(),
-            left_out: 0,
-            is_journal: false,
+            repeated: BTreeMap::new(),
+            is_journal: record.source.span.is_none(),
             eras: Vec::new(),
             writes: VecDeque::new(),
             adopted: BTreeSet::new(),
@@ -132,29 +132,24 @@ impl Life {
     }
 
     pub(super) fn add(&mut self, record: &Record, findings: &mut Findings) {
-        if record.source.span.is_none() {
-            self.is_journal = true;
-            record.sequence.into_iter().for_each(|sequence| self.note_sequence(sequence));
+        if let Some(sequence) = record.sequence.filter(|_| self.is_journal) {
+            self.seen.add((sequence, record.local.unwrap_or_default()));
         }
         if let (Some(term), Some(sequence)) = (record.term, record.sequence) {
             self.note_term(record, term, sequence, findings);
         }
         match &record.fact {
             Fact::Started { .. } => self.starts += 1,
-            Fact::Repeated { events, .. } => self.left_out = self.left_out.saturating_add(*events),
+            Fact::Repeated { events, .. } => self.repeated.extend(record.local.zip(Some(*events))),
             Fact::ElectionStarted { .. } => self.election = record.source.span,
             Fact::Adopted { entry, .. } if self.adopted.len() < ADOPTED_MAX => {
                 self.adopted.insert(*entry);
             }
             Fact::PersistStarted { write, causes } => {
-                let holds_vote = |cause: &Name| match &**cause {
-                    "vote" | "own_vote" => true,
-                    // All that is held, once more. Spans would not tell that it was there before.
-                    "storage_restart" => record.source.span.is_none(),
-                    _ => false,
-                };
-                let term = record.term.filter(|_| causes.iter().any(holds_vote));
                 let first = causes.iter().any(|cause| *cause == "vote" || *cause == "own_vote");
+                // All that is held, once more. Spans would not tell that it was there before.
+                let again = self.is_journal && causes.iter().any(|it| *it == "storage_restart");
+                let term = record.term.filter(|_| first || again);
                 if let Some(era) =
                     self.eras.iter_mut().rev().find(|era| first && Some(era.term) == term)
                 {
@@ -171,12 +166,6 @@ impl Life {
         }
     }
 
-    fn note_sequence(&mut self, sequence: u64) {
-        self.seen.add(sequence);
-        let left_out = std::mem::take(&mut self.left_out);
-        self.told.add_after(left_out, sequence);
-    }
-
     /// S4 and S5: terms rise with the sequence of events, and a vote stays as it is.
     fn note_term(&mut self, record: &Record, term: u64, sequence: u64, findings: &mut Findings) {
         let begins = matches!(record.fact, Fact::Started { .. } | Fact::TermAdvanced { .. });
@@ -187,18 +176,7 @@ impl Life {
             _ => self.eras.partition_point(|era| era.term < term),
         };
         if self.eras.get(at).is_none_or(|era| era.term != term) {
-            let (first, last) = (sequence, sequence);
-            let era = Era {
-                term,
-                first,
-                last,
-                from_start: begins,
-                is_unvoted,
-                vote_write: None,
-                vote: None,
-                durable: Vec::new(),
-            };
-            self.eras.insert(at, era);
+            self.eras.insert(at, Era { term, first: sequence, ..Era::default() });
         }
         let who = &self.who;
         let former = at.checked_sub(1).and_then(|at| self.eras.get(at));
@@ -209,7 +187,7 @@ impl Life {
         {
             // A disk that takes the place of a lost one counts its starts anew.
             if who.disk.is_none() {
-                let what = format!("the disks of {}, which only journals name", who.node);
+                let what = format!("the disks of {}, which these spans do not name", who.node);
                 findings.lack("S4", what, term);
                 continue;
             }
@@ -285,11 +263,8 @@ impl Life {
         if told || whole() { Durable::No } else { Durable::Unknown }
     }
 
-    /// Whether nothing that the node did in that term is missing, as far as a trace can show it.
-    pub(super) fn is_whole_in(&self, term: u64) -> bool {
-        if !self.is_journal {
-            return true;
-        }
+    /// Whether no event of that term is missing from the journal.
+    fn is_whole_in(&self, term: u64) -> bool {
         let at = self.eras.partition_point(|era| era.term < term);
         let Some(era) = self.eras.get(at).filter(|era| era.term == term) else { return true };
         let begins = era.from_start || era.first <= 1 || self.told.cover(era.first - 1, era.first);
@@ -297,13 +272,14 @@ impl Life {
         begins && ends && self.told.cover(era.first, era.last)
     }
 
-    /// The same, where only journals can show it.
+    /// The same, and never of spans: they do not tell every event.
     pub(super) fn is_whole_journal_in(&self, term: u64) -> bool {
         self.is_journal && self.is_whole_in(term)
     }
 
-    /// The terms in which something that the node did is missing, as ranges.
-    pub(super) fn gaps(&self) -> Vec<(u64, u64)> {
+    /// The terms in which something that the node did is missing, as ranges. Call it when all is read.
+    pub(super) fn find_gaps(&mut self) -> Vec<(u64, u64)> {
+        self.told = self.seen.bridged(&self.repeated);
         let broken = |era: &Era| (!self.is_whole_in(era.term)).then_some((era.term, era.term));
         // Events between two terms may be of any between them.
         let between = |pair: &[Era]| match pair {
@@ -322,7 +298,7 @@ impl Life {
     /// Whether every event between two of them was seen.
     pub(super) fn has_all_between(&self, first: When, last: When) -> bool {
         let (Some(first), Some(last)) = (first.sequence, last.sequence) else { return false };
-        self.is_journal && self.seen.cover(first, last)
+        self.seen.cover(first, last)
     }
 
     /// The term of its first event.
@@ -346,7 +322,7 @@ impl Life {
             // Storage that is empty after each start is no disk.
             (Some(0), Some(0)) => Some(self.who == other.who),
             (Some(own), Some(disk)) => Some(own == disk),
-            // Spans do not name the disk. A new one begins to count starts anew.
+            // Older spans do not name the disk. A new one begins to count starts anew.
             _ if self.who.incarnation == other.who.incarnation
                 && self.starts < 2
                 && other.starts < 2 =>

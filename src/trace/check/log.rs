@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use super::findings::Findings;
 use super::group::Group;
-use crate::trace::{LogId, Source};
+use super::life::Life;
+use crate::trace::{LogId, Source, Who};
 
 impl Group {
     pub(super) fn judge_log(&self, findings: &mut Findings) {
@@ -19,11 +20,8 @@ impl Group {
                         let says = format!(
                             "{who} led T{number} with the log of {last}, and {entry} was committed before"
                         );
-                        findings.violate(
-                            "L3",
-                            says,
-                            candidacy.source().into_iter().chain([source]),
-                        );
+                        let sources = candidacy.source().into_iter().chain([source]);
+                        findings.violate("L3", says, sources);
                     }
                     (None, Some(_)) => {
                         findings.lack("L3", format!("what {} had in its log", who.node), *number);
@@ -53,51 +51,47 @@ impl Group {
     /// S4: after a restart the term is at least every one in which the node has voted or led. S3: and
     /// the vote of that term is still known.
     pub(super) fn judge_restarts(&self, findings: &mut Findings) {
-        let mut voted: BTreeMap<usize, (u64, Option<&Source>)> = BTreeMap::new();
+        let mut voted: BTreeMap<usize, Vote<'_>> = BTreeMap::new();
         for (number, term) in &self.terms {
             for given in term.given(self).iter().filter(|given| given.firm) {
-                voted.insert(given.voter, (*number, given.source));
+                voted.insert(given.voter, (*number, &self.lives[given.voter].who, given.source));
             }
         }
-        // In the order of their starts, on each disk.
-        let with_disk = |at: &usize| self.lives[*at].who.disk.is_some_and(|disk| disk != 0);
-        let mut starts: Vec<usize> = (0..self.lives.len()).filter(with_disk).collect();
-        starts.sort_by_key(|at| {
-            let who = &self.lives[*at].who;
-            (&who.node, who.disk, who.incarnation)
-        });
-        let mut newest: Option<(usize, u64, Option<&Source>)> = None;
-        for at in starts {
-            let who = &self.lives[at].who;
-            let former = newest.filter(|(former, ..)| {
-                let former = &self.lives[*former].who;
-                (&former.node, former.disk) == (&who.node, who.disk)
-            });
-            if let (Some((former, term, source)), Some(first)) =
-                (former, self.lives[at].first_term())
-                && term > first
-                && self.lives[former].who.incarnation < who.incarnation
-            {
-                let says = format!(
-                    "{who} started in T{first}, and had voted in T{term} as {}: the vote was not on its disk",
-                    self.lives[former].who
-                );
-                findings.violate("S4", says, source);
-            } else if let Some((former, term, source)) = former
-                && self.lives[at].first_term() == Some(term)
-                && self.lives[at].starts_unvoted()
-                && self.lives[former].who.incarnation < who.incarnation
-            {
-                let says = format!(
-                    "{who} started in T{term} without a vote, and had voted there as {}: the vote was not on its disk",
-                    self.lives[former].who
-                );
-                findings.violate("S3", says, source.into_iter().chain([&self.lives[at].source]));
+        // In the order of their starts, on each disk. Journal and spans may tell the same start.
+        let mut disks: BTreeMap<_, BTreeMap<u64, Vec<usize>>> = BTreeMap::new();
+        for (at, Life { who, .. }) in self.lives.iter().enumerate() {
+            if let Some(disk) = who.disk.filter(|disk| *disk != 0) {
+                let starts = disks.entry((&who.node, disk)).or_default();
+                starts.entry(who.incarnation).or_default().push(at);
             }
-            let own = voted.get(&at).map(|(term, source)| (at, *term, *source));
-            newest = own
-                .filter(|(_, term, _)| former.is_none_or(|(_, known, _)| known <= *term))
-                .or(former);
         }
+        for starts in disks.values() {
+            let mut newest = None;
+            for lives in starts.values() {
+                if let Some(vote) = newest {
+                    lives.iter().for_each(|at| remembers(&self.lives[*at], vote, findings));
+                }
+                let votes = lives.iter().filter_map(|at| voted.get(at));
+                newest = newest.into_iter().chain(votes).max_by_key(|(term, ..)| *term);
+            }
+        }
+    }
+}
+
+/// A vote that counted: its term, who gave it, and where that was read.
+type Vote<'g> = (u64, &'g Who, Option<&'g Source>);
+
+fn remembers(life: &Life, &(term, former, source): &Vote<'_>, findings: &mut Findings) {
+    const LOST: &str = "the vote was not on its disk";
+    let (who, Some(first)) = (&life.who, life.first_term()) else { return };
+    if first < term {
+        let says =
+            format!("{who} started in T{first}, and had voted in T{term} as {former}: {LOST}");
+        findings.violate("S4", says, source);
+    } else if first == term && life.starts_unvoted() {
+        let says = format!(
+            "{who} started in T{term} without a vote, and had voted there as {former}: {LOST}"
+        );
+        findings.violate("S3", says, source.into_iter().chain([&life.source]));
     }
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{Checker, Judgement, Proof, Report, Verdict};
-use crate::trace::{Each, Flaw, Reader, Source};
+use crate::trace::{Each, Flaw, Reader, Source, printable};
 
 /// Panics if a rule of the protocol was violated, and shows the evidence: for tests of services. Takes
 /// any [`Evidence`](crate::trace::Evidence): the journals of their members, files of exported traces, or
@@ -100,13 +100,10 @@ impl Outcome {
         let unread = self.more_flaws > 0 || self.flaws.iter().any(|flaw| !flaw.torn || strict);
         let proven =
             |report: &Report| report.judgements.iter().any(|judgement| judgement.proven > 0);
-        let read = if unread || !self.reports.iter().any(proven) {
-            Overall::Unprovable
-        } else {
-            Overall::Holds
-        };
+        let is_read = !unread && self.reports.iter().any(proven);
+        let read = if is_read { Overall::Holds } else { Overall::Unprovable };
         let judgements = self.reports.iter().flat_map(|report| &report.judgements);
-        judgements.map(worst).chain([read]).max().unwrap_or(Overall::Unprovable)
+        judgements.map(worst).fold(read, Overall::max)
     }
 
     /// Writes it.
@@ -155,11 +152,8 @@ impl Outcome {
             writeln!(out, "  <testsuite name=\"{name}\" tests=\"{cases}\">")?;
             for judgement in &report.judgements {
                 let Judgement { rule, says, verdict, .. } = judgement;
-                write!(
-                    out,
-                    "    <testcase classname=\"{name}\" name=\"{rule} {}\"",
-                    escaped(says, XML)
-                )?;
+                let says = escaped(says, XML);
+                write!(out, "    <testcase classname=\"{name}\" name=\"{rule} {says}\"")?;
                 let told = escaped(&judgement.details().join("\n"), XML);
                 let kind = match verdict {
                     Verdict::Holds => {
@@ -170,11 +164,8 @@ impl Outcome {
                     _ if strict => "failure",
                     _ => "skipped",
                 };
-                writeln!(
-                    out,
-                    "><{kind} message=\"{}\">{told}</{kind}></testcase>",
-                    verdict.code()
-                )?;
+                let code = verdict.code();
+                writeln!(out, "><{kind} message=\"{code}\">{told}</{kind}></testcase>")?;
             }
             writeln!(out, "  </testsuite>")?;
         }
@@ -183,13 +174,9 @@ impl Outcome {
 
     fn write_github(&self, strict: bool, out: &mut dyn Write) -> io::Result<()> {
         for flaw in &self.flaws {
-            let file = escaped(&flaw.file, GITHUB);
+            let (file, line) = (escaped(&flaw.file, GITHUB), flaw.line.max(1));
             let told = escaped(&flaw.reason, GITHUB);
-            writeln!(
-                out,
-                "::warning file={file},line={},title=unreadable::{told}",
-                flaw.line.max(1)
-            )?;
+            writeln!(out, "::warning file={file},line={line},title=unreadable::{told}")?;
         }
         for report in &self.reports {
             for judgement in &report.judgements {
@@ -292,15 +279,9 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let nodes: Vec<&str> = self.nodes.iter().map(|node| &**node).collect();
-        let (first, last) = self.terms;
-        writeln!(
-            f,
-            "{}: {}, T{first} to T{last}, {} led",
-            self.name(),
-            nodes.join(" "),
-            self.leaderships
-        )?;
+        let Report { nodes, terms: (first, last), leaderships, .. } = self;
+        let (name, nodes) = (self.name(), nodes.join(" "));
+        writeln!(f, "{name}: {}, T{first} to T{last}, {leaderships} led", printable(&nodes))?;
         for judgement in &self.judgements {
             let Judgement { rule, says, verdict, proven, cases } = judgement;
             let verdict = match verdict {
@@ -336,7 +317,7 @@ impl fmt::Display for Outcome {
             writeln!(f, "no elections were found")?;
         }
         for flaw in &self.flaws {
-            writeln!(f, "unreadable  {flaw}")?;
+            writeln!(f, "unreadable  {}", printable(&flaw.to_string()))?;
         }
         if self.more_flaws > 0 {
             writeln!(f, "unreadable  and {} more", self.more_flaws)?;

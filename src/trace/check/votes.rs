@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::findings::Findings;
-use super::group::{Answer, Candidacy, Cast, Group, Term};
-use super::life::{Durable, When};
+use super::group::{Answer, Candidacy, Cast, Elected, Group, Term};
+use super::life::{Durable, Life, When};
 use crate::trace::{Name, Source};
 
 /// A vote that a node has given, by its own word: to another candidate, or to itself.
@@ -54,18 +54,12 @@ impl Group {
         for (number, term) in &self.terms {
             self.single_votes(*number, term, findings);
             for cast in term.casts.iter().filter(|cast| cast.granted) {
-                self.durable_vote(*number, cast.voter, cast.at, &cast.source, findings);
+                durable_vote(&self.lives[cast.voter], *number, cast.at, &cast.source, findings);
                 self.log_of_candidate(*number, term, cast, findings);
             }
-            for candidacy in &term.candidacies {
-                for elected in &candidacy.elected {
-                    self.durable_vote(
-                        *number,
-                        candidacy.life,
-                        elected.at,
-                        &elected.source,
-                        findings,
-                    );
+            for Candidacy { life, elected, .. } in &term.candidacies {
+                for Elected { at, source, .. } in elected {
+                    durable_vote(&self.lives[*life], *number, *at, source, findings);
                 }
             }
         }
@@ -83,7 +77,7 @@ impl Group {
             for Answer { voter, .. } in candidacy.grants() {
                 let votes = by_node.get(voter).into_iter().flatten();
                 if !votes.map(|vote| vote.candidate).any(|told| told == candidate) {
-                    findings.lack("S2", format!("events of {voter}"), number);
+                    findings.lack_events("S2", voter, number);
                 }
             }
         }
@@ -111,37 +105,13 @@ impl Group {
                 );
                 findings.violate("S2", says, one.source.into_iter().chain(other.source));
             } else if rivals().any(|(one, other)| on_one_disk(one, other).is_none()) {
-                let what = format!("the disks from which {node} voted, which only journals name");
+                let what =
+                    format!("the disks from which {node} voted, which these spans do not name");
                 findings.lack("S2", what, number);
             } else if self.has_all_of(node, number) {
                 findings.prove("S2");
             } else {
-                findings.lack("S2", format!("events of {node}"), number);
-            }
-        }
-    }
-
-    /// S3.
-    fn durable_vote(
-        &self,
-        term: u64,
-        voter: usize,
-        at: When,
-        source: &Source,
-        findings: &mut Findings,
-    ) {
-        let life = &self.lives[voter];
-        match life.has_durable_vote(term, at) {
-            Durable::Yes => findings.prove("S3"),
-            Durable::No => {
-                let says = format!(
-                    "the vote of {} in T{term} counted before it was on its disk",
-                    life.who
-                );
-                findings.violate("S3", says, [source]);
-            }
-            Durable::Unknown => {
-                findings.lack("S3", format!("the writes of {}", life.who.node), term);
+                findings.lack_events("S2", node, number);
             }
         }
     }
@@ -150,11 +120,7 @@ impl Group {
     /// what was learned.
     fn log_of_candidate(&self, number: u64, term: &Term, cast: &Cast, findings: &mut Findings) {
         let voter = &self.lives[cast.voter];
-        let of_candidate = || {
-            let own =
-                |candidacy: &&Candidacy| self.lives[candidacy.life].who.node == cast.candidate;
-            term.candidacies.iter().find(own).and_then(Candidacy::last)
-        };
+        let of_candidate = || term.candidacies_of(&cast.candidate, &self.lives).next()?.last();
         let (Some(candidate), Some(last)) = (cast.candidate_last.or_else(of_candidate), cast.last)
         else {
             let what = format!("what {} and {} had in their logs", cast.candidate, voter.who.node);
@@ -170,5 +136,18 @@ impl Group {
             );
             findings.violate("S6", says, [&cast.source]);
         }
+    }
+}
+
+/// S3.
+fn durable_vote(life: &Life, term: u64, at: When, source: &Source, findings: &mut Findings) {
+    let who = &life.who;
+    match life.has_durable_vote(term, at) {
+        Durable::Yes => findings.prove("S3"),
+        Durable::No => {
+            let says = format!("the vote of {who} in T{term} counted before it was on its disk");
+            findings.violate("S3", says, [source]);
+        }
+        Durable::Unknown => findings.lack("S3", format!("the writes of {}", who.node), term),
     }
 }
