@@ -4,7 +4,9 @@ mod support;
 
 mod cli {
     mod commands;
+    mod jaeger;
     mod members;
+    mod output;
     #[cfg(feature = "agent")]
     mod released;
     mod tempo;

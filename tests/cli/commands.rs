@@ -284,6 +284,11 @@ fn a_disk_is_shown_also_while_it_is_in_use() {
     ] {
         assert!(out.contains(words), "{words}: {out}");
     }
+    let json = hustings(&["disk", "show", "a", "--json"], directory.path()).stdout;
+    let json: serde_json::Value = serde_json::from_slice(&json).expect("JSON");
+    let group = &json["groups"][0];
+    assert!(json["in_use"] == true && group["term"] == 41 && group["voted_for"] == "b", "{json}");
+    assert_eq!(group["record"]["members"][2]["disk"], format!("{:032}", 9));
     drop(held);
     assert!(show().1.starts_with("a: not in use"));
     let (status, _, err) = told(&hustings(&["disk", "show", "."], directory.path()));
@@ -328,6 +333,25 @@ fn a_member_that_is_left_is_recovered_on_demand() {
         out.contains("term     348000000, no vote given") && out.matches("member ").count() == 1,
         "{out}"
     );
+}
+
+#[test]
+fn a_recovery_reports_as_json_whether_it_was_written() {
+    let directory = tempfile::tempdir().expect("a directory");
+    drop(disk(&directory.path().join("a")));
+    let json = |arguments: &[&str]| {
+        let (status, out, _) =
+            told(&hustings(&[&["disk"], arguments, &["a", "--json"]].concat(), directory.path()));
+        (status, serde_json::from_str::<serde_json::Value>(&out).expect("JSON"))
+    };
+    for (arguments, exit, term) in
+        [(&["recover"][..], 1, 41), (&["recover", "--yes"], 0, 97_000_000)]
+    {
+        let (status, report) = json(arguments);
+        assert!(status == exit && report["written"] == (exit == 0), "{report}");
+        assert_eq!(report["changes"][0]["removed"], serde_json::json!(["b", "c"]));
+        assert_eq!(json(&["show"]).1["groups"][0]["term"], term);
+    }
 }
 
 #[test]
@@ -449,10 +473,22 @@ fn an_address_that_is_none_is_explained() {
 /// Each change is a line, at once.
 #[tokio::test]
 async fn watch_tells_each_change() {
+    watch(&[], "planner/main: n", "planner/main n2: does not answer: connection refused").await;
+}
+
+#[tokio::test]
+async fn watch_prints_each_change_as_json() {
+    let down = r#""state":"does not answer: connection refused","subject":"planner/main n2"}"#;
+    watch(&["--json"], r#""subject":"planner/main"}"#, down).await;
+}
+
+/// Waits for a line with `first`, stops a member, and waits for one with `then`.
+async fn watch(flags: &[&str], first: &str, then: &str) {
     use tokio::io::{AsyncBufReadExt as _, BufReader};
     let (electors, addresses) = members().await;
     let mut watch = tokio::process::Command::new(env!("CARGO_BIN_EXE_hustings"))
         .args(["watch", &addresses[0]])
+        .args(flags)
         .stdout(Stdio::piped())
         .kill_on_drop(true)
         .spawn()
@@ -469,9 +505,9 @@ async fn watch_tells_each_change() {
         };
         tokio::time::timeout(Duration::from_secs(30), heard).await.expect(words);
     };
-    hear("planner/main: n").await;
+    hear(first).await;
     electors[2].shutdown().await;
-    hear("planner/main n2: does not answer: connection refused").await;
+    hear(then).await;
     for elector in &electors[..2] {
         elector.shutdown().await;
     }

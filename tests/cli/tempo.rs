@@ -13,7 +13,8 @@ use super::commands::ask;
 use crate::support::samples;
 
 /// The samples were recorded in this range.
-const RECORDED: [&str; 4] = ["--since", "2026-12-20T11:00:00Z", "--until", "2026-12-20T12:00:00Z"];
+pub(super) const RECORDED: [&str; 4] =
+    ["--since", "2026-12-20T11:00:00Z", "--until", "2026-12-20T12:00:00Z"];
 const TENANT: [&str; 2] = ["--header", "X-Scope-OrgID: agents"];
 /// The route for one trace, and the sample with its answers. An older Tempo has no v2.
 const V1: (&str, &str) = ("/api/traces/", "tempo-v1.jsonl.gz");

@@ -3,9 +3,11 @@
 use std::io::{self, Write};
 
 use clap::{Args, ValueEnum};
-use hustings::trace::{Ballots, Checker, Format, Outcome, Overall};
+use hustings::trace::{BallotCast, Ballots, Checker, Format, Name, Outcome, Overall};
+use serde_json::{Value, json};
 
 use super::input::Input;
+use super::output::stderr;
 use super::{Verdict, unusable};
 
 const EXAMPLES: &str = "\
@@ -35,6 +37,9 @@ pub(crate) struct Check {
     /// How the result is printed.
     #[arg(long, value_enum, default_value = "text")]
     format: Told,
+    /// Print one JSON object: the same as --format json.
+    #[arg(long, conflicts_with = "format")]
+    json: bool,
 }
 
 /// For whom the result is.
@@ -59,6 +64,9 @@ pub(crate) struct Who {
     /// The term.
     #[arg(long, value_name = "N")]
     term: u64,
+    /// Print JSON, one line for each group that has votes in the term.
+    #[arg(long)]
+    json: bool,
 }
 
 pub(crate) fn run(arguments: &Check, out: &mut dyn Write) -> io::Result<Verdict> {
@@ -69,6 +77,7 @@ pub(crate) fn run(arguments: &Check, out: &mut dyn Write) -> io::Result<Verdict>
         return unusable(out, &reason);
     }
     let format = match arguments.format {
+        Told::Text if arguments.json => Format::Json,
         Told::Text => Format::Text,
         Told::Json => Format::Json,
         Told::Junit => Format::Junit,
@@ -90,10 +99,14 @@ pub(crate) fn who(arguments: &Who, out: &mut dyn Write) -> io::Result<Verdict> {
     let term = arguments.term;
     let ballots = checker.ballots(term);
     if ballots.is_empty() {
-        writeln!(out, "T{term}: no votes are in these files")?;
+        let to: &mut dyn Write = if arguments.json { &mut stderr() } else { out };
+        writeln!(to, "T{term}: no votes are in these files")?;
     }
     for ballots in &ballots {
-        write!(out, "{ballots}")?;
+        match arguments.json {
+            true => writeln!(out, "{}", ballots_json(ballots))?,
+            false => write!(out, "{ballots}")?,
+        }
     }
     let leaders = |ballots: &Ballots| match ballots.elected.len() {
         0 => Verdict::Unproven,
@@ -106,5 +119,27 @@ pub(crate) fn who(arguments: &Who, out: &mut dyn Write) -> io::Result<Verdict> {
         () if is(Verdict::Failed) => Verdict::Failed,
         () if is(Verdict::Unproven) || verdicts.is_empty() => Verdict::Unproven,
         () => Verdict::Held,
+    })
+}
+
+fn ballots_json(ballots: &Ballots) -> Value {
+    let Ballots { cluster, group, term, votes, voters, elected, claimed } = ballots;
+    let names = |names: &[Name]| names.iter().map(|name| &**name).collect::<Value>();
+    let vote = |vote: &BallotCast| {
+        json!({
+            "voter": &*vote.voter,
+            "candidate": &*vote.candidate,
+            "confirmed": vote.confirmed,
+            "source": vote.source.as_ref().map(ToString::to_string),
+        })
+    };
+    json!({
+        "cluster": &**cluster,
+        "group": &**group,
+        "term": term,
+        "voters": voters,
+        "elected": names(elected),
+        "claimed": names(claimed),
+        "votes": votes.iter().map(vote).collect::<Value>(),
     })
 }

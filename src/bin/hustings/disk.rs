@@ -4,13 +4,16 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use hustings::record::{Member, Record};
+use hustings::record::{HardState, Member, Record};
 use hustings::storage::StorageError;
 use hustings::storage::file::recovery::{Contents, Plan, read};
 use hustings::storage::file::slot::Slot;
+use hustings::trace::printable;
 use hustings::types::GroupId;
+use serde_json::{Value, json};
 
 use super::Verdict;
+use super::output::stderr;
 
 const SHOW_EXAMPLES: &str = "\
 This only reads, and is safe while the member runs.
@@ -72,6 +75,9 @@ pub(crate) struct Show {
     /// The member's data directory.
     #[arg(value_name = "DIR")]
     directory: PathBuf,
+    /// Print one JSON object.
+    #[arg(long)]
+    json: bool,
 }
 
 /// Which directory to recover, and how.
@@ -90,11 +96,15 @@ pub(crate) struct Recover {
     /// Write the change. Without this, only say what it would be.
     #[arg(long)]
     yes: bool,
+    /// Print one JSON object: the changes, and whether they were written.
+    #[arg(long)]
+    json: bool,
 }
 
 pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> {
     let done = match command {
-        Command::Show(Show { directory }) => show(&directory, out),
+        Command::Show(Show { directory, json: false }) => show(&directory, out),
+        Command::Show(Show { directory, json: true }) => show_json(&directory, out),
         Command::Recover(arguments) => go_on_alone(&arguments, out),
     };
     match done {
@@ -102,7 +112,7 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
         Err(Failure::Out(error)) => Err(error),
         Err(Failure::Disk(error)) => {
             out.flush()?;
-            let _ = writeln!(io::stderr(), "error: {error}");
+            let _ = writeln!(stderr(), "error: {}", printable(&error.to_string()));
             Ok(Verdict::Failed)
         }
     }
@@ -140,7 +150,7 @@ fn states(directory: &Path) -> Result<Contents, StorageError> {
 fn show(directory: &Path, out: &mut dyn Write) -> Result<Verdict, Failure> {
     let contents = states(directory)?;
     let held = if contents.held { "in use by a process" } else { "not in use" };
-    writeln!(out, "{}: {held}", directory.display())?;
+    writeln!(out, "{}: {held}", printable(&directory.to_string_lossy()))?;
     for Slot { owner, state, .. } in &contents.states {
         writeln!(out, "\nnode {}, group {} of cluster {}", owner.node, owner.group, owner.cluster)?;
         let vote = state
@@ -172,17 +182,57 @@ fn show(directory: &Path, out: &mut dyn Write) -> Result<Verdict, Failure> {
     Ok(Verdict::Held)
 }
 
+fn show_json(directory: &Path, out: &mut dyn Write) -> Result<Verdict, Failure> {
+    let contents = states(directory)?;
+    let member = |member: &Member| {
+        let disk = format!("{:032x}", member.disk.0);
+        json!({ "node": member.node, "disk": disk, "voter": member.voter })
+    };
+    let record = |record: &Record| {
+        json!({
+            "term": record.id.term.0,
+            "index": record.id.index,
+            "proclaimed_bytes": record.proclaimed.len(),
+            "members": record.members.iter().map(member).collect::<Value>(),
+        })
+    };
+    let group = |Slot { owner, state, .. }: &Slot| {
+        json!({
+            "cluster": owner.cluster,
+            "group": owner.group,
+            "node": owner.node,
+            "term": state.term.0,
+            "voted_for": state.voted_for,
+            "disk": format!("{:032x}", state.disk.0),
+            "incarnation": state.incarnation.0,
+            "may_vote": state.votes_above.is_some(),
+            "record": state.record.as_deref().map(record),
+        })
+    };
+    let shown = json!({
+        "directory": directory.to_string_lossy(),
+        "in_use": contents.held,
+        "groups": contents.states.iter().map(group).collect::<Value>(),
+    });
+    writeln!(out, "{shown}")?;
+    Ok(Verdict::Held)
+}
+
 fn go_on_alone(arguments: &Recover, out: &mut dyn Write) -> Result<Verdict, Failure> {
-    let Recover { directory, fence_floor, groups, yes } = arguments;
+    let Recover { directory, fence_floor, groups, yes, json } = arguments;
     if states(directory)?.held {
         return Err(StorageError::Locked { path: directory.clone(), by_this_process: false }.into());
     }
     let plan = Plan::new(directory, groups, *fence_floor)?;
-    let shown = directory.display();
+    if *json {
+        return recover_json(arguments, plan, out);
+    }
+    let shown = directory.to_string_lossy();
+    let shown = printable(&shown);
     for (slot, after) in plan.changes() {
         let (node, group) = (&slot.owner.node, &slot.owner.group);
-        let others =
-            slot.state.record.as_deref().map(|record| others(record, slot)).unwrap_or_default();
+        let others = others(slot).join(", ");
+        let others = if others.is_empty() { "(there were no others)" } else { &others };
         writeln!(out, "{shown}: {node} becomes the only member of group {group}")?;
         writeln!(
             out,
@@ -208,9 +258,33 @@ fn go_on_alone(arguments: &Recover, out: &mut dyn Write) -> Result<Verdict, Fail
     Ok(Verdict::Held)
 }
 
-fn others(record: &Record, slot: &Slot) -> String {
-    let other = |member: &&Member| member.node != slot.owner.node;
-    let names: Vec<&str> =
-        record.members.iter().filter(other).map(|member| member.node.as_str()).collect();
-    if names.is_empty() { "(there were no others)".to_owned() } else { names.join(", ") }
+fn recover_json(arguments: &Recover, plan: Plan, out: &mut dyn Write) -> Result<Verdict, Failure> {
+    let change = |(slot, after): &(Slot, HardState)| {
+        json!({
+            "group": slot.owner.group,
+            "node": slot.owner.node,
+            "term_before": slot.state.term.0,
+            "term_after": after.term.0,
+            "removed": others(slot),
+        })
+    };
+    let skipped = |(group, why): &(GroupId, &str)| json!({ "group": group, "reason": format!("this member {why}") });
+    let report = json!({
+        "directory": arguments.directory.to_string_lossy(),
+        "changes": plan.changes().iter().map(change).collect::<Value>(),
+        "skipped": plan.skipped().iter().map(skipped).collect::<Value>(),
+        "written": arguments.yes,
+    });
+    writeln!(stderr(), "{ONE_MEMBER_ONLY}")?;
+    if arguments.yes {
+        plan.apply()?;
+    }
+    writeln!(out, "{report}")?;
+    Ok(if arguments.yes { Verdict::Held } else { Verdict::Failed })
+}
+
+/// The members that a recovery removes.
+fn others(slot: &Slot) -> Vec<&str> {
+    let members = slot.state.record.iter().flat_map(|record| &record.members);
+    members.filter(|it| it.node != slot.owner.node).map(|it| it.node.as_str()).collect()
 }

@@ -16,6 +16,7 @@ mod disk;
 mod forensics;
 mod input;
 mod order;
+mod output;
 mod render;
 mod screen;
 mod sim;
@@ -28,7 +29,9 @@ mod table;
 /// simulates clusters, and inspects disks.
 #[derive(Debug, Parser)]
 #[command(name = "hustings", version, propagate_version = true, arg_required_else_help = true)]
-#[command(after_help = "Exit status: 0 for success, 1 if a check failed, 2 for wrong arguments.")]
+#[command(
+    after_help = "Exit status: 0 for success, 1 if a check failed, 2 for wrong arguments or missing evidence."
+)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -75,9 +78,16 @@ enum Verdict {
 }
 
 fn main() -> ExitCode {
-    // Bad flags: clap says which, and exits with 2.
-    let arguments = Arguments::parse();
-    let mut out = io::BufWriter::new(io::stdout());
+    let arguments = match Arguments::try_parse() {
+        Ok(arguments) => arguments,
+        // It repeats an argument, which may be a name from a directory listing.
+        Err(error) if error.use_stderr() => {
+            let _ = write!(output::stderr(), "{}", error.render());
+            return ExitCode::from(2);
+        }
+        Err(help) => help.exit(),
+    };
+    let mut out = io::BufWriter::new(output::Escaped::new(io::stdout()));
     let done = match arguments.command {
         Command::Status(arguments) => wait(status::run(arguments, &mut out)),
         Command::Watch(arguments) if arguments.tui => screen::watch(&arguments, &mut out),
@@ -99,7 +109,7 @@ fn main() -> ExitCode {
         // Whoever reads has seen enough: `hustings ... | head`.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(error) => {
-            let _ = writeln!(io::stderr(), "error: {error}");
+            let _ = writeln!(output::stderr(), "error: {error}");
             ExitCode::from(2)
         }
     }
@@ -112,6 +122,6 @@ fn wait(done: impl Future<Output = io::Result<Verdict>>) -> io::Result<Verdict> 
 /// A file that was named cannot be used.
 fn unusable(out: &mut dyn Write, reason: &str) -> io::Result<Verdict> {
     out.flush()?;
-    let _ = writeln!(io::stderr(), "error: {reason}");
+    let _ = writeln!(output::stderr(), "error: {reason}");
     Ok(Verdict::Unreadable)
 }

@@ -9,11 +9,13 @@ use clap::{Args, Subcommand};
 use hustings::NodeId;
 use hustings::message::CallError;
 use hustings::status::{Order, Status};
+use hustings::trace::printable;
 use hustings::transport::grpc::Security;
 use hustings::transport::grpc::status::{self, OrderError};
 use hustings::types::GroupId;
 
 use super::Verdict;
+use super::output::stderr;
 use super::survey::Reach;
 
 /// For how long an order may take beyond the timeout of a call: work must end first.
@@ -100,12 +102,12 @@ pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Ver
     };
     match done {
         Ok(done) => {
-            writeln!(out, "{done}")?;
+            writeln!(out, "{}", printable(&done))?;
             Ok(Verdict::Held)
         }
         Err(reason) => {
             out.flush()?;
-            let _ = writeln!(io::stderr(), "error: {reason}");
+            let _ = writeln!(stderr(), "error: {}", printable(&reason));
             Ok(Verdict::Failed)
         }
     }

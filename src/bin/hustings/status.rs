@@ -7,6 +7,8 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use hustings::NodeId;
 use hustings::status::Status;
+use hustings::trace::printable;
+use serde_json::json;
 
 use super::Verdict;
 use super::survey::{Group, Reach, Survey, age, survey};
@@ -51,6 +53,10 @@ pub(crate) struct Watch {
     /// Show it all on a screen that stays, with keys to hand leadership over.
     #[arg(long)]
     pub(crate) tui: bool,
+    /// Print each change as a line of JSON: `at_unix_ms`, `subject`, and `state`, which is null when
+    /// the subject is over.
+    #[arg(long, conflicts_with = "tui")]
+    json: bool,
     #[command(flatten)]
     pub(crate) reach: Reach,
 }
@@ -83,9 +89,9 @@ fn print_json(survey: &Survey, out: &mut dyn Write) -> io::Result<()> {
     Ok(())
 }
 
-fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io::Result<()> {
+pub(crate) fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io::Result<()> {
     for (name, group) in &survey.groups {
-        writeln!(out, "{name}: {}", headline(group))?;
+        writeln!(out, "{}: {}", printable(name), headline(group))?;
         if let Some(sentence) = last_change(group) {
             writeln!(out, "  {sentence}")?;
         }
@@ -105,19 +111,16 @@ fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io::Result<()
         }
         if elections && let Some(status) = group.witness() {
             for election in &status.elections {
-                writeln!(
-                    out,
-                    "\n{} ago, seen by {}: {}",
-                    age(election.ago_ms),
-                    status.node,
-                    election.told.trim_end()
-                )?;
+                write!(out, "\n{} ago, seen by {}: ", age(election.ago_ms), status.node)?;
+                for line in election.told.trim_end().lines() {
+                    writeln!(out, "{}", printable(line))?;
+                }
             }
         }
         writeln!(out)?;
     }
     for (address, error) in &survey.nowhere {
-        writeln!(out, "{address}: {error}")?;
+        writeln!(out, "{}", printable(&format!("{address}: {error}")))?;
     }
     Ok(())
 }
@@ -127,7 +130,7 @@ pub(crate) fn last_change(group: &Group) -> Option<String> {
     let status = group.witness()?;
     let own = status.elections.iter().rev().find(|election| election.candidate == status.node);
     let election = own.or(status.elections.last())?;
-    let sentence = election.told.lines().next()?;
+    let sentence = printable(election.told.lines().next()?);
     Some(format!("{sentence}, {} ago", age(election.ago_ms)))
 }
 
@@ -151,7 +154,7 @@ pub(crate) fn headline(group: &Group) -> String {
         None => line += ", as others say: it does not answer",
     }
     let advertised = group.witness().and_then(|status| status.advertised.as_deref());
-    line + &advertised.map(|text| format!(", at {text}")).unwrap_or_default()
+    line + &advertised.map(|text| format!(", at {}", printable(text))).unwrap_or_default()
 }
 
 /// `3 leaders: a (term 7), b (term 9), c (term 12)`, if more than one member says that it leads.
@@ -211,14 +214,14 @@ pub(crate) fn troubles(group: &Group) -> Vec<String> {
             troubles.push(format!("{node} {}", follows(status)));
         }
         if let Some(reason) = &status.unready {
-            troubles.push(format!("{node} is not ready: {reason}"));
+            troubles.push(format!("{node} is not ready: {}", printable(reason)));
         }
         for condition in &status.conditions {
             troubles.push(format!(
                 "{node}, for {}: {}\n  {}",
                 age(condition.for_ms),
-                condition.message,
-                condition.advice
+                printable(&condition.message),
+                printable(&condition.advice)
             ));
         }
     }
@@ -227,7 +230,7 @@ pub(crate) fn troubles(group: &Group) -> Vec<String> {
     if versions.len() > 1 {
         let each: Vec<_> =
             versions.iter().map(|(version, node)| format!("{node} {version}")).collect();
-        troubles.push(format!("releases differ: {}", each.join(", ")));
+        troubles.push(format!("releases differ: {}", printable(&each.join(", "))));
     }
     troubles
 }
@@ -249,7 +252,7 @@ pub(crate) const PAUSE: Duration = Duration::from_millis(250);
 
 /// Prints each change, until it is interrupted.
 pub(crate) async fn watch(arguments: Watch, out: &mut dyn Write) -> io::Result<Verdict> {
-    let Watch { addresses, reach, .. } = arguments;
+    let Watch { addresses, reach, json, .. } = arguments;
     let security = match reach.security() {
         Ok(security) => security,
         Err(reason) => return super::unusable(out, &reason),
@@ -257,7 +260,8 @@ pub(crate) async fn watch(arguments: Watch, out: &mut dyn Write) -> io::Result<V
     let mut known = Facts::new();
     loop {
         let facts = facts(&survey(&addresses, &security, reach.limit()).await);
-        for change in changes(&known, &facts) {
+        let lines = if json { changes_json(&known, &facts) } else { changes(&known, &facts) };
+        for change in lines {
             writeln!(out, "{change}")?;
         }
         out.flush()?;
@@ -272,10 +276,27 @@ pub(crate) type Facts = BTreeMap<String, String>;
 /// What is new and what is over, each as a line with the time of day.
 pub(crate) fn changes(known: &Facts, facts: &Facts) -> Vec<String> {
     let time = time_of_day(SystemTime::now());
+    let line = |(subject, fact): (&str, Option<&str>)| {
+        format!("{time}  {}: {}", printable(subject), printable(fact.unwrap_or("over")))
+    };
+    differences(known, facts).map(line).collect()
+}
+
+fn changes_json(known: &Facts, facts: &Facts) -> Vec<String> {
+    let at = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
+    let line = |(subject, fact)| json!({ "at_unix_ms": at, "subject": subject, "state": fact });
+    differences(known, facts).map(|change| line(change).to_string()).collect()
+}
+
+/// Each subject that has changed, with `None` if it is over.
+fn differences<'f>(
+    known: &'f Facts,
+    facts: &'f Facts,
+) -> impl Iterator<Item = (&'f str, Option<&'f str>)> {
     let news = facts.iter().filter(|(subject, fact)| known.get(*subject) != Some(fact));
-    let news = news.map(|(subject, fact)| format!("{time}  {subject}: {fact}"));
     let over = known.keys().filter(|subject| !facts.contains_key(*subject));
-    news.chain(over.map(|subject| format!("{time}  {subject}: over"))).collect()
+    let news = news.map(|(subject, fact)| (subject.as_str(), Some(fact.as_str())));
+    news.chain(over.map(|subject| (subject.as_str(), None)))
 }
 
 /// What is worth a line when it changes.

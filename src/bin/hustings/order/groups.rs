@@ -4,6 +4,7 @@ use std::io::{self, Write};
 
 use hustings::node::MembershipRefused;
 use hustings::status::Order;
+use hustings::trace::printable;
 use hustings::types::GroupId;
 
 use super::{Failure, Via};
@@ -29,7 +30,7 @@ pub(super) async fn change_all(
             Err(failure) => (&mut failed, format!("failed: {failure}")),
         };
         list.push(group.as_str());
-        writeln!(out, "{group}: {said}")?;
+        writeln!(out, "{group}: {}", printable(&said))?;
     }
     let lists = [("changed", &changed), ("not changed", &unchanged), ("failed", &failed)];
     let lists = lists.iter().filter(|(_, groups)| !groups.is_empty());
@@ -64,7 +65,7 @@ async fn change(
         return Ok(via.send(&leader, order, Some(group)).await);
     }
     match via.send(&leader, &Order::Transfer { to: None }, Some(group)).await {
-        Ok(done) => writeln!(out, "{group}: handed over, {done}")?,
+        Ok(done) => writeln!(out, "{group}: handed over, {}", printable(&done))?,
         Err(failure) => return Ok(Err(failure)),
     }
     // The former leader has heard its successor; the member that was asked first may not have yet.

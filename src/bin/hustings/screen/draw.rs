@@ -1,5 +1,8 @@
 //! Puts a scene on the screen: everything is a line, and what is least needed yields first.
 
+use std::borrow::Cow;
+
+use hustings::trace::printable;
 use ratatui::Frame;
 use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::{Line, Span};
@@ -27,7 +30,12 @@ pub(super) fn panel_width(width: usize) -> usize {
 
 pub(super) fn draw(frame: &mut Frame<'_>, scene: &Scene) {
     let area = frame.area();
-    let lines = lines(scene, usize::from(area.width), usize::from(area.height));
+    let mut lines = lines(scene, usize::from(area.width), usize::from(area.height));
+    for span in lines.iter_mut().flat_map(|line| &mut line.spans) {
+        if let Cow::Owned(escaped) = printable(&span.content) {
+            span.content = escaped.into();
+        }
+    }
     frame.render_widget(Paragraph::new(lines), area);
 }
 
@@ -88,7 +96,7 @@ fn title(scene: &Scene, width: usize) -> Line<'static> {
 fn table(scene: &Scene, width: usize, lines: &mut Vec<Line<'static>>) {
     let cells = |at: usize, cells: &[String]| {
         let sign = if at == scene.chosen { "›" } else { " " };
-        let mut cells = cells.to_vec();
+        let mut cells: Vec<String> = cells.iter().map(|cell| printable(cell).into()).collect();
         if let Some(first) = cells.first_mut() {
             *first = format!("{sign} {first}");
         }

@@ -1,132 +1,348 @@
 //! Backends that answer as they please.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use percent_encoding::percent_decode_str;
+use serde_json::{Value, json};
 
 use super::*;
 
-/// Answers each path by `answer`, with a status and a body, until the test ends.
-fn serve(answer: impl Fn(&str) -> (u16, String) + Send + 'static) -> String {
+const SECOND: u64 = 1_000_000_000;
+const DAY: u64 = 86_400;
+const ELECTIONS: Subject<'static> = Subject::Elections(None);
+
+/// A server on loopback, until the test ends.
+struct Server {
+    url: String,
+    /// The head of each request.
+    requests: Arc<Mutex<Vec<String>>>,
+}
+
+/// `answer` gets the decoded path and query. It returns a status, perhaps followed by headers, and a
+/// body.
+fn serve(mut answer: impl FnMut(&str) -> (&'static str, String) + Send + 'static) -> Server {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let url = format!("http://{}", listener.local_addr().expect("bound"));
+    let requests = Arc::new(Mutex::new(Vec::new()));
+    let heard = Arc::clone(&requests);
     std::thread::spawn(move || {
         for stream in listener.incoming() {
             let mut stream = stream.expect("a connection");
-            let mut lines = BufReader::new(stream.try_clone().expect("a socket")).lines();
-            let first = lines.next().expect("a request").expect("text");
-            // Up to the empty line.
-            lines.by_ref().map_while(Result::ok).find(String::is_empty);
-            let (status, body) = answer(first.split(' ').nth(1).expect("a path"));
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head = lines.take_while(|line| !line.is_empty()).collect::<Vec<_>>().join("\n");
+            let path = percent_decode_str(head.split(' ').nth(1).expect("a path"));
+            let (status, body) = answer(&path.decode_utf8_lossy());
+            heard.lock().expect("no panic").push(head);
             let len = body.len();
-            let head = format!(
-                "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {len}\r\n\r\n"
-            );
+            let head = format!("HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: {len}");
             // Whoever asks may have gone.
-            let _ = stream.write_all((head + &body).as_bytes());
+            let _ = stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes());
         }
     });
-    url
+    Server { url, requests }
 }
 
-fn search(store: &Store, cluster: Option<&str>) -> Result<Vec<String>, String> {
-    let client = Client::new(&[]).expect("no headers");
-    let range = Range { from: Moment(1_000_000_000_000), until: Moment(1_100_000_000_000) };
+impl Server {
+    fn requests(&self) -> Vec<String> {
+        self.requests.lock().expect("no panic").clone()
+    }
+}
+
+fn ok(body: &Value) -> (&'static str, String) {
+    ("200 OK", body.to_string())
+}
+
+/// The answers for so many seconds after the 1000th, and the waits between attempts.
+fn search(
+    store: &Store,
+    subject: Subject<'_>,
+    seconds: u64,
+) -> (Result<Vec<Value>, String>, Vec<Duration>) {
+    let (mut client, waits) = (Client::new(&[]).expect("no headers"), Rc::new(RefCell::default()));
+    let noted: Rc<RefCell<Vec<Duration>>> = Rc::clone(&waits);
+    client.sleep = Box::new(move |wait| noted.borrow_mut().push(wait));
+    let range = Range { from: Moment(1000 * SECOND), until: Moment((1000 + seconds) * SECOND) };
     let mut found = Vec::new();
-    store.search(&client, Subject::Elections(cluster), range, &mut |answer| {
-        found.push(String::from_utf8_lossy(answer).into_owned());
-    })?;
-    Ok(found)
+    let done = store.search(&client, subject, range, &mut |answer| {
+        found.push(serde_json::from_slice(answer).expect("JSON"));
+    });
+    (done.map(|()| found), waits.take())
 }
 
-/// The number that a query has under that name.
+fn parameter<'p>(path: &'p str, name: &str) -> &'p str {
+    let mut pairs = path.split(['?', '&']).filter_map(|pair| pair.split_once('='));
+    pairs.find(|(known, _)| *known == name).unwrap_or_else(|| panic!("no {name} in {path}")).1
+}
+
 fn number(path: &str, name: &str) -> u64 {
-    let (_, rest) = path.split_once(&format!("{name}=")).expect("it is asked for");
-    rest.split('&').next().and_then(|text| text.parse().ok()).expect("a number")
+    parameter(path, name).parse().expect("a number")
 }
 
-#[test]
-fn of_jaeger_all_pages_are_read() {
-    let url = serve(|path| {
-        let answer = match path {
-            "/api/services" => r#"{"data":["shop","demo/a"]}"#.to_owned(),
-            "/api/services/shop/operations" => r#"{"data":["GET /"]}"#.to_owned(),
-            "/api/services/demo%2Fa/operations" => r#"{"data":["raft.election.won"]}"#.to_owned(),
-            path => {
-                assert!(path.contains("service=demo%2Fa&"), "{path}");
-                let micros = number(path, "start")..number(path, "end");
-                // One trace each 100 ms.
-                let all = (10_000..11_000).map(|at| at * 100_000);
-                let found: Vec<u64> = all.filter(|at| micros.contains(at)).take(200).collect();
-                serde_json::json!({ "data": found }).to_string()
-            }
-        };
-        (200, answer)
-    });
-    let found = search(&Store::jaeger(&url), None).expect("answers");
-    let traces: usize = found
-        .iter()
-        .map(|answer| serde_json::from_str::<serde_json::Value>(answer).expect("JSON"))
-        .map(|answer| answer["data"].as_array().expect("a list").len())
-        .sum();
-    assert_eq!(traces, 1000, "in {} pages", found.len());
-}
-
-#[test]
-fn of_tempo_each_trace_is_read_once() {
-    let url = serve(|path| match path.strip_prefix("/api/v2/traces/") {
-        Some(id) => (200, format!(r#"{{"trace":"{id}"}}"#)),
-        None => {
-            assert!(path.contains("raft%2Ecluster%2Eid"), "{path}");
-            // Ten in each second, and those of a boundary on both sides of it.
-            let wanted = number(path, "start") * 10..=number(path, "end") * 10;
-            let found = (10_000..11_000_u64).filter(|id| wanted.contains(id)).take(500);
-            let traces: Vec<_> =
-                found.map(|id| serde_json::json!({ "traceID": id.to_string() })).collect();
-            (200, serde_json::json!({ "traces": traces }).to_string())
+/// Each value of that field, at any depth.
+fn all<'v>(value: &'v Value, field: &str) -> Vec<&'v Value> {
+    match value {
+        Value::Array(items) => items.iter().flat_map(|item| all(item, field)).collect(),
+        Value::Object(fields) => {
+            let below = fields.values().flat_map(|value| all(value, field));
+            fields.get(field).into_iter().chain(below).collect()
         }
+        _ => Vec::new(),
+    }
+}
+
+/// How many values the field has, and how many different ones.
+fn count(answers: Vec<Value>, field: &str) -> (usize, usize) {
+    let answers = Value::from(answers);
+    let values = all(&answers, field);
+    (values.len(), values.iter().map(ToString::to_string).collect::<BTreeSet<_>>().len())
+}
+
+/// Jaeger 2.21 with a sign of life every 5 s for a day, the newest first, and an operation without
+/// traces.
+fn jaeger_with_a_day(depth_max: u64) -> Server {
+    serve(move |path| {
+        let nothing = json!({ "error": { "httpCode": 404, "message": "No traces found" } });
+        match path.split('?').next() {
+            Some("/api/v3/services") => return ok(&json!({ "services": ["demo/a"] })),
+            Some("/api/v3/operations") => {
+                let names = [SIGN_OF_LIFE, "raft.transition", HEARTBEAT, "GET /"];
+                return ok(&json!({ "operations": names.map(|name| json!({ "name": name })) }));
+            }
+            Some("/api/v3/traces") => {}
+            _ => return ("404 Not Found", "404 page not found".to_owned()),
+        }
+        let depth = number(path, "query.search_depth");
+        if depth > depth_max {
+            let error = "search depth must be greater than 0 and less than max traces";
+            return ("500 Internal Server Error", error.to_owned());
+        }
+        let second = |name| {
+            let time: jiff::Timestamp = parameter(path, name).parse().expect("RFC 3339");
+            time.as_second().unsigned_abs()
+        };
+        let range = second("query.start_time_min")..=second("query.start_time_max");
+        let is_asked = parameter(path, "query.operation_name") == SIGN_OF_LIFE;
+        let seconds =
+            (1000..1000 + DAY).rev().step_by(5).filter(|at| is_asked && range.contains(at));
+        let batch = |at: u64| {
+            let start = (at * SECOND).to_string();
+            let span =
+                json!({ "traceId": format!("{at:x}"), "spanId": "1", "startTimeUnixNano": start });
+            json!({ "scopeSpans": [{ "spans": [span] }] })
+        };
+        match seconds.take(depth as usize).map(batch).collect::<Vec<_>>() {
+            batches if batches.is_empty() => ("404 Not Found", nothing.to_string()),
+            batches => ok(&json!({ "result": { "resourceSpans": batches } })),
+        }
+    })
+}
+
+#[test]
+fn jaeger_gives_a_day_of_signs_of_life_once_and_in_few_requests() {
+    let server = jaeger_with_a_day(u64::MAX);
+    let found = search(&Store::jaeger(&server.url), ELECTIONS, DAY).0.expect("answers");
+    assert_eq!(count(found, "traceId"), (17_280, 17_280));
+    let requests = server.requests();
+    assert!(requests.len() <= 30, "{}", requests.len());
+    assert!(!requests.concat().contains("heartbeat"));
+
+    search(&Store::jaeger(&server.url), Subject::HeartbeatGaps(None), 60).0.expect("answers");
+    assert!(server.requests().concat().contains("operation_name=raft%2Eheartbeat&"));
+}
+
+#[test]
+fn a_jaeger_that_limits_the_search_depth_gets_smaller_pages() {
+    let server = jaeger_with_a_day(100);
+    let (found, waits) = search(&Store::jaeger(&server.url), ELECTIONS, 3600);
+    assert_eq!((count(found.expect("answers"), "traceId"), waits), ((720, 720), vec![]));
+}
+
+#[test]
+fn without_v3_all_pages_of_v1_are_read() {
+    for absent in [("404 Not Found", "404 page not found"), ("200 OK", "<!doctype html>")] {
+        let server = serve(move |path| match path {
+            "/api/v3/services" => (absent.0, absent.1.to_owned()),
+            "/api/services" => ok(&json!({ "data": ["shop", "demo"] })),
+            "/api/services/shop/operations" => ok(&json!({ "data": ["GET /"] })),
+            "/api/services/demo/operations" => ok(&json!({ "data": ["raft.election.won"] })),
+            path => {
+                assert_eq!(parameter(path, "service"), "demo");
+                assert_eq!(parameter(path, "tags"), r#"{"raft.cluster.id":"x"}"#);
+                let micros = number(path, "start")..=number(path, "end");
+                let found =
+                    (10_000..13_000).map(|at| at * 100_000).filter(|at| micros.contains(at));
+                let trace =
+                    |at: u64| json!({ "spans": [{ "traceID": at.to_string(), "spanID": "1" }] });
+                let found = found.take(number(path, "limit") as usize).map(trace);
+                ok(&json!({ "data": found.collect::<Value>() }))
+            }
+        });
+        let found = search(&Store::jaeger(&server.url), Subject::Elections(Some("x")), 300).0;
+        assert_eq!(count(found.expect("answers"), "traceID"), (3000, 3000));
+    }
+}
+
+#[test]
+fn a_v3_that_fails_is_not_taken_for_absent_or_empty() {
+    let server = serve(|_| ("403 Forbidden", "no\x1b[2J\n entry".to_owned()));
+    let error = search(&Store::jaeger(&server.url), ELECTIONS, 60).0.expect_err("refused");
+    assert!(error.ends_with(r"/api/v3/services: 403 Forbidden: no\u{1b}[2J entry"), "{error}");
+    assert_eq!(server.requests().len(), 1);
+
+    let server = serve(|_| ("404 Not Found", String::new()));
+    let error = search(&Store::jaeger(&server.url), ELECTIONS, 60).0.expect_err("no Jaeger");
+    assert!(error.contains("neither /api/v3/services nor /api/services"), "{error}");
+
+    for (status, body, expected) in [
+        ("404 Not Found", "no route", "404 Not Found: no route"),
+        ("200 OK", r#"{"result":{}} {"error":{"message":"shard 3"}}"#, "answers a part only"),
+        ("200 OK", r#"{"result":{"resourceSpans":["#, "no answer that is known"),
+    ] {
+        let server = serve(move |path| match path.starts_with("/api/v3/traces") {
+            true => (status, body.to_owned()),
+            false if path.contains("operations") => ok(&json!({ "operations": ["raft.vote"] })),
+            false => ok(&json!({ "services": ["demo"] })),
+        });
+        let error = search(&Store::jaeger(&server.url), ELECTIONS, 60).0.expect_err(body);
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn an_answer_that_is_not_whole_is_named() {
+    let server = serve(|path| match path {
+        "/api/services" => ok(&json!({ "data": null, "errors": [{ "msg": "shard 3" }] })),
+        _ => ("404 Not Found", String::new()),
     });
-    let found = search(&Store::tempo(&url), Some("demo")).expect("answers");
-    let different: std::collections::BTreeSet<&String> = found.iter().collect();
-    assert_eq!((found.len(), different.len()), (1000, 1000));
+    let partly = search(&Store::jaeger(&server.url), ELECTIONS, 60).0.expect_err("a part only");
+    assert!(partly.contains("answers a part only") && partly.contains("shard 3"), "{partly}");
+
+    let server = serve(|path| match path.starts_with("/api/search") {
+        true => ok(&json!({ "traces": [{ "traceID": "1" }] })),
+        false => ok(&json!({ "status": "PARTIAL", "message": "max size" })),
+    });
+    let partly = search(&Store::tempo(&server.url), ELECTIONS, 60).0.expect_err("a part only");
+    let expected = format!("/api/v2/traces/{:032}: answers a part only: max size", 1);
+    assert!(partly.ends_with(&expected), "{partly}");
+}
+
+/// Tempo with a trace in each `every` seconds, and its limits on a search.
+fn tempo(every: u64, seconds_max: u64, limit_max: u64) -> Server {
+    serve(move |path| {
+        if let Some(id) = path.strip_prefix("/api/v2/traces/") {
+            assert_eq!(id.len(), 32);
+            return ok(&json!({ "trace": id }));
+        }
+        let [start, end, limit] = ["start", "end", "limit"].map(|name| number(path, name));
+        if end - start > seconds_max {
+            return ("400 Bad Request", "range specified by start and end exceeds it".to_owned());
+        }
+        if limit > limit_max {
+            return ("400 Bad Request", format!("limit {limit} exceeds max limit {limit_max}"));
+        }
+        let found = (start..=end).filter(|at| at % every == 0 && !path.contains("select("));
+        let found = found.take(limit as usize).map(|at| json!({ "traceID": format!("{at:x}") }));
+        ok(&json!({ "traces": found.collect::<Value>() }))
+    })
+}
+
+#[test]
+fn tempo_is_asked_within_its_limits_and_for_each_trace_once() {
+    let server = tempo(DAY, 7 * DAY, u64::MAX);
+    let found = search(&Store::tempo(&server.url), ELECTIONS, 8 * DAY).0.expect("answers");
+    assert_eq!(count(found, "trace"), (8, 8));
+    assert_eq!(server.requests().len(), 8 + 2 * 2, "no search was refused");
+
+    let server = tempo(1, 100, 20);
+    let found = search(&Store::tempo(&server.url), ELECTIONS, 300).0.expect("answers");
+    assert_eq!(count(found, "trace"), (301, 301));
 }
 
 /// What does not fit a page, however little time is asked for, is not left out in silence.
 #[test]
 fn more_than_a_backend_can_tell_is_an_error() {
-    let url = serve(|_| {
-        let traces: Vec<_> =
-            (0..500).map(|id| serde_json::json!({ "traceID": id.to_string() })).collect();
-        (200, serde_json::json!({ "traces": traces }).to_string())
-    });
-    let error = search(&Store::tempo(&url), None).expect_err("there is always more");
-    assert!(error.ends_with("more than 500 traces at once"), "{error}");
+    let traces: Value = (0..1000).map(|id| json!({ "traceID": id.to_string() })).collect();
+    let server = serve(move |_| ok(&json!({ "traces": traces })));
+    let error = search(&Store::tempo(&server.url), ELECTIONS, 4).0.expect_err("always more");
+    assert!(error.ends_with("more than 1000 traces at once"), "{error}");
 }
 
 #[test]
-fn an_answer_that_is_not_whole_is_named() {
-    let told = |answer: (u16, &'static str)| {
-        let url = serve(move |_| (answer.0, answer.1.to_owned()));
-        search(&Store::jaeger(&url), None).expect_err("it is no answer")
-    };
-    assert!(told((503, "try\n later")).ends_with("503 Service Unavailable: try later"));
-    assert!(told((200, "<html>")).contains("no answer that is known"));
-    let partly = told((200, r#"{"data":null,"errors":[{"code":500,"msg":"shard 3"}]}"#));
-    assert!(partly.contains("answers a part only") && partly.contains("shard 3"), "{partly}");
-
-    let url = serve(|path| match path.starts_with("/api/search") {
-        true => (200, r#"{"traces":[{"traceID":"1"}]}"#.to_owned()),
-        false => (200, r#"{"status":"PARTIAL","message":"max size"}"#.to_owned()),
+fn tempo_gives_signs_of_life_in_its_searches() {
+    let server = serve(|path| {
+        let range = number(path, "start")..=number(path, "end");
+        let seconds = (1000..1000 + DAY).step_by(5).filter(|at| range.contains(at));
+        let trace = |at: u64| {
+            let start = (at * SECOND).to_string();
+            let attribute = json!({ "key": "raft.term", "value": { "intValue": "7" } });
+            let span =
+                json!({ "spanID": "2a", "startTimeUnixNano": start, "attributes": [attribute] });
+            let sets = json!([{ "spans": [span] }]);
+            json!({ "traceID": format!("{at:x}"), "startTimeUnixNano": start, "spanSets": sets })
+        };
+        let found = seconds.filter(|_| path.contains("select(")).take(1000).map(trace);
+        ok(&json!({ "traces": found.collect::<Value>() }))
     });
-    let partly = search(&Store::tempo(&url), None).expect_err("a part only");
-    assert!(partly.contains("/api/v2/traces/1: answers a part only: max size"), "{partly}");
+    let found = search(&Store::tempo(&server.url), ELECTIONS, DAY).0.expect("answers");
+    let first = &all(&found[0], "spans")[0][0];
+    assert_eq!(first["traceId"], format!("{:032x}", 1000));
+    assert_eq!(first["spanId"], "000000000000002a");
+    assert_eq!(first["attributes"][0]["value"]["intValue"], "7");
+    assert_eq!(count(found, "traceId"), (17_280, 17_280));
+    assert!(server.requests().len() <= 30, "{}", server.requests().len());
+}
 
-    let nobody = search(&Store::jaeger("127.0.0.1:9"), None).expect_err("nobody is there");
-    assert!(nobody.starts_with("http://127.0.0.1:9/api/services: "), "{nobody}");
+#[test]
+fn a_busy_backend_is_asked_again_for_a_bounded_time() {
+    let ask = |refusals: &[&'static str]| {
+        let mut refusals = Vec::from(refusals).into_iter();
+        let server = serve(move |_| (refusals.next().unwrap_or("200 OK"), "{}".to_owned()));
+        let (found, waits) = search(&Store::tempo(&server.url), Subject::Agents, 60);
+        (found.err().unwrap_or_default(), waits.iter().map(Duration::as_millis).collect::<Vec<_>>())
+    };
+    let past = "503 X\r\nRetry-After: Sun, 06 Nov 1994 08:49:37 GMT";
+    let passing = ask(&["429 X", "429 X\r\nRetry-After: 7", past, "500 X"]);
+    assert_eq!(passing, (String::new(), vec![250, 7000, 1000, 2000]));
+
+    let (error, waits) = ask(&["502 X"; 6]);
+    assert!(error.ends_with("502 Bad Gateway (5 attempts): {}") && waits.len() == 4, "{error}");
+    let (error, waits) = ask(&["429 X\r\nRetry-After: 40"; 2]);
+    assert!(error.ends_with("try again in 40 s") && waits == [40_000], "{error}");
+    let (error, waits) = ask(&["429 X\r\nRetry-After: Fri, 01 Jan 2100 00:00:00 GMT"]);
+    assert!(error.contains("try again in") && waits.is_empty(), "{error}");
+    let (error, waits) = ask(&["401 X"]);
+    assert!(error.contains("401") && waits.is_empty(), "{error}");
+}
+
+#[test]
+fn credentials_are_sent_and_never_printed() {
+    let server = serve(|_| ("401 Unauthorized", String::new()));
+    let host = server.url.trim_start_matches("http://");
+    // Each is `me:s/c@t`.
+    for given in ["http://me:s%2Fc%40t@", "http://me:s/c@t@", "me:s%2Fc@t@"] {
+        for store in [Store::jaeger, Store::tempo].map(|new| new(&format!("{given}{host}/"))) {
+            assert_eq!(store.url(), server.url);
+            let error = search(&store, ELECTIONS, 60).0.expect_err("refused");
+            assert!(!format!("{error} {store:?}").contains("me:"), "{error}");
+            let request = server.requests().pop().expect("a request");
+            assert!(request.contains("\nauthorization: Basic bWU6cy9jQHQ="), "{request}");
+            assert!(!request.contains("me:"), "{request}");
+        }
+    }
+    for plain in ["https://dev.example/@me/jaeger", "http://[::1]/a@b", "http://[::1]:80/a@b"] {
+        assert_eq!(Store::jaeger(plain).url(), plain);
+    }
 }
 
 #[test]
 fn a_header_that_is_none_is_not_repeated() {
-    let error = Client::new(&["secret".to_owned()]).expect_err("no colon");
+    let error = Client::new(&["secret".to_owned()]).err().expect("no colon");
     assert!(!error.contains("secret"));
-    Client::new(&["Authorization: Bearer secret".to_owned()]).expect("a header");
+    assert!(Client::new(&["Authorization: Bearer secret".to_owned()]).is_ok());
 }

@@ -47,6 +47,34 @@ fn watched() -> (Watched, Sender<News>, UnboundedReceiver<Ordered>) {
 }
 
 #[test]
+fn what_members_say_stays_text_on_the_screen_and_in_lines() {
+    let mut survey = told("a", 3);
+    for status in survey.groups.values_mut().flat_map(|group| group.answers.values_mut()) {
+        let hostile = || Some("x\x1b\n\u{202e}y".to_owned());
+        (status.advertised, status.unready, status.members[0].says) =
+            (hostile(), hostile(), hostile());
+        status.elections[0].told = "won\n  x\x1b\u{202e}y".to_owned();
+    }
+    let escaped = r"x\u{1b}\n\u{202e}y";
+    let mut printed = Vec::new();
+    status::print(&survey, true, &mut printed).expect("memory");
+    let printed = String::from_utf8(printed).expect("UTF-8");
+    assert_eq!(printed.matches(escaped).count(), 4, "{printed}");
+
+    let (mut watched, news, _ordered) = watched();
+    news.send(News::Survey(survey)).expect("somebody listens");
+    watched.pass(Duration::from_secs(1));
+    let screen = drawn(&watched, 120, 40).join("\n");
+    assert_eq!(screen.matches(escaped).count(), 4, "{screen}");
+    for shown in [printed, screen] {
+        assert!(
+            shown.contains(r"  x\u{1b}\u{202e}y") && !shown.contains(['\x1b', '\u{202e}']),
+            "{shown}"
+        );
+    }
+}
+
+#[test]
 fn members_their_leader_and_their_elections_are_shown() {
     let (mut watched, news, _ordered) = watched();
     news.send(News::Survey(told("a", 3))).expect("somebody listens");

@@ -1,0 +1,54 @@
+//! The address of a backend, apart from the credentials in it.
+
+use std::fmt;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
+/// Where a backend is.
+pub(crate) struct Address {
+    /// Has no credentials, so it may be printed.
+    pub(super) url: String,
+    /// The value of the `Authorization` header, if the address had `user:password@`.
+    pub(super) authorization: Option<String>,
+}
+
+impl Address {
+    pub(super) fn new(url: &str) -> Address {
+        let has_scheme =
+            |(scheme, _): &(&str, &str)| scheme.chars().all(|c| c.is_ascii_alphabetic());
+        let (scheme, rest) = url.split_once("://").filter(has_scheme).unwrap_or(("http", url));
+        let (credentials, rest) = split_credentials(rest);
+        let authorization = credentials.map(|credentials| {
+            let password = if credentials.contains(':') { "" } else { ":" };
+            let plain: Vec<u8> = percent_decode_str(credentials).chain(password.bytes()).collect();
+            format!("Basic {}", STANDARD.encode(plain))
+        });
+        Address { url: format!("{scheme}://{}", rest.trim_end_matches('/')), authorization }
+    }
+}
+
+impl fmt::Debug for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.url)
+    }
+}
+
+/// A path may hold an `@`, and a password that was not percent-encoded a `/`. What stands before the
+/// first `/` tells which it is.
+fn split_credentials(url: &str) -> (Option<&str>, &str) {
+    let authority = url.split('/').next().unwrap_or_default();
+    let host = authority.rsplit('@').next().unwrap_or_default();
+    let port = host.rsplit_once(':').filter(|_| !host.ends_with(']')).map(|(_, port)| port);
+    let is_host = port.is_none_or(|port| port.parse::<u16>().is_ok());
+    match if is_host { authority } else { url }.rfind('@') {
+        Some(at) => (Some(&url[..at]), &url[at + 1..]),
+        None => (None, url),
+    }
+}
+
+/// A text as a part of an address.
+pub(super) fn escaped(text: &str) -> String {
+    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
+}

@@ -1,0 +1,88 @@
+//! Neither backend has a cursor, or says what it left out of a full page. So a full page is asked for
+//! again, in shorter ranges.
+
+use std::time::Duration;
+
+use super::Range;
+
+/// How many traces are asked for at once, unless the backend allows fewer.
+const PAGE: usize = 1000;
+/// A burst of traces makes a range look denser than it is.
+const PARTS_MAX: u32 = 64;
+
+/// What came of one search.
+pub(super) enum Page {
+    /// It held every trace of its range, and was used.
+    Whole,
+    /// It was full. Has the start of each trace, in nanoseconds, as far as it is known.
+    Full(Vec<u64>),
+    /// The backend allows only a shorter range.
+    TooLong(String),
+    /// The backend allows only a smaller page.
+    TooLarge(String),
+}
+
+/// Searches until each part of a range has had a whole page.
+pub(super) struct Pager {
+    /// The backend cannot be asked for less time.
+    least: Duration,
+    limit: usize,
+}
+
+impl Pager {
+    pub(super) fn new(least: Duration) -> Pager {
+        Pager { least, limit: PAGE }
+    }
+
+    /// `search` gets a range, the oldest first, and the size of a page.
+    pub(super) fn run(
+        &mut self,
+        mut ranges: Vec<Range>,
+        mut search: impl FnMut(Range, usize) -> Result<Page, String>,
+    ) -> Result<(), String> {
+        ranges.reverse();
+        while let Some(range) = ranges.pop() {
+            let (len, limit) = (range.until.since(range.from), self.limit);
+            let parts = match search(range, limit)? {
+                Page::Whole => continue,
+                Page::Full(_) if len <= self.least => {
+                    return Err(format!("{}: more than {limit} traces at once", range.from));
+                }
+                Page::Full(starts) => parts(len, &starts).min(ratio(len, self.least)).max(2),
+                Page::TooLong(error) if len <= self.least => return Err(error),
+                Page::TooLong(_) => 2,
+                Page::TooLarge(error) if limit <= 2 => return Err(error),
+                Page::TooLarge(_) => {
+                    self.limit /= 2;
+                    1
+                }
+            };
+            ranges.extend(range.split(parts).into_iter().rev());
+        }
+        Ok(())
+    }
+}
+
+impl Range {
+    /// In parts of equal length that are shorter than `len`.
+    pub(super) fn shorter_than(self, len: Duration) -> Vec<Range> {
+        self.split(ratio(self.until.since(self.from), len).saturating_add(1))
+    }
+
+    fn split(self, parts: u32) -> Vec<Range> {
+        let step = self.until.since(self.from) / parts;
+        let end = |part| if part == parts { self.until } else { self.from.after(step * part) };
+        (0..parts).map(|part| Range { from: end(part), until: end(part + 1) }).collect()
+    }
+}
+
+/// In how many parts each page would be two thirds full, if traces come as densely as in this page.
+/// Halving alone would fetch each sign of life about three times.
+fn parts(len: Duration, starts: &[u64]) -> u32 {
+    let (Some(first), Some(last)) = (starts.iter().min(), starts.iter().max()) else { return 2 };
+    ratio(len, Duration::from_nanos(last - first) * 2 / 3).min(PARTS_MAX)
+}
+
+fn ratio(whole: Duration, part: Duration) -> u32 {
+    u32::try_from(whole.as_nanos() / part.as_nanos().max(1)).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,90 @@
+//! What holds for the output of every command: reports have a JSON form, and foreign text stays text.
+
+use serde_json::{Value, json};
+
+use super::commands::run;
+use crate::support::samples;
+
+/// These change a cluster or fill the screen. Every other command reports.
+const NO_REPORT: [&str; 6] =
+    ["transfer", "resign", "campaign", "add-member", "remove-member", "sim watch"];
+/// Clears the screen, in 7 and in 8 bits; turns the text round; forges a line.
+const HOSTILE: &str = "\x1b[2J\u{9b}2J\u{202e}\r\nforged";
+
+#[test]
+fn every_reporting_command_has_json() {
+    let commands = commands(&[]);
+    let without = commands.iter().filter(|(_, help)| {
+        !help.lines().any(|line| line.split_whitespace().next() == Some("--json"))
+    });
+    let mut without: Vec<&str> = without.map(|(name, _)| name.as_str()).collect();
+    assert!(NO_REPORT.iter().all(|name| without.contains(name)), "{without:?}");
+    without.retain(|name| !NO_REPORT.contains(name));
+    assert!(without.is_empty(), "these report, and have no --json: {without:?}");
+}
+
+#[test]
+fn check_and_who_print_json() {
+    let files = samples::JOURNALS.iter().map(|file| samples::path(file).display().to_string());
+    let files: Vec<String> = files.collect();
+    let with = |command: &[&str]| run(&[command, &[&files[0], &files[1], &files[2]]].concat());
+    assert_eq!(with(&["check", "--json"]), with(&["check", "--format", "json"]));
+    assert_eq!(with(&["check", "--json", "--format", "junit"]).0, 2);
+
+    let (status, out, _) = with(&["who", "--term", "3", "--json"]);
+    let who: Value = serde_json::from_str(&out).expect("JSON");
+    assert_eq!((status, &who["elected"], &who["voters"]), (0, &json!(["b"]), &json!(3)));
+    let vote = &who["votes"][0];
+    assert!(
+        vote["voter"] == "a" && vote["candidate"] == "b" && vote["confirmed"] == true,
+        "{vote}"
+    );
+    let (status, out, err) = with(&["who", "--term", "9", "--json"]);
+    assert!(status == 2 && out.is_empty() && err.contains("no votes"), "{out}{err}");
+}
+
+#[test]
+fn names_from_files_and_arguments_stay_text() {
+    let name = format!("b{HOSTILE}");
+    let journals: String = samples::JOURNALS.iter().copied().map(samples::plain).collect();
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, journals.replace("\"b\"", &json!(name).to_string())).expect("written");
+    let path = file.path().to_str().expect("UTF-8");
+    for command in [
+        &["check", path][..],
+        &["check", "--json", path],
+        &["check", "--format", "junit", &name, path],
+        &["check", &name],
+        &["who", "--term", "3", path],
+        &["who", "--term", "3", &name],
+    ] {
+        let (_, out, err) = run(command);
+        assert!(!(out.clone() + &err).contains("\nforged"), "{command:?}: {out}{err}");
+        assert_is_text(&(out + &err));
+    }
+    for command in [&["disk", "show", &name][..], &[&name]] {
+        let (_, _, err) = run(command);
+        assert!(err.contains("forged"), "{command:?}: {err}");
+        assert_is_text(&err);
+    }
+    let (_, out, _) = run(&["who", "--term", "3", "--json", path]);
+    assert_is_text(&out);
+    assert_eq!(serde_json::from_str::<Value>(&out).expect("JSON")["elected"], json!([name]));
+}
+
+pub(super) fn assert_is_text(output: &str) {
+    assert!(
+        !output.contains(|c: char| c.is_control() && c != '\n' || c == '\u{202e}'),
+        "{output:?}"
+    );
+}
+
+/// Each command below this one that has no subcommands, with its help.
+fn commands(command: &[&str]) -> Vec<(String, String)> {
+    let (_, help, _) = run(&[command, &["-h"]].concat());
+    let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
+    let listed = listed.map_while(|line| line.split_whitespace().next());
+    let below = listed.filter(|name| *name != "help");
+    let below: Vec<_> = below.flat_map(|name| commands(&[command, &[name]].concat())).collect();
+    if below.is_empty() { vec![(command.join(" "), help)] } else { below }
+}
