@@ -4,6 +4,7 @@ mod support;
 
 mod cli {
     mod commands;
+    mod files;
     mod jaeger;
     mod members;
     mod output;
