@@ -5,7 +5,9 @@ mod support;
 mod cli {
     mod commands;
     mod files;
+    mod jaeger;
     mod members;
+    mod output;
     #[cfg(feature = "agent")]
     mod released;
     mod tempo;
