@@ -305,6 +305,7 @@ impl Cluster {
         command.args(&self.arguments);
         let configuration = self.members[at].configuration.as_ref();
         command.args(configuration.map(Configuration::arguments).unwrap_or_default());
+        disk::set_wall_clock(&mut command, configuration.map_or(0, |it| it.wall_ahead_s));
         for group in configuration.iter().flat_map(|configuration| &configuration.groups) {
             let life = StartId { name: format!("{start_id}/{group}"), ..StartId::default() };
             let chapter = Chapter::new(life, history::of_group(&path, group));

@@ -1,13 +1,13 @@
 //! Disks whose syncs hang or fail as a file orders, below members that know nothing of it.
 //!
 //! A small library in C stands between the member and the C library. It is built in each run, and
-//! lies in its folder.
+//! lies in its folder. It also offsets the wall clock.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// What the library does, and why.
-const SOURCE: &str = include_str!("disk.c");
+const SOURCE: &str = concat!(include_str!("disk.c"), include_str!("wall.c"));
 /// Names the file of orders to it.
 const ORDERS: &str = "CHAOS_DISK";
 
@@ -56,6 +56,11 @@ impl Disks {
     pub fn mount(&self, command: &mut Command, orders: &Path) {
         command.env("LD_PRELOAD", &self.0).env(ORDERS, orders);
     }
+}
+
+/// Sets the wall clock of a process on such a disk ahead, or back if `seconds` is negative.
+pub fn set_wall_clock(command: &mut Command, seconds: i32) {
+    command.env("CHAOS_WALL_AHEAD_S", seconds.to_string());
 }
 
 /// How many syncs hung and how many failed, on the disk that was ordered by this file.

@@ -1,6 +1,7 @@
 //! One member as a process: its elector, its work, its history.
 
 mod recorder;
+mod spans;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -13,8 +14,10 @@ use hustings::event::notation::Line;
 use hustings::event::{Event, EventKind};
 use hustings::observer::journal::Journal;
 use hustings::observer::{Gauges, Notice, Observer};
+use hustings::telemetry::Spans;
 use hustings::transport::grpc::Tls;
 use hustings::types::{GroupId, Time};
+use opentelemetry_sdk::trace::SdkTracerProvider;
 use rustix::process::{
     Resource, Rlimit, Signal, set_parent_process_death_signal, setpriority_process, setrlimit,
 };
@@ -22,6 +25,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+pub use self::spans::EXPORT_DELAY;
 use crate::history::{self, Entry, History};
 use crate::journal;
 use crate::monotonic;
@@ -32,9 +36,10 @@ use crate::work::{self, Kind};
 pub const CLUSTER: &str = "chaos";
 /// The name in the certificate from which members take commands.
 pub const OPERATOR: &str = "operator";
-/// How often a process looks whether it stood still, and what it calls that.
-const PULSE: Duration = Duration::from_millis(3);
-const GAP: u64 = 12_000_000;
+/// How often a process looks whether it stood still, unless `--pulse` says otherwise.
+const PULSE_MS: u64 = 3;
+/// It stood still if it has not looked for so many pulses.
+const GAP: u32 = 4;
 /// How often a leader proclaims something.
 const PROCLAIMED: Duration = Duration::from_millis(100);
 /// How often it says what it holds.
@@ -57,6 +62,11 @@ const KNOWN: &[&str] = &[
     "--groups",
     "--join",
     "--fence-floor",
+    "--cluster",
+    "--fastest-heartbeat",
+    "--idle",
+    "--pulse",
+    "--spans",
 ];
 /// Of a member that strangers are let loose on: they are on the same machine here, and would have
 /// their own.
@@ -77,31 +87,40 @@ pub fn run(arguments: impl Iterator<Item = String>) -> Result<ExitCode, BoxError
         setpriority_process(None, URGENT)?;
         tracing_subscriber::fmt().with_ansi(false).init();
     }
-    let beside = history.clone();
+    let (beside, every) =
+        (history.clone(), Duration::from_millis(options.or("--pulse", PULSE_MS)?));
     std::thread::spawn(move || {
         let mut last = monotonic::now();
         loop {
-            std::thread::sleep(PULSE);
-            last = pulse(&beside, last);
+            std::thread::sleep(every);
+            last = pulse(&beside, last, every);
         }
     });
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    runtime.block_on(live(&options, &history))
+    let provider = spans::provider(&options)?;
+    let ended = runtime.block_on(live(&options, &history, every, provider.clone()));
+    provider.map(|provider| provider.shutdown()).transpose()?;
+    ended
 }
 
 /// Writes down that the process, or this thread of it, stood still.
-fn pulse(history: &History, last: u64) -> u64 {
+fn pulse(history: &History, last: u64, every: Duration) -> u64 {
     let now = monotonic::now();
-    if now - last > GAP {
+    if now - last > monotonic::nanos(every * GAP) {
         history.write(Entry::Gap { from: last, to: now });
     }
     now
 }
 
-async fn live(options: &Options, history: &History) -> Result<ExitCode, BoxError> {
+async fn live(
+    options: &Options,
+    history: &History,
+    every: Duration,
+    provider: Option<SdkTracerProvider>,
+) -> Result<ExitCode, BoxError> {
     let gauges = Arc::<OnceLock<_>>::default();
-    let mut others = start(options, history, gauges.clone()).await?;
+    let mut others = start(options, history, gauges.clone(), provider).await?;
     let elector = others.remove(0);
     let (kind, seed) = (options.get::<Kind>("--kind")?, options.get("--seed")?);
     let mut other_work = JoinSet::new();
@@ -120,6 +139,7 @@ async fn live(options: &Options, history: &History) -> Result<ExitCode, BoxError
     }
     let value: usize = options.or("--value", 0)?;
     let mut asked = signal(SignalKind::terminate())?;
+    let transfers = signal(SignalKind::user_defined2())?;
     let leaving = async {
         tokio::select! {
             _ = asked.recv() => {}
@@ -132,8 +152,9 @@ async fn live(options: &Options, history: &History) -> Result<ExitCode, BoxError
     };
     let watched = async {
         tokio::select! {
-            () = watch(&elector, &gauges, history) => {}
-            () = proclaim(&elector, history, value) => {}
+            () = watch(&elector, &gauges, history, every) => {}
+            () = proclaim(&elector, history, value), if !options.has("--idle") => {}
+            () = transfer(&elector, transfers) => {}
             () = follow(&elector, history) => {}
             () = elector.stopped() => {}
         }
@@ -152,12 +173,13 @@ async fn start(
     options: &Options,
     history: &History,
     gauges: Arc<OnceLock<Arc<Gauges>>>,
+    provider: Option<SdkTracerProvider>,
 ) -> Result<Vec<Elector>, BoxError> {
     let name: String = options.get("--name")?;
     let (history, origin, width) = (history.clone(), clock::now(), name.len());
     let diary = Diary { history, origin, width, gauges };
     let mut elector = Elector::builder()
-        .cluster(CLUSTER)
+        .cluster(options.or("--cluster", CLUSTER.to_owned())?)
         .listen(options.get::<String>("--listen")?)
         .peers(options::peers(&options.get::<String>("--peers")?))
         .data_dir(options.get::<PathBuf>("--data")?)
@@ -172,6 +194,15 @@ async fn start(
     } else if options.has("--certificates") {
         let directory = options.get::<PathBuf>("--certificates")?.join(&name);
         elector = elector.tls(Tls::from_directory(directory)?.operators([OPERATOR]));
+    }
+    if let Some(provider) = provider {
+        let peers = options::peers(&options.get::<String>("--peers")?);
+        let spans = Spans::builder().provider(provider).peers(peers).rpc_system("grpc");
+        elector = elector.telemetry(spans.build());
+    }
+    if options.has("--fastest-heartbeat") {
+        let fastest = Duration::from_millis(options.get("--fastest-heartbeat")?);
+        elector = elector.fastest_heartbeat(fastest);
     }
     if options.has("--join") {
         elector = elector.join_existing();
@@ -233,6 +264,13 @@ async fn proclaim(elector: &Elector, history: &History, len: usize) {
     }
 }
 
+/// Hands leadership to another member at each signal.
+async fn transfer(elector: &Elector, mut asked: tokio::signal::unix::Signal) {
+    while asked.recv().await.is_some() {
+        println!("{} transfer: {:?}", monotonic::now(), elector.transfer_to(None).await);
+    }
+}
+
 /// Writes down whom this member takes for the leader.
 async fn follow(elector: &Elector, history: &History) {
     let (mut views, mut known) = (elector.watch(), 0);
@@ -245,12 +283,17 @@ async fn follow(elector: &Elector, history: &History) {
 }
 
 /// Notices gaps of the runtime, and says what the process holds, and when it becomes ready.
-async fn watch(elector: &Elector, gauges: &OnceLock<Arc<Gauges>>, history: &History) {
+async fn watch(
+    elector: &Elector,
+    gauges: &OnceLock<Arc<Gauges>>,
+    history: &History,
+    every: Duration,
+) {
     let (mut last, mut told, mut is_ready) = (monotonic::now(), 0, false);
     let mut heartbeats = 0;
     loop {
-        tokio::time::sleep(PULSE).await;
-        last = pulse(history, last);
+        tokio::time::sleep(every).await;
+        last = pulse(history, last, every);
         if !is_ready && elector.readiness().is_ready() {
             is_ready = true;
             history.write(Entry::Ready { at: last });

@@ -217,7 +217,8 @@ impl Session<'_> {
         let peer = |at| (self.cluster.name(at), self.cluster.address(at));
         let peers = self.members().into_iter().map(peer).collect();
         let groups = self.operator.groups.clone();
-        *self.cluster.configuration(at) = Configuration { peers, joins, groups, fence_floor: 0 };
+        *self.cluster.configuration(at) =
+            Configuration { peers, joins, groups, ..Configuration::default() };
     }
 
     fn free_host(&mut self) -> io::Result<u8> {

@@ -13,11 +13,15 @@ const FLAGS: &[&str] = &[
     "--tls",
     "--operator",
     "--join",
+    "--idle",
     "--strict",
     "--keep",
     "--required",
     "--help",
 ];
+
+/// Arguments whose value is empty if it is left out.
+const OPTIONAL: &[&str] = &["--incidents"];
 
 /// What was given.
 #[derive(Debug, Default)]
@@ -33,13 +37,16 @@ impl Options {
         known: &[&str],
     ) -> Result<Options, String> {
         let mut options = Options::default();
-        let mut arguments = arguments.into_iter();
+        let mut arguments = arguments.into_iter().peekable();
         while let Some(name) = arguments.next() {
             if !known.contains(&name.as_str()) {
                 return Err(format!("{name} is not known"));
             }
             let value = match FLAGS.contains(&name.as_str()) {
                 true => "yes".to_owned(),
+                false if OPTIONAL.contains(&name.as_str()) => {
+                    arguments.next_if(|value| !value.starts_with("--")).unwrap_or_default()
+                }
                 false => arguments.next().ok_or(format!("{name} needs a value"))?,
             };
             options.0.insert(name, value);

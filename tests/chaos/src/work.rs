@@ -16,6 +16,8 @@ use crate::monotonic;
 /// How long an act takes, and how long is between two.
 const ACT: Duration = Duration::from_millis(3);
 const PAUSE: Duration = Duration::from_millis(2);
+/// How often work that does not act asks its guard.
+pub const TICK: Duration = Duration::from_millis(20);
 /// How long work that ignores its guard goes on.
 const DEAF: Duration = Duration::from_millis(1500);
 
@@ -30,6 +32,8 @@ pub enum Kind {
     Fair,
     /// Never listens: the control.
     Deaf,
+    /// Only asks its guard, until it is told to end. It needs little CPU and never resigns.
+    Ticks,
 }
 
 impl Kind {
@@ -43,6 +47,7 @@ impl Kind {
             Kind::Waits => "waits",
             Kind::Fair => "fair",
             Kind::Deaf => "deaf",
+            Kind::Ticks => "ticks",
         }
     }
 }
@@ -51,7 +56,7 @@ impl FromStr for Kind {
     type Err = ();
 
     fn from_str(name: &str) -> Result<Kind, ()> {
-        let all = [Kind::Asks, Kind::Waits, Kind::Fair, Kind::Deaf];
+        let all = [Kind::Asks, Kind::Waits, Kind::Fair, Kind::Deaf, Kind::Ticks];
         all.into_iter().find(|kind| kind.name() == name).ok_or(())
     }
 }
@@ -79,6 +84,7 @@ pub async fn run(
                         Kind::Waits => worker.wait_for_children().await,
                         Kind::Fair => worker.give_away(patience, hands_over).await,
                         Kind::Deaf => worker.ignore_the_guard().await,
+                        Kind::Ticks => worker.ask_until_told(TICK).await,
                     }
                     Ok::<(), BoxError>(())
                 }
@@ -129,12 +135,16 @@ impl Worker {
         for _ in 0..3 {
             children.spawn(act_until_told(self.history.clone(), self.fence(), self.lead.token()));
         }
+        self.ask_until_told(ACT + PAUSE).await;
+        while children.join_next().await.is_some() {}
+    }
+
+    async fn ask_until_told(&self, interval: Duration) {
         let token = self.lead.token();
         while !token.is_cancelled() {
             self.ask();
-            let _ = timeout(ACT + PAUSE, token.cancelled()).await;
+            let _ = timeout(interval, token.cancelled()).await;
         }
-        while children.join_next().await.is_some() {}
     }
 
     async fn give_away(&self, patience: Duration, hands_over: bool) {

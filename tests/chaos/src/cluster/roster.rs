@@ -20,6 +20,10 @@ pub struct Configuration {
     pub groups: Vec<String>,
     /// Its `fence_floor`.
     pub fence_floor: u64,
+    /// The name of its cluster, unless it is the usual one.
+    pub cluster: Option<&'static str>,
+    /// How many seconds its wall clock is ahead.
+    pub wall_ahead_s: i32,
 }
 
 impl Configuration {
@@ -32,6 +36,8 @@ impl Configuration {
         let mut arguments = vec!["--fence-floor".to_owned(), self.fence_floor.to_string()];
         arguments.extend(["--groups".to_owned(), self.groups.join(",")]);
         arguments.extend(self.joins.then(|| "--join".to_owned()));
+        arguments
+            .extend(self.cluster.iter().flat_map(|name| ["--cluster", name]).map(str::to_owned));
         arguments
     }
 }
@@ -58,6 +64,11 @@ impl Cluster {
         self.members[at].process.is_some()
     }
 
+    /// Whether any member has been started.
+    pub fn has_started(&self) -> bool {
+        !self.chapters.is_empty()
+    }
+
     /// The configuration for a member's next start.
     pub fn configuration(&mut self, at: usize) -> &mut Configuration {
         self.members[at].configuration.get_or_insert_default()
@@ -66,6 +77,11 @@ impl Cluster {
     /// SIGUSR1: the member's first group beside `main` shuts down, and its process goes on.
     pub fn end_group(&self, at: usize) {
         self.signal(at, Signal::USR1);
+    }
+
+    /// SIGUSR2: the member hands its leadership over.
+    pub fn transfer(&self, at: usize) {
+        self.signal(at, Signal::USR2);
     }
 
     /// Puts a member with a new name on that host, as the last one. It does not run yet.

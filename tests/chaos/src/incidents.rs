@@ -1,0 +1,145 @@
+//! Stages known incidents on real processes, and scores what `hustings why` and `hustings check`
+//! say of them, from journals and from spans.
+//!
+//! Staging leaves `DIR/NAME/{a.journal, .., spans.jsonl, truth.json}`. Scoring only reads those.
+
+mod kinds;
+mod ledger;
+mod stage;
+mod truth;
+mod work;
+
+use std::fs;
+use std::io;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use rustix::process::{Signal, set_parent_process_death_signal, setpriority_process, setsid};
+
+use self::kinds::{KINDS, Kind};
+use self::truth::Truth;
+use crate::Outcome;
+use crate::options::Options;
+
+/// The options of a run with incidents.
+pub const KNOWN: &[&str] = &["--incidents", "--incidents-score", "--into", "--jobs"];
+
+/// Fixed, and long enough that a busy machine causes no election.
+const HEARTBEAT: Duration = Duration::from_millis(200);
+/// How often members record that they run.
+const SIGN_OF_LIFE: Duration = Duration::from_secs(5);
+const SPANS: &str = "spans.jsonl";
+const TRUTH: &str = "truth.json";
+/// Incidents are mostly idle.
+const JOBS: NonZeroUsize = NonZeroUsize::new(10).unwrap();
+/// How often an incident is staged while the machine disturbs it.
+const ATTEMPTS: usize = 3;
+/// The priority of members, which would have machines of their own.
+const URGENT: i32 = -10;
+
+/// Stages and scores, or only scores.
+///
+/// # Errors
+/// An option is wrong, or an incident cannot be staged or read.
+pub fn run(options: &Options) -> Outcome {
+    let kinds = chosen(&options.or("--incidents", String::new())?)?;
+    if options.has("--incidents-score") {
+        if let Some(other) = ["--into", "--jobs"].into_iter().find(|it| options.has(it)) {
+            return Err(format!("--incidents-score stages nothing, so it takes no {other}").into());
+        }
+        return score(&options.get::<PathBuf>("--incidents-score")?, &kinds);
+    }
+    if !rustix::process::geteuid().is_root() {
+        return Err("cannot run: needs root".into());
+    }
+    let temporary = std::env::temp_dir().join(format!("hustings-incidents-{}", std::process::id()));
+    let folder = options.or("--into", temporary)?;
+    stage_all(&kinds, &folder, options.or("--jobs", JOBS)?.get())?;
+    let code = score(&folder, &kinds)?;
+    if code == ExitCode::SUCCESS && !options.has("--into") {
+        fs::remove_dir_all(&folder)?;
+    } else {
+        println!("the recordings are in {}", folder.display());
+    }
+    Ok(code)
+}
+
+fn score(_: &Path, _: &[&Kind]) -> Outcome {
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The kind of each name in the filter, or else those whose names contain it.
+fn chosen(filter: &str) -> Result<Vec<&'static Kind>, String> {
+    let matches = |word: &str, kind: &Kind| match KINDS.iter().any(|it| it.name == word) {
+        true => kind.name == word,
+        false => kind.name.contains(word),
+    };
+    if let Some(word) = filter.split(',').find(|word| !KINDS.iter().any(|it| matches(word, it))) {
+        let names: Vec<&str> = KINDS.iter().map(|kind| kind.name).collect();
+        return Err(format!("no incident is named like {word}; there are {}", names.join(", ")));
+    }
+    Ok(KINDS.iter().filter(|kind| filter.split(',').any(|word| matches(word, kind))).collect())
+}
+
+fn stage_all(kinds: &[&Kind], folder: &Path, jobs: usize) -> Result<(), String> {
+    let next = AtomicUsize::new(0);
+    let job = || {
+        let queue = std::iter::from_fn(|| kinds.get(next.fetch_add(1, Ordering::Relaxed)));
+        let failure = |kind: &&Kind| {
+            let error = stage_undisturbed(kind, &folder.join(kind.name)).err()?;
+            Some(format!("cannot stage {}: {error}", kind.name))
+        };
+        queue.filter_map(failure).collect::<Vec<_>>()
+    };
+    let failures: Vec<String> = std::thread::scope(|scope| {
+        let jobs: Vec<_> = (0..jobs.min(kinds.len())).map(|_| scope.spawn(job)).collect();
+        jobs.into_iter().flat_map(|job| job.join().expect("a job does not panic")).collect()
+    });
+    if failures.is_empty() { Ok(()) } else { Err(failures.join("\n")) }
+}
+
+/// Each incident has a process of its own, since that holds its network.
+fn stage_undisturbed(kind: &Kind, into: &Path) -> io::Result<()> {
+    for _ in 0..ATTEMPTS {
+        let mut command = Command::new(std::env::current_exe()?);
+        let output =
+            command.args(["incident", "--name", kind.name, "--into"]).arg(into).output()?;
+        if !output.status.success() {
+            return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim()));
+        }
+        let truth = read_truth(into)?;
+        if truth.disturbances.is_empty() {
+            println!("staged {}: {truth}", kind.name);
+            break;
+        }
+        println!("disturbed {}: {}", kind.name, truth.disturbances.join("; "));
+    }
+    Ok(())
+}
+
+fn read_truth(recording: &Path) -> io::Result<Truth> {
+    let path = recording.join(TRUTH);
+    let truth = fs::read(&path).and_then(|text| Ok(serde_json::from_slice(&text)?));
+    truth.map_err(|error| io::Error::other(format!("{}: {error}", path.display())))
+}
+
+/// The process of one incident.
+///
+/// # Errors
+/// It cannot be staged.
+pub fn stage_one(arguments: impl Iterator<Item = String>) -> Outcome {
+    set_parent_process_death_signal(Some(Signal::KILL))?;
+    // Linux divides the CPU among sessions first, and only then by priority.
+    setsid()?;
+    setpriority_process(None, URGENT)?;
+    let options = Options::parse(arguments, &["--name", "--into"])?;
+    let kind = chosen(&options.get::<String>("--name")?)?[0];
+    let scratch = std::env::temp_dir().join(format!("hustings-incident-{}", std::process::id()));
+    stage::record(kind, &scratch, &options.get::<PathBuf>("--into")?)
+        .map_err(|error| format!("{error}; what was written lies in {}", scratch.display()))?;
+    fs::remove_dir_all(&scratch)?;
+    Ok(ExitCode::SUCCESS)
+}

@@ -1,0 +1,18 @@
+/* A wall clock that is CHAOS_WALL_AHEAD_S seconds ahead. Compiled as the second part of disk.c. */
+#include <dlfcn.h>
+#include <time.h>
+
+static int (*real_clock_gettime)(clockid_t, struct timespec *);
+static long ahead;
+
+__attribute__((constructor)) static void set_wall_clock(void) {
+    const char *seconds = getenv("CHAOS_WALL_AHEAD_S");
+    ahead = seconds ? atol(seconds) : 0;
+    real_clock_gettime = dlsym(RTLD_NEXT, "clock_gettime");
+}
+
+int clock_gettime(clockid_t clock, struct timespec *now) {
+    int failed = real_clock_gettime ? real_clock_gettime(clock, now) : (int)syscall(SYS_clock_gettime, clock, now);
+    if (!failed && clock == CLOCK_REALTIME) now->tv_sec += ahead;
+    return failed;
+}
