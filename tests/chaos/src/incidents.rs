@@ -5,8 +5,10 @@
 
 mod kinds;
 mod ledger;
+mod score;
 mod stage;
 mod truth;
+mod verdict;
 mod work;
 
 use std::fs;
@@ -20,6 +22,7 @@ use std::time::Duration;
 use rustix::process::{Signal, set_parent_process_death_signal, setpriority_process, setsid};
 
 use self::kinds::{KINDS, Kind};
+use self::score::Score;
 use self::truth::Truth;
 use crate::Outcome;
 use crate::options::Options;
@@ -67,8 +70,19 @@ pub fn run(options: &Options) -> Outcome {
     Ok(code)
 }
 
-fn score(_: &Path, _: &[&Kind]) -> Outcome {
-    Ok(ExitCode::SUCCESS)
+fn score(folder: &Path, kinds: &[&Kind]) -> Outcome {
+    let score = Score::of(folder, kinds)?;
+    println!(
+        "
+{score}"
+    );
+    let (conclusion, code) = match (score.passes(), score.is_void()) {
+        (false, _) => ("FAILED", ExitCode::FAILURE),
+        (true, true) => ("cannot judge: the machine is too busy; lower --jobs", ExitCode::from(2)),
+        (true, false) => ("no false statement", ExitCode::SUCCESS),
+    };
+    println!("{conclusion}");
+    Ok(code)
 }
 
 /// The kind of each name in the filter, or else those whose names contain it.

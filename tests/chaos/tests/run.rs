@@ -23,8 +23,22 @@ fn short_run_with_an_operator() {
     passes("--operator --seconds 15");
 }
 
+#[test]
+#[ignore = "needs root, ip and cc"]
+fn some_incidents_are_told_truly() {
+    passes(
+        "--incidents healthy,kill_leader_of_5,kill_followers,pause_leader,cut_leader,wrong_cluster_name",
+    );
+}
+
 mod long {
     use super::passes;
+
+    #[test]
+    #[ignore = "needs root, ip and cc"]
+    fn every_incident_is_told_truly() {
+        passes("--incidents");
+    }
 
     /// Long enough for every action.
     #[test]

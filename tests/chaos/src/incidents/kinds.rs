@@ -2,7 +2,8 @@
 
 use Step::{
     Address, Cluster, Cut, Delay, DiskFails, DiskHangs, DiskRecovers, Drop, ForeignCa, Heal, Kill,
-    Loss, Pause, Repeat, Resume, Start, Stop, Swap, Transfer, Wait, WallClock, Wipe,
+    Loss, Pause, Repeat, Resume, Settle, Start, Stop, Swap, Transfer, Unplug, Wait, WallClock,
+    Wipe,
 };
 
 /// A set of members, one bit each. `L` leads when the first step begins, and `F1` to `F4` follow it.
@@ -120,15 +121,15 @@ pub const KINDS: &[Kind] = &[
     running("kill_leader_and_follower", 3, &[Kill(L | F1), Wait(6000)]),
     running("kill_leader_and_follower_of_5", 5, &[Kill(L | F1)]),
     running("kill_majority_of_5", 5, &[Kill(L | F1 | F2), Wait(7000), Start(F1)]),
-    running("kill_all_in_turn", 3, &[Kill(F1), Wait(2000), Kill(L), Wait(7000), Kill(F2)]).undecidable(NO_WITNESS),
-    running("kill_all", 3, &[Kill(ALL)]).undecidable(NO_WITNESS),
+    running("kill_all_in_turn", 3, &[Kill(F1), Wait(2000), Kill(L), Wait(7000), Kill(F2), Wait(5000)]).undecidable(NO_WITNESS),
+    running("kill_all", 3, &[Kill(ALL), Wait(5000)]).undecidable(NO_WITNESS),
     running("kill_all_restart_at_once", 3, &[Kill(ALL), Start(ALL)]),
     running("power_loss", 3, &[Kill(ALL), Wait(15_000), Start(ALL)]),
     running("power_loss_two_stay_down_of_5", 5, &[Kill(ALL), Wait(15_000), Start(F1 | F2 | F3)]),
     running("power_loss_one_returns", 3, &[Kill(ALL), Wait(8000), Start(F1)]),
     running("crash_loop", 3, &[Repeat(4, &[Kill(L), Wait(1000), Start(L), Wait(1500)])]),
     running("crash_loop_of_follower", 3, &[Repeat(4, &[Kill(F1), Wait(1000), Start(F1), Wait(1500)])]),
-    running("leaders_host_lost", 3, &[Step::Unplug(L)]).undecidable(SILENT),
+    running("leaders_host_lost", 3, &[Unplug(L)]).undecidable(SILENT),
 
     running("stop_leader", 3, &[Stop(L)]),
     running("stop_follower", 3, &[Stop(F1)]),
@@ -146,7 +147,7 @@ pub const KINDS: &[Kind] = &[
     running("leader_still_frozen", 3, &[Pause(L)]).undecidable(SILENT),
     running("follower_still_frozen", 3, &[Pause(F1)]).undecidable(SILENT),
     running("followers_still_frozen", 3, &[Pause(FOLLOWERS), Wait(4000)]).undecidable(SILENT),
-    running("all_still_frozen", 3, &[Pause(ALL)]).undecidable(NO_WITNESS),
+    running("all_still_frozen", 3, &[Pause(ALL), Wait(5000)]).undecidable(NO_WITNESS),
     running("stop_and_go", 3, &[Repeat(5, &[Pause(L), Wait(1500), Resume(L), Wait(700)])]),
     running("stop_and_go_of_all", 3, &[Repeat(4, &[Pause(ALL), Wait(1200), Resume(ALL), Wait(1800)])]),
 
@@ -182,7 +183,7 @@ pub const KINDS: &[Kind] = &[
     unstarted("wrong_peer_port", 3, &[Address(B, C), Address(C, B), Start(ALL), Wait(8000), Kill(A), Wait(4000)]),
     running("wrong_ca_after_restart", 3, &[Stop(F1), ForeignCa(F1), Start(F1), Wait(4000)]),
 
-    unstarted("kill_leader_clocks_differ", 3, &[WallClock(A, 20), WallClock(B, -7), Start(ALL), Step::Settle, Kill(L)]),
+    unstarted("kill_leader_clocks_differ", 3, &[WallClock(A, 20), WallClock(B, -7), Start(ALL), Settle, Kill(L)]),
     running("kill_leader_cut_follower", 3, &[Cut(F1, ALL), Kill(L), Wait(7000), Heal]),
     running("kill_leader_cut_follower_of_5", 5, &[Cut(F1, ALL), Kill(L), Wait(4000)]),
     running("kill_leader_pause_follower", 3, &[Pause(F1), Kill(L), Wait(6000), Resume(F1)]),

@@ -118,13 +118,13 @@ impl Ledger {
         };
         truth.missing = self.members.iter().filter(is_apart).chain(&self.down).cloned().collect();
         let involved = self.lasting().flat_map(Fault::involved).chain(&self.disabled);
-        truth.impaired = involved.filter(|name| !truth.missing.contains(*name)).cloned().collect();
+        truth.impaired.extend(involved.filter(|name| !truth.missing.contains(*name)).cloned());
         let status: &[&str] = match truth.leader {
             None if self.down == self.members => &["stopped"],
             None => &["leaderless"],
             Some(_) if !truth.missing.is_empty() || !self.disabled.is_empty() => &["degraded"],
             // The leader reaches every member in spite of a fault.
-            Some(_) if !truth.impaired.is_empty() => &["healthy", "degraded"],
+            Some(_) if self.lasting().next().is_some() => &["healthy", "degraded"],
             Some(_) => &["healthy"],
         };
         truth.status = status.iter().map(|word| (*word).to_owned()).collect();

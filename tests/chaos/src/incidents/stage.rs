@@ -41,7 +41,6 @@ pub fn record(kind: &Kind, scratch: &Path, into: &Path) -> io::Result<()> {
     let cluster =
         Cluster::new(scratch.into(), hosts, &[work::Kind::Ticks], Clocks::Real, crate::chance());
     let mut stage = Stage::new(cluster.map_err(io::Error::other)?, kind);
-    let began_unix_s = SystemTime::UNIX_EPOCH.elapsed().map_err(io::Error::other)?.as_secs_f64();
     if kind.is_running {
         stage.play(&[Step::Start(ALL), Step::Settle])?;
     }
@@ -50,16 +49,18 @@ pub fn record(kind: &Kind, scratch: &Path, into: &Path) -> io::Result<()> {
 
     fs::create_dir_all(into)?;
     let copied = monotonic::now();
+    let copied_unix_ns = nanos(SystemTime::UNIX_EPOCH.elapsed().map_err(io::Error::other)?);
     stage.copy_evidence(into)?;
     let Stage { cluster, ledger, origin, blind, .. } = stage;
     let remains = cluster.finish();
     let undecidable = kind.undecidable.map(str::to_owned);
     let mut truth =
-        Truth { name: kind.name.to_owned(), began_unix_s, undecidable, ..Truth::default() };
+        Truth { name: kind.name.to_owned(), copied_unix_ns, undecidable, ..Truth::default() };
     truth.disturbances.extend(remains.ended.into_iter().map(|(_, text)| text));
     let (end, mut ledger) = match blind {
         Some((at, before)) => {
             truth.unseen = merged(ledger.faults[before.faults.len()..].to_vec());
+            truth.impaired.extend(truth.unseen.iter().flat_map(|it| it.members.clone()));
             (at, before)
         }
         None if ledger.down == ledger.members => {
@@ -300,7 +301,9 @@ impl Stage {
                 self.enable(&["lost_disk"], &Names::from([self.name(at)]));
             }
         }
-        if self.ledger.faults.iter().all(|fault| fault.to_s.is_some()) {
+        if self.ledger.down.is_empty()
+            && self.ledger.faults.iter().all(|fault| fault.to_s.is_some())
+        {
             let begun = monotonic::now();
             self.expect("all to know one leader again", |cluster| cluster.agrees(begun))?;
         }

@@ -14,8 +14,8 @@ pub type Names = BTreeSet<String>;
 pub struct Truth {
     pub name: String,
     pub members: Names,
-    /// The wall clock at the first start, in seconds since 1970.
-    pub began_unix_s: f64,
+    /// The wall clock when the evidence was copied.
+    pub copied_unix_ns: u64,
     /// When the evidence was copied, or when the last member ceased to run.
     pub end_s: f64,
     /// What was injected, and must be named.
@@ -36,7 +36,7 @@ pub struct Truth {
     pub leader: Option<String>,
     /// Who is down at the end, or out of the leader's reach.
     pub missing: Names,
-    /// Who may be called missing as well, since a fault that is not over involves it.
+    /// Who may be called missing as well, since a lasting or unseen fault involves it.
     pub impaired: Names,
     /// What the harness saw and did not inject. Such a recording is not scored.
     pub disturbances: Vec<String>,
@@ -72,7 +72,10 @@ pub struct Outage {
 impl Truth {
     /// Whether every member takes part at the end, and no fault lasts.
     pub fn is_whole(&self) -> bool {
-        self.leader.is_some() && self.missing.is_empty() && self.faults_are_over()
+        self.leader.is_some()
+            && self.missing.is_empty()
+            && self.unseen.is_empty()
+            && self.faults_are_over()
     }
 
     pub fn faults_are_over(&self) -> bool {
