@@ -350,6 +350,12 @@ impl Cluster {
         }
     }
 
+    /// `kill -9` of several at once, so that none sees another end.
+    pub fn kill_together(&mut self, members: &[usize]) {
+        members.iter().for_each(|at| self.signal(*at, Signal::KILL));
+        members.iter().for_each(|at| self.kill(*at));
+    }
+
     /// SIGTERM.
     pub fn terminate(&mut self, at: usize) {
         self.members[at].leaves = true;

@@ -75,6 +75,11 @@ impl Ledger {
             let gone: Names = cut.chain(&self.down).chain(&self.disabled).cloned().collect();
             self.gone.get_or_insert_default().extend(gone);
         }
+        // Of two running members, nothing tells which one is cut off: their link is cut.
+        let running: Names = self.members.difference(&self.down).cloned().collect();
+        if running.len() == 2 && self.lasting().any(|it| it.cause == "cut") {
+            self.imply("cut", &running);
+        }
     }
 
     fn passes(&self, one: &str, other: &str) -> bool {

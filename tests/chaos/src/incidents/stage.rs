@@ -45,6 +45,7 @@ pub fn record(kind: &Kind, scratch: &Path, into: &Path) -> io::Result<()> {
         stage.play(&[Step::Start(ALL), Step::Settle])?;
     }
     stage.play(kind.steps)?;
+    let played = monotonic::now();
     stage.calm_down()?;
 
     fs::create_dir_all(into)?;
@@ -63,10 +64,7 @@ pub fn record(kind: &Kind, scratch: &Path, into: &Path) -> io::Result<()> {
             truth.impaired.extend(truth.unseen.iter().flat_map(|it| it.members.clone()));
             (at, before)
         }
-        None if ledger.down == ledger.members => {
-            let entries = remains.lives.iter().flat_map(|life| &life.entries);
-            (entries.map(|entry| entry.at()).max().unwrap_or(copied), ledger)
-        }
+        None if ledger.down == ledger.members => (played, ledger),
         None => (copied, ledger),
     };
     truth.end_s = between(origin, end);
@@ -133,14 +131,18 @@ impl Stage {
                 self.at(who).into_iter().try_for_each(|at| self.cluster.start(at))?;
                 self.back(&["crash", "planned"], who);
             }
-            Step::Kill(who) => self.take_down("crash", who, Cluster::kill),
-            Step::Pause(who) => self.take_down("paused", who, Cluster::stop),
+            Step::Kill(who) => self.kill("crash", who),
+            Step::Pause(who) => {
+                self.take_down("paused", who).into_iter().for_each(|at| self.cluster.stop(at))
+            }
             Step::Resume(who) => {
                 self.at(who).into_iter().for_each(|at| self.cluster.resume(at));
                 self.back(&["paused"], who);
             }
             Step::Stop(who) => {
-                self.take_down("planned", who, Cluster::terminate);
+                self.take_down("planned", who)
+                    .into_iter()
+                    .for_each(|at| self.cluster.terminate(at));
                 for at in self.at(who) {
                     self.expect("a member to exit", |cluster| cluster.has_left(at))?;
                 }
@@ -154,7 +156,7 @@ impl Stage {
             Step::Unplug(who) => {
                 self.link(who, ALL, Link { cut: true, ..Link::default() });
                 self.link(ALL, who, Link { cut: true, ..Link::default() });
-                self.take_down("crash", who, Cluster::kill);
+                self.kill("crash", who);
             }
             Step::Cut(..) | Step::Drop(..) | Step::Loss(..) | Step::Delay(_) | Step::Heal => {
                 self.change_network(step);
@@ -166,7 +168,7 @@ impl Stage {
                 self.enable(&["slow_disk", "failed_disk"], &self.names(who));
             }
             Step::Wipe(who) => {
-                self.take_down("lost_disk", who, Cluster::kill);
+                self.kill("lost_disk", who);
                 self.at(who).into_iter().for_each(|at| self.cluster.wipe(at));
                 self.ledger.imply("crash", &self.names(who));
                 self.ledger.disabled.extend(self.names(who));
@@ -256,10 +258,16 @@ impl Stage {
         self.ledger.disabled.insert(name);
     }
 
-    fn take_down(&mut self, cause: &str, who: Roles, act: fn(&mut Cluster, usize)) {
+    fn kill(&mut self, cause: &str, who: Roles) {
+        let victims = self.take_down(cause, who);
+        self.cluster.kill_together(&victims);
+    }
+
+    /// Notes the fault, and returns its victims.
+    fn take_down(&mut self, cause: &str, who: Roles) -> Vec<usize> {
         self.ledger.strike(cause, &self.names(who), self.now());
         self.ledger.down.extend(self.names(who));
-        self.at(who).into_iter().for_each(|at| act(&mut self.cluster, at));
+        self.at(who)
     }
 
     fn back(&mut self, causes: &[&str], who: Roles) {

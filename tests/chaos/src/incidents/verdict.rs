@@ -86,11 +86,15 @@ impl Verdict {
     fn happened(&mut self, finding: &Finding, truth: &Truth) {
         let true_faults = || truth.faults.iter().chain(&truth.implied).chain(&truth.unseen);
         let is_true = if finding.cause == UNKNOWN {
-            // Every cluster had a cold start, which would excuse any such finding.
+            // Every cluster had a cold start, which must not excuse a suspicion of a member.
             let fitting = true_faults().filter(|it| finding.candidates.contains(&it.cause));
             let fitting: Vec<&Fault> = fitting.filter(|it| it.cause != "cold_start").collect();
             let involved: Names = fitting.iter().flat_map(|it| it.involved()).cloned().collect();
-            !fitting.is_empty() && finding.members().is_subset(&involved)
+            let may_be_start = finding.candidates.iter().any(|it| it == "cold_start");
+            if fitting.is_empty() && may_be_start {
+                self.unknowns.push("the cold start is only a candidate".to_owned());
+            }
+            (may_be_start || !fitting.is_empty()) && finding.members().is_subset(&involved)
         } else {
             let same: Vec<&Fault> = true_faults().filter(|it| it.cause == finding.cause).collect();
             let parts: BTreeSet<Part> = same.iter().flat_map(|it| parts(it)).collect();

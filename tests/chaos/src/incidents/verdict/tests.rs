@@ -94,6 +94,7 @@ fn unknown_is_right_only_where_no_evidence_can_decide() {
     let open = [("/trigger", unknown(&["a"], &["crash", "paused"]))];
     assert_eq!(grade(&truth(), &open), Grade::Unknown);
     assert_eq!(grade(&truth(), &[("/state/status", json!("unknown"))]), Grade::Unknown);
+    assert_eq!(grade(&truth(), &[("/cause", unknown(&[], &["cold_start"]))]), Grade::Unknown);
     let undecidable = Truth { undecidable: Some("silence".to_owned()), ..truth() };
     assert_eq!(grade(&undecidable, &open), Grade::Right);
     assert_eq!(grade(&undecidable, &[("/trigger", unknown(&[], &["crash"]))]), Grade::Unknown);
