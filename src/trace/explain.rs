@@ -50,6 +50,7 @@ use super::{
 };
 pub use account::{Explanation, Wanted, explain};
 pub use agent_state::AgentState;
+pub(super) use campaign::{Answer, Campaign, Round, Vote, campaigns};
 pub use cause::{Cause, Diagnosis, Finding};
 pub use eras::{Era, eras};
 pub use health::{Health, Status};
@@ -58,6 +59,7 @@ pub use impasse::{Impasse, ImpasseKind, impasses};
 pub use incident::{Incident, IncidentKind, incidents};
 pub use intervals::{Interval, IntervalKind, Outage};
 pub use moment::{Moment, spoken};
+pub(super) use phases::phases;
 pub use review::{Review, review};
 pub use slo::{Judged, Objective, ObjectiveVerdict};
 pub use spread::Spread;

@@ -17,15 +17,13 @@
 //! The page also shows what agents did for each task, beside the leader who had it done: give it the
 //! acts of [`Reader::take_acts`](super::Reader::take_acts).
 //!
-//! All three show the same of elections: what each node was, who asked whom, what was answered and why, which
-//! writes that took, and how long nobody led. Names and texts of a trace are hostile input: nothing
-//! of them becomes markup.
+//! All three draw the [history](super::explain::History) that `why`, `terms` and `stats` read: what
+//! each node was, who asked whom, what was answered and why, which writes that took, and when nobody
+//! led or nothing was recorded. The page adds the cause of each incident, and what to do. Names and
+//! texts of a trace are hostile input: nothing of them becomes markup.
 
-mod campaign;
 mod election;
-mod group;
 mod lane;
-mod leadership;
 mod mermaid;
 mod message;
 mod moment;
@@ -36,15 +34,14 @@ mod sketch;
 mod tasks;
 mod words;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::agents::Act;
-use super::{Clocks, Fact, Name, Record};
+use super::explain::{Event, Histories, History, IntervalKind, Moment, campaigns};
+use super::{Name, Record};
 use election::Election;
-use group::Group;
 use lane::Lane;
-use leadership::Leadership;
 use moment::Band;
 pub use moment::{NoTime, When};
 pub(super) use moment::{clock, date, length, nanos};
@@ -52,8 +49,10 @@ pub(super) use network::network;
 use tasks::Tasks;
 pub(super) use words::plain;
 
-/// More events than these are not kept: about half a gigabyte.
-const EVENTS_MAX: usize = 1 << 20;
+/// For [`Part::At`], so many records of other times are kept. With more, none of them is.
+const FAR_MAX: usize = 50_000;
+/// More members than a group has. Those beyond get no lane.
+const NODES_MAX: usize = 32;
 /// More groups than one process has.
 const GROUPS_MAX: usize = 1024;
 
@@ -72,14 +71,11 @@ pub enum Part {
 #[derive(Debug)]
 pub struct Timeline {
     part: Part,
-    /// By cluster and group.
-    groups: BTreeMap<(Name, Name), Vec<Record>>,
-    /// By cluster.
-    clocks: BTreeMap<Name, Clocks>,
+    histories: Histories,
     acts: Vec<Act>,
-    kept: usize,
-    beyond: usize,
-    untimed: usize,
+    /// The records that are far from the time to draw; `None` once there are too many.
+    far: Option<Vec<Record>>,
+    has_untimed: bool,
 }
 
 /// What was collected, ready to be drawn.
@@ -113,11 +109,14 @@ pub enum Nothing {
 /// What happened in one group, seen from all sides.
 #[derive(Debug)]
 struct Story {
-    group: Group,
+    /// `planner/main`
+    name: String,
+    history: History,
+    /// Who takes part, also those without records, in the order of names.
+    nodes: Vec<Name>,
     lanes: Vec<Lane>,
-    leaderships: Vec<Leadership>,
-    /// When nobody led.
-    leaderless: Vec<Band>,
+    /// When nobody led, and when that is not known.
+    outages: [Vec<Band>; 2],
     elections: Vec<Election>,
     tasks: Tasks,
     /// What of it is drawn.
@@ -128,8 +127,8 @@ impl Timeline {
     /// Without events.
     #[must_use]
     pub fn new(part: Part) -> Timeline {
-        let (groups, clocks) = (BTreeMap::new(), BTreeMap::new());
-        Timeline { part, groups, clocks, acts: Vec::new(), kept: 0, beyond: 0, untimed: 0 }
+        let (histories, acts, has_untimed) = Default::default();
+        Timeline { part, histories, acts, far: Some(Vec::new()), has_untimed }
     }
 
     /// Takes what agents did, for the page.
@@ -139,22 +138,14 @@ impl Timeline {
 
     /// Takes a record, in any order.
     pub fn add(&mut self, record: Record) {
-        let Some(wall) = record.wall else {
-            self.untimed += 1;
-            return;
-        };
-        if is_noise(&record.fact) || matches!(self.part, Part::At(at) if !at.is_near(wall)) {
-            return;
+        self.has_untimed |= record.wall.is_none();
+        match (self.part, record.wall, &mut self.far) {
+            (Part::At(at), Some(wall), far) if !at.is_near(wall) => match far {
+                Some(far) if far.len() < FAR_MAX => far.push(record),
+                _ => *far = None,
+            },
+            _ => self.histories.add(record),
         }
-        let key = (record.who.cluster.clone(), record.who.group.clone());
-        let is_new_group = !self.groups.contains_key(&key);
-        if self.kept >= EVENTS_MAX || is_new_group && self.groups.len() >= GROUPS_MAX {
-            self.beyond += 1;
-            return;
-        }
-        self.kept += 1;
-        self.clocks.entry(key.0.clone()).or_default().add(&record);
-        self.groups.entry(key).or_default().push(record);
     }
 
     /// Puts everything in order.
@@ -163,30 +154,33 @@ impl Timeline {
     ///
     /// If there is nothing to draw.
     pub fn finish(self) -> Result<Chart, Nothing> {
-        let Timeline { part, groups, clocks, acts, beyond, untimed, .. } = self;
+        let Timeline { part, mut histories, acts, far, has_untimed } = self;
         let mut remarks = Vec::new();
-        if untimed > 0 {
-            remarks.push(format!(
-                "{untimed} events have no time, and are left out: the beginning of their journal is \
-                 missing"
-            ));
+        match far {
+            Some(far) => far.into_iter().for_each(|record| histories.add(record)),
+            None => remarks.push("only the 10 minutes before and after that time are read".into()),
         }
-        if beyond > 0 {
-            remarks.push(format!(
-                "{beyond} events are left out: {EVENTS_MAX} are the most. Draw a part, by its time"
-            ));
+        let mut histories = histories.finish();
+        if histories.len() > GROUPS_MAX {
+            histories.truncate(GROUPS_MAX);
+            remarks.push(format!("only {GROUPS_MAX} groups are drawn"));
         }
-        let empty = if untimed > 0 { Nothing::Untimed } else { Nothing::Empty };
-        let (mut stories, mut nothing) = (Vec::new(), empty);
-        let (mut requests, is_alone) = (tasks::corrected(acts, &clocks), groups.len() == 1);
-        for ((cluster, name), records) in groups {
-            let group = Group::new(&cluster, &name, records, clocks.get(&cluster), &mut remarks);
-            let tasks = Tasks::take(&mut requests, &group.name, is_alone);
-            match Story::of(group, tasks, part) {
+        let mut nothing = if has_untimed { Nothing::Untimed } else { Nothing::Empty };
+        let (mut requests, is_alone) = (tasks::corrected(acts, &histories), histories.len() == 1);
+        let mut stories = Vec::new();
+        for history in histories {
+            let name = format!("{}/{}", history.cluster, history.group);
+            let tasks = Tasks::take(
+                &mut requests,
+                &format!("{}/{}", &*history.cluster, &*history.group),
+                is_alone,
+            );
+            match Story::of(name, history, tasks, part) {
                 Ok(story) => stories.push(story),
                 Err(reason) => nothing = reason,
             }
         }
+        remarks.extend(stories.iter().flat_map(Story::remarks));
         if !requests.is_empty() && !stories.is_empty() {
             remarks.push(format!(
                 "{} tasks are left out: no leader that is drawn here had them done",
@@ -199,48 +193,71 @@ impl Timeline {
     }
 }
 
-/// Half of one exchange: the other half, or an answer, tells more.
-fn is_noise(fact: &Fact) -> bool {
-    const HALVES: [&str; 6] = [
-        "request_sent",
-        "request_received",
-        "request_answered",
-        "reply_received",
-        "quorum_reached",
-        "raft.quorum.reached",
-    ];
-    matches!(fact, Fact::Other { name } if HALVES.contains(&&**name))
-}
-
 impl Story {
-    fn of(mut group: Group, mut tasks: Tasks, part: Part) -> Result<Story, Nothing> {
-        // A leader may have work done long after its election. Whether anybody led is told by members
-        // alone.
-        let told = group.time;
-        group.time = tasks.time().map_or(told, |time| told.with(time));
-        let lanes = lane::lanes(&group);
-        let leaderships = leadership::leaderships(&group, &lanes);
-        let leaderless = leadership::leaderless(&leaderships, told);
-        let mut elections = election::elections(&group, &leaderships, &leaderless);
+    fn of(name: String, history: History, mut tasks: Tasks, part: Part) -> Result<Story, Nothing> {
+        let (first, last) = history.span();
+        // A leader may have work done long after the last record of a member.
+        let time = tasks.time().into_iter().fold(Band::new(first.0, last.0), Band::with);
+        let mut elections = election::elections(&history, campaigns(&history.events));
+        let mut nodes = BTreeSet::from_iter([history.nodes(), history.silent()].concat());
+        nodes.extend(history.eras().iter().map(|era| era.leader.clone()));
+        let nodes: Vec<Name> = nodes.into_iter().take(NODES_MAX).collect();
         let shown = match part {
-            Part::All => group.time,
+            Part::All => time,
             Part::Term(term) => {
-                let terms = elections.iter().map(|election| election.term);
+                let terms = elections.iter().filter_map(Election::term);
                 let known = terms.clone().min().zip(terms.max());
-                elections.retain(|election| election.term == term);
+                elections.retain(|election| election.is_of(term));
                 let times = elections.iter().map(|election| election.time);
                 times.reduce(Band::with).ok_or(Nothing::Term { term, known })?.widened()
             }
             Part::At(moment) => {
-                let at = moment.within(group.time);
-                let at = at.ok_or_else(|| Nothing::At { known: group.time.to_string() })?;
-                elections.retain(|election| election.time.meets(at));
-                let times = elections.iter().map(|election| election.time.widened());
-                times.fold(at, Band::with)
+                let at =
+                    moment.within(time).ok_or_else(|| Nothing::At { known: time.to_string() })?;
+                elections.retain(|election| election.whole().meets(at));
+                elections.iter().map(|election| election.time.widened()).fold(at, Band::with)
             }
         };
         tasks.keep(shown);
-        Ok(Story { group, lanes, leaderships, leaderless, elections, tasks, shown })
+        let outages = [IntervalKind::Leaderless, IntervalKind::Unobserved].map(|kind| {
+            let intervals = history.intervals().iter().filter(|interval| interval.kind == kind);
+            intervals.map(|interval| Band::new(interval.from.0, interval.until.0)).collect()
+        });
+        let lanes = nodes.iter().map(|node| lane::lane(&history, node)).collect();
+        Ok(Story { name, history, nodes, lanes, outages, elections, tasks, shown })
+    }
+
+    /// The lane of a node.
+    fn node(&self, name: &Name) -> Option<usize> {
+        self.nodes.binary_search(name).ok()
+    }
+
+    fn events(&self, time: Band) -> &[Event] {
+        self.history.during(Moment(time.from), Moment(time.to))
+    }
+
+    /// What was corrected, and what is left out.
+    fn remarks(&self) -> Vec<String> {
+        let Story { name, history, .. } = self;
+        let mut clocks: BTreeMap<&Name, (u64, &str)> = BTreeMap::new();
+        for event in history.events.iter().filter(|event| event.record.wall != Some(event.at.0)) {
+            let wall = event.record.wall.unwrap_or(event.at.0);
+            let off =
+                (wall.abs_diff(event.at.0), if wall > event.at.0 { "ahead" } else { "behind" });
+            clocks.entry(event.node()).and_modify(|most| *most = off.max(*most)).or_insert(off);
+        }
+        let corrected = clocks.into_iter().map(|(node, (by, way))| {
+            format!("{name}: the clock of {node} was {} {way}; its times are corrected", length(by))
+        });
+        let mut remarks: Vec<String> = corrected.collect();
+        if let count @ 1.. = history.left_out {
+            remarks
+                .push(format!("{name}: {count} records are left out: too old, or without a time"));
+        }
+        if self.nodes.len() == NODES_MAX {
+            remarks.push(format!("{name}: only {NODES_MAX} members are drawn"));
+        }
+        remarks
     }
 }
 
@@ -248,7 +265,7 @@ impl Chart {
     /// How many elections are drawn.
     #[must_use]
     pub fn elections(&self) -> usize {
-        self.stories.iter().map(|story| story.elections.len()).sum()
+        self.stories.iter().flat_map(|story| &story.elections).filter_map(Election::term).count()
     }
 
     /// How many tasks of agents are on the page.

@@ -1,6 +1,8 @@
 //! Elections drawn. The samples are three elections: c is elected, killed, a follows, and hands over
 //! to b.
 
+mod figures;
+
 use hustings::trace::Reader;
 use hustings::trace::agents::Act;
 use hustings::trace::render::{Chart, Nothing, Part, Timeline, When};
@@ -56,7 +58,7 @@ fn a_part_is_drawn_by_its_term_or_its_time() {
         assert!(drawn.elections() > 0, "{text}");
     }
     let none = chart_of(JOURNALS, at("2026-12-21T11:13")).expect_err("another day");
-    assert_eq!(none, Nothing::Empty);
+    assert!(matches!(none, Nothing::At { .. }), "{none}");
     for text in ["", "11", "25:00", "11:13:60", "2026-13-01T11:13", "11:13:59.", "11:13.5", "later"]
     {
         assert!(text.parse::<When>().is_err(), "{text:?} is no time");
@@ -132,7 +134,7 @@ fn tasks_from_before_the_first_event_and_after_the_last_one_change_no_leadership
     const HOUR: u64 = 3_600_000_000_000;
     let leaderless = |chart: &Chart| {
         let page = data_of(chart);
-        let gaps = page["leaderless"].as_array().expect("gaps").clone();
+        let gaps = page["outages"][0].as_array().expect("gaps").clone();
         gaps.iter().filter_map(|gap| Some(gap[1].as_u64()? - gap[0].as_u64()?)).sum::<u64>()
     };
     let known = leaderless(&chart_of_tasks(|_| {}));
@@ -191,11 +193,12 @@ fn of_thousands_of_tasks_those_that_met_trouble_are_listed() {
 }
 
 /// Names and texts that try to be markup.
-const HOSTILE: [&str; 4] = [
+const HOSTILE: [&str; 5] = [
     "</script><script>document.title = 'taken'</script>",
     "\"><img src=x onerror=\"document.title = 'taken'\">",
     "a;b\nend\n    participant x",
     "{{data}}&lt;<!--",
+    "\u{1b}[2J\u{7f}\u{9b}\u{202e}\u{2028}",
 ];
 
 fn hostile() -> Chart {
@@ -239,6 +242,31 @@ fn names_and_texts_never_become_markup() {
         assert!(!line.contains(['<', '"']), "{line}");
     }
     assert!(hostile().tasks() > 0);
+}
+
+#[test]
+fn control_characters_are_escaped_in_every_format() {
+    let chart = hostile();
+    for drawn in [chart.html(), chart.svg(), chart.mermaid(), chart.remarks().concat()] {
+        assert!(!drawn.contains(['\u{1b}', '\u{7f}', '\u{9b}', '\u{202e}', '\u{2028}']));
+        // JSON and Mermaid would decode these.
+        assert!(!drawn.contains("\\u001b") && !drawn.contains("#27;") && !drawn.contains("#8238;"));
+    }
+    assert!(chart.svg().contains(r"\u{1b}[2J"));
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn the_page_shows_the_state_the_cause_and_only_the_marks_that_are_drawn() {
+    let script = "const text = id => document.getElementById(id).textContent;
+        const boxes = [...document.querySelectorAll('#chart text')].map(each => each.getBoundingClientRect());
+        const covers = (a, b) => a !== b && a.left < b.right && b.left < a.right && a.top + 2 < b.bottom && b.top + 2 < a.bottom;
+        return [/T3/.test(text('title')), /^CauseCRASH of c.*Do/.test(text('review')), /no leader/.test(text('marks')),
+          /paused|failed/.test(text('marks')), boxes.some(a => boxes.some(b => covers(a, b)))].join();";
+    assert_eq!(
+        browser::ask("review", &chart(JOURNALS).html(), script),
+        "true,true,true,false,false"
+    );
 }
 
 #[test]

@@ -15,6 +15,7 @@ Give the files of all members: what one of them does not tell, another one does.
 
 The name of the output says what it becomes:
   .html  a page in one file, which opens without a network: send it to anybody;
+         it has the state at the end, and the cause and advice for each incident;
          the tasks of agents are there, too, beside the leaders who had them done
   .svg   a picture, readable on light and on dark pages
   .mmd   a sequence diagram for Mermaid, which GitHub draws
@@ -32,8 +33,6 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Arguments {
-    #[command(flatten)]
-    input: Input,
     /// The file to write: its name ends in .html, .svg or .mmd.
     #[arg(long, short, value_name = "FILE")]
     output: PathBuf,
@@ -44,10 +43,15 @@ pub(crate) struct Arguments {
     /// (2026-11-20T08:18).
     #[arg(long, value_name = "TIME")]
     at: Option<When>,
+    /// Print the summary as JSON.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    input: Input,
 }
 
 pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verdict> {
-    let Arguments { input, output, term, at } = arguments;
+    let Arguments { input, output, term, at, json } = arguments;
     let shown = output.display();
     let Some(draw) = format_of(output) else {
         let reason =
@@ -73,13 +77,22 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         return unusable(out, &format!("{shown} cannot be written: {error}"));
     }
     let (elections, size) = (chart.elections(), drawn.len().div_ceil(1000));
+    // Only the page shows tasks.
+    let tasks = if drawn.starts_with("<!doctype") { chart.tasks() } else { 0 };
+    if *json {
+        let summary = serde_json::json!({
+            "output": shown.to_string(),
+            "bytes": drawn.len(),
+            "elections": elections,
+            "tasks": tasks,
+            "remarks": chart.remarks(),
+        });
+        writeln!(out, "{summary}")?;
+        return Ok(Verdict::Held);
+    }
     let elections =
         if elections == 1 { "1 election".to_owned() } else { format!("{elections} elections") };
-    let tasks = match chart.tasks() {
-        0 => String::new(),
-        tasks => format!(", {tasks} tasks of agents"),
-    };
-    let tasks = if drawn.starts_with("<!doctype") { tasks } else { String::new() };
+    let tasks = if tasks == 0 { String::new() } else { format!(", {tasks} tasks of agents") };
     writeln!(out, "{shown}: {elections}{tasks}, {size} kB")?;
     for remark in chart.remarks() {
         writeln!(out, "{remark}")?;
@@ -111,7 +124,8 @@ mod tests {
         fs::write(&file, journal).expect("a journal");
         let input =
             Input { files: vec![file], group: group.map(str::to_owned), ..Input::default() };
-        let arguments = Arguments { input, output: output.clone(), term: None, at: None };
+        let arguments =
+            Arguments { input, output: output.clone(), term: None, at: None, json: false };
         let verdict = run(&arguments, &mut Vec::new()).expect("a verdict");
         (verdict, fs::read_to_string(output).ok())
     }
@@ -125,6 +139,20 @@ mod tests {
             assert_eq!(verdict, Verdict::Held);
             assert!(drawn.is_some_and(|drawn| drawn.starts_with(start)), "{name}");
         }
+    }
+
+    #[test]
+    fn the_summary_is_json_on_request() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (file, output) = (folder.path().join("b.journal"), folder.path().join("a.svg"));
+        fs::write(&file, JOURNAL).expect("a journal");
+        let input = Input { files: vec![file], ..Input::default() };
+        let arguments = Arguments { input, output, term: None, at: None, json: true };
+        let mut out = Vec::new();
+        assert_eq!(run(&arguments, &mut out).expect("a verdict"), Verdict::Held);
+        let summary: serde_json::Value = serde_json::from_slice(&out).expect("JSON");
+        assert_eq!(summary["bytes"], fs::read(&arguments.output).expect("a picture").len());
+        assert_eq!(summary["tasks"], 0);
     }
 
     #[test]

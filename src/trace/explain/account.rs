@@ -105,19 +105,19 @@ impl Scene<'_> {
     fn story(&self) -> Vec<(Moment, String)> {
         let mut story = vec![(self.incident.from, self.beginning())];
         let campaigns = campaigns(self.events);
-        let is_last = |campaign: &&Campaign<'_>| {
+        let is_last = |campaign: &&Campaign| {
             self.after.is_some_and(|era| {
                 campaign.elected.is_some()
-                    && *campaign.candidate == era.leader
+                    && campaign.candidate == era.leader
                     && campaign.at <= era.since
             })
         };
         let winner = campaigns.iter().rev().find(is_last);
-        let in_time = |campaign: &&Campaign<'_>| {
+        let in_time = |campaign: &&Campaign| {
             campaign.at <= self.until && winner.is_none_or(|winner| winner.at != campaign.at)
         };
-        let vain: Vec<&Campaign<'_>> = campaigns.iter().filter(in_time).collect();
-        let how = |campaign: &Campaign<'_>| match campaign.outcome {
+        let vain: Vec<&Campaign> = campaigns.iter().filter(in_time).collect();
+        let how = |campaign: &Campaign| match &campaign.outcome {
             Some(outcome) => format!("{}; {}", campaign.told(), words(outcome)),
             None => campaign.told(),
         };

@@ -236,7 +236,7 @@ impl Diagnosis {
     }
 
     /// The headline and the evidence, in one line.
-    pub(super) fn summary(&self) -> String {
+    pub(in crate::trace) fn summary(&self) -> String {
         let against = self.against.iter().map(|against| format!("; {against}"));
         format!("{}: {}{}", self.headline(), self.support.join("; "), against.collect::<String>())
     }

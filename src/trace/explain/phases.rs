@@ -4,36 +4,47 @@ use std::time::Duration;
 
 use super::campaign::campaigns;
 use super::history::History;
-use super::incident::Incident;
+use super::incident::{Incident, IncidentKind};
+use super::intervals::IntervalKind;
 use super::moment::Moment;
-use super::scene::Scene;
-use super::{Fact, Name};
+use super::{Ballot, Fact, Name};
 
 pub(super) const FORMER_LEASE: &str = "former lease";
 
-/// The parts of the time without a leader, in their order.
+/// The parts of the time without a leader, in their order. Unobserved time is in no other part.
 pub(in crate::trace) fn phases(
     history: &History,
     incident: &Incident,
 ) -> Vec<(&'static str, Duration)> {
-    let scene = Scene::new(history, incident);
-    let Some(era) = scene.after else { return Vec::new() };
-    let campaigns = campaigns(scene.events);
-    let Some(first) = campaigns.first() else { return Vec::new() };
-    let own = campaigns.iter().rev().filter(|own| *own.candidate == era.leader);
-    let mut own = own.filter(|own| own.at <= era.since);
-    let Some(winner) = own.next() else { return Vec::new() };
-    let voted_from = winner.pre_voted.unwrap_or(winner.at);
-    let voting = era.since.since(voted_from);
-    let disk = disk(history, winner.candidate, voted_from, era.since).min(voting);
+    let IncidentKind::Change { after: Some(after), .. } = incident.kind else { return Vec::new() };
+    let era = &history.eras()[after];
     let established = era.established.unwrap_or(era.since);
+    let campaigns = campaigns(history.during(incident.from, era.since));
+    let Some(winner) = campaigns.iter().rfind(|own| own.candidate == era.leader) else {
+        return Vec::new();
+    };
+    let first = campaigns[0].at.max(incident.from);
+    let stood = winner.at.max(first);
+    let vote = winner.rounds.iter().find(|round| round.ballot == Ballot::Vote);
+    let voted = vote.map_or(stood, |round| round.at.max(stood));
+    let intervals = history.intervals();
+    let intervals = &intervals[intervals.partition_point(|one| one.until <= incident.from)..];
+    let unobserved = |from: Moment, until: Moment| -> Duration {
+        let within = intervals.iter().take_while(|one| one.from < until);
+        let within = within.filter(|one| one.kind == IntervalKind::Unobserved);
+        within.map(|one| one.until.min(until).since(one.from.max(from))).sum()
+    };
+    let observed = |from: Moment, until: Moment| until.since(from) - unobserved(from, until);
+    let voting = observed(voted, era.since);
+    let disk = disk(history, &era.leader, voted, era.since).min(voting);
     let phases = [
-        ("detection", first.at.since(incident.from)),
-        ("failed elections", winner.at.since(first.at)),
-        ("pre-vote", voted_from.since(winner.at)),
+        ("unobserved", unobserved(incident.from, established)),
+        ("detection", observed(incident.from, first)),
+        ("failed elections", observed(first, stood)),
+        ("pre-vote", observed(stood, voted)),
         ("votes on disk", disk),
-        ("votes under way", voting.saturating_sub(disk)),
-        ("establishment", established.since(era.since)),
+        ("votes under way", voting - disk),
+        ("establishment", observed(era.since, established)),
         (FORMER_LEASE, era.exclusive.map_or(Duration::ZERO, |at| at.since(established))),
     ];
     phases.into_iter().filter(|(_, took)| !took.is_zero()).collect()

@@ -1,183 +1,113 @@
-//! Elections: all campaigns for a term, rivals and repeats included, and what came of them.
+//! Elections as they are listed: each incident with its campaigns, rivals and repeats included.
 
-use std::collections::HashMap;
-
-use super::campaign::{Campaign, Round, Vote, campaigns};
-use super::group::Group;
-use super::leadership::Leadership;
-use super::moment::{Band, nanos};
+use super::moment::{Band, length};
 use crate::trace::Ballot;
+use crate::trace::explain::{Campaign, Era, History, Incident, IncidentKind, Round};
 
-/// After so long, in nanoseconds, another campaign for the same term is another election.
+/// A campaign outside of any incident belongs to an election that ended less than so long before
+/// it, in nanoseconds.
 const PAUSE: u64 = 1_000_000_000;
 
-/// The campaigns for a term.
+/// An incident with the campaigns that started in it, or campaigns outside of any incident.
 #[derive(Debug)]
 pub(super) struct Election {
-    pub(super) term: u64,
-    /// From the first campaign until its leader is established, or until all have given up.
+    pub(super) incident: Option<Incident>,
+    /// From the first campaign until a leader is established, or until the last one ends.
     pub(super) time: Band,
     pub(super) campaigns: Vec<Campaign>,
-    /// Its place among the leaderships.
-    pub(super) won: Option<usize>,
-    /// The leadership before it.
-    pub(super) previous: Option<usize>,
-    /// Where the time without a leader went, if it ended that.
-    pub(super) phases: Vec<Phase>,
+    /// The leadership that ended, and the one that followed.
+    pub(super) previous: Option<Era>,
+    pub(super) won: Option<Era>,
+    /// The time without a leader, and its length in words.
+    pub(super) outage: Option<(Band, String)>,
 }
 
-/// A part of the time without a leader.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Phase {
-    pub(super) name: &'static str,
-    pub(super) time: Band,
-}
-
-/// Rounds that went alike, one after another.
-#[derive(Debug)]
-pub(super) struct Row<'e> {
-    pub(super) round: &'e Round,
-    pub(super) times: usize,
-}
-
-pub(super) fn elections(
-    group: &Group,
-    leaderships: &[Leadership],
-    leaderless: &[Band],
-) -> Vec<Election> {
-    let mut elections: Vec<Election> = Vec::new();
-    let campaigns = campaigns(group);
-    let starts: Vec<u64> = campaigns.iter().map(|campaign| campaign.from).collect();
-    // The newest election of each term, and until when another campaign belongs to it in any case.
-    let mut newest: HashMap<u64, (usize, u64)> = HashMap::new();
-    for campaign in campaigns {
-        let Some(term) = campaign.term() else { continue };
-        let time = Band::new(campaign.from, campaign.end());
-        let until = time.to.saturating_add(nanos(campaign.retry_in)).saturating_add(PAUSE);
-        let known = newest.get_mut(&term).filter(|(at, until)| {
-            let last = elections[*at].time.to;
-            campaign.from <= *until
-                || gap_at(leaderless, campaign.from).is_some_and(|gap| gap.has(last))
+/// All elections, in the order of time.
+pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<Election> {
+    let incidents = history.incidents();
+    let mut all: Vec<Election> = incidents.iter().map(|one| Election::of(history, one)).collect();
+    // A winner may have started while the former leader still led.
+    let decisive = |campaign: &Campaign| campaign.elected.unwrap_or(campaign.at);
+    campaigns.sort_by_key(decisive);
+    // The next incident, those that go on, and the election of the campaign before.
+    let (mut next, mut open, mut last) = (0, Vec::new(), None::<usize>);
+    for campaign in campaigns.into_iter().filter(|campaign| !campaign.rounds.is_empty()) {
+        let now = decisive(&campaign);
+        let begun = incidents.partition_point(|incident| incident.from <= now);
+        open.extend(std::mem::replace(&mut next, begun)..begun);
+        open.retain(|at| incidents[*at].until.is_none_or(|until| now <= until));
+        let within = open.iter().copied().max_by_key(|at| all[*at].outage.is_some());
+        let follows = last.filter(|at| {
+            let term = all[*at].term();
+            term == campaign.term() && campaign.at.0 < all[*at].time.to.saturating_add(PAUSE)
         });
-        if let Some((at, last)) = known {
-            *last = until.max(*last);
-            elections[*at].time = elections[*at].time.with(time);
-            elections[*at].campaigns.push(campaign);
-            continue;
+        let time = Band::new(campaign.at.0, campaign.end().0);
+        let at = within.or(follows).unwrap_or_else(|| {
+            let (incident, campaigns, previous, won, outage) = Default::default();
+            all.push(Election { incident, time, campaigns, previous, won, outage });
+            all.len() - 1
+        });
+        let election = &mut all[at];
+        if election.campaigns.is_empty() || time.from < election.time.from {
+            election.time = Band::new(time.from, election.time.to);
         }
-        newest.insert(term, (elections.len(), until));
-        let (campaigns, phases) = (vec![campaign], Vec::new());
-        elections.push(Election { term, time, campaigns, won: None, previous: None, phases });
+        if election.incident.is_none() {
+            election.time = election.time.with(time);
+        }
+        election.campaigns.push(campaign);
+        last = Some(at);
     }
-    for election in &mut elections {
-        election.decide(leaderships, leaderless, &starts);
-    }
-    elections.sort_by_key(|election| election.time.from);
-    elections
-}
-
-/// The time without a leader that a moment lies in.
-fn gap_at(leaderless: &[Band], at: u64) -> Option<Band> {
-    let next = leaderless.partition_point(|gap| gap.to < at);
-    leaderless.get(next).copied().filter(|gap| gap.has(at))
+    all.sort_by_key(|election| election.time.from);
+    all
 }
 
 impl Election {
-    fn decide(&mut self, leaderships: &[Leadership], leaderless: &[Band], starts: &[u64]) {
-        let after = leaderships.partition_point(|led| led.time.from < self.time.from);
-        let won = leaderships[after..].iter().take_while(|led| led.time.from <= self.time.to);
-        let won = won.zip(after..).find(|(led, _)| led.term == self.term).map(|(_, at)| at);
-        self.previous = (0..after).rev().find(|at| leaderships[*at].established.is_some());
-        self.won = won;
-        let Some(won) = won.and_then(|won| leaderships.get(won)) else { return };
-        let Some(established) = won.established else { return };
-        self.time = self.time.with(Band::new(established, established));
-        let gap = gap_at(leaderless, established).filter(|gap| gap.to == established);
-        self.phases = gap.map(|gap| self.phases(gap, won, starts)).unwrap_or_default();
+    fn of(history: &History, incident: &Incident) -> Election {
+        let time = Band::new(incident.from.0, incident.until.unwrap_or(history.span().1).0);
+        let era = |at: Option<usize>| history.eras().get(at?).cloned();
+        let (mut previous, mut won, mut outage) = (None, None, None);
+        if let IncidentKind::Change { before, after } = incident.kind {
+            let is_exact = history.outage(incident).is_some_and(|of| of.unobserved.is_zero());
+            let bound = if is_exact { "" } else { "up to " };
+            let so_far = if incident.until.is_some() { "" } else { " so far" };
+            (previous, won) = (era(before), era(after));
+            outage = Some((time, format!("{bound}{}{so_far}", length(time.len()))));
+        }
+        let (incident, campaigns) = (Some(incident.clone()), Vec::new());
+        Election { incident, time, campaigns, previous, won, outage }
     }
 
-    fn phases(&self, gap: Band, won: &Leadership, starts: &[u64]) -> Vec<Phase> {
-        let own =
-            |campaign: &&Campaign| campaign.node == won.node && campaign.from <= won.time.from;
-        let Some(winner) = self.campaigns.iter().rfind(own) else { return Vec::new() };
-        let first = starts.get(starts.partition_point(|start| *start < gap.from));
-        let first = first.map_or(winner.from, |first| winner.from.min(*first));
-        let votes = winner.rounds.iter().find(|round| round.ballot == Ballot::Vote);
-        let votes = votes.map_or(winner.from, |round| round.from);
-        let edges = [gap.from, first, winner.from, votes, won.time.from, gap.to];
-        let before = if self.previous.is_some() { "detect" } else { "start" };
-        let names = [before, "other tries", "pre-vote", "vote", "establish"];
-        let between = edges.windows(2).zip(names).map(|(edges, name)| {
-            let from = edges[0].max(gap.from);
-            Phase { name, time: Band::new(from, edges[1].max(from)) }
+    /// The term that was won, or else the last that was asked for; `None` if nobody campaigned.
+    pub(super) fn term(&self) -> Option<u64> {
+        self.won.as_ref().map(|era| era.term).or_else(|| self.campaigns.last()?.term())
+    }
+
+    /// Whether it is the election of a term, or that term was voted on in vain on the way.
+    pub(super) fn is_of(&self, term: u64) -> bool {
+        let is_vote = |round: &Round| (round.ballot, round.term) == (Ballot::Vote, term);
+        self.term() == Some(term) || self.rounds().any(is_vote)
+    }
+
+    /// With the time before its first campaign.
+    pub(super) fn whole(&self) -> Band {
+        self.outage.as_ref().map_or(self.time, |(outage, _)| outage.with(self.time))
+    }
+
+    pub(super) fn rounds(&self) -> impl Iterator<Item = &Round> {
+        self.campaigns.iter().flat_map(|campaign| &campaign.rounds)
+    }
+
+    /// All rounds in the order of time, each with how often it went alike.
+    pub(super) fn rows(&self) -> Vec<(&Round, usize)> {
+        let mut rounds: Vec<&Round> = self.rounds().collect();
+        rounds.sort_by_key(|round| round.at);
+        let alike = rounds.chunk_by(|one, other| {
+            let [ones, others] = [one, other].map(|round| {
+                let answers = round.votes.iter().map(|vote| (&vote.voter, &vote.answer));
+                ((&round.candidate, round.ballot, round.term, round.won), answers)
+            });
+            ones.0 == others.0 && ones.1.eq(others.1)
         });
-        between.filter(|phase| phase.time.len() > 0).collect()
+        alike.map(|alike| (alike[0], alike.len())).collect()
     }
-
-    /// How often a node campaigned. It counts itself, also what its journal leaves out.
-    pub(super) fn tries(&self, node: usize) -> u64 {
-        let own: Vec<&Campaign> =
-            self.campaigns.iter().filter(|campaign| campaign.node == node).collect();
-        let ends = own.first().zip(own.last());
-        let since = ends.map_or(0, |(first, last)| last.attempt.saturating_sub(first.attempt));
-        since.saturating_add(1).max(own.len() as u64)
-    }
-
-    /// How long nobody led, if it ended that.
-    pub(super) fn leaderless(&self) -> Option<u64> {
-        let (first, last) = self.phases.first().zip(self.phases.last())?;
-        Some(last.time.to - first.time.from)
-    }
-
-    /// All rounds in the order of time. Those that went like the one before are counted.
-    pub(super) fn rows(&self) -> Vec<Row<'_>> {
-        let mut rounds: Vec<&Round> =
-            self.campaigns.iter().flat_map(|campaign| &campaign.rounds).collect();
-        rounds.sort_by_key(|round| round.from);
-        let mut rows: Vec<Row<'_>> = Vec::new();
-        for round in rounds {
-            match rows.last_mut().filter(|row| row.round.went_like(round)) {
-                Some(row) => row.times += 1,
-                None => rows.push(Row { round, times: 1 }),
-            }
-        }
-        rows
-    }
-}
-
-impl Round {
-    fn went_like(&self, other: &Round) -> bool {
-        let key = |round: &Round| (round.candidate, round.ballot, round.term, round.won);
-        key(self) == key(other)
-            && self.votes.len() == other.votes.len()
-            && self.votes.iter().all(|vote| {
-                let same = other.votes.iter().find(|same| same.voter == vote.voter);
-                same.is_some_and(|same| same.answer() == vote.answer())
-            })
-    }
-}
-
-impl Vote {
-    /// What came of it: the verdict with its reason, or why there is none.
-    pub(super) fn answer(&self) -> Answer<'_> {
-        match (&self.verdict, &self.failed) {
-            (Some((true, _)), _) if self.spare => Answer::Granted,
-            (Some((true, _)), Some(_)) => Answer::Late,
-            (Some((true, _)), None) if self.late => Answer::Late,
-            (Some((true, _)), None) => Answer::Granted,
-            (Some((false, reason)), _) => Answer::Refused(reason),
-            (None, Some((_, error))) => Answer::Silent(error),
-            (None, None) => Answer::Silent("unanswered"),
-        }
-    }
-}
-
-/// What a voter answered.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Answer<'v> {
-    Granted,
-    /// It granted after the round was lost.
-    Late,
-    Refused(&'v str),
-    Silent(&'v str),
 }

@@ -2,225 +2,169 @@
 
 use std::collections::BTreeMap;
 
-use super::group::{Event, Group};
+use serde::Serialize;
+
 use super::moment::{Band, nanos};
-use crate::trace::{Fact, Role};
+use crate::trace::explain::{Event, History};
+use crate::trace::{Fact, Name, Role};
 
-/// The lane of a node.
-#[derive(Debug, Default)]
-pub(super) struct Lane {
-    /// Its role from each moment on; `None` where nothing shows that it lives.
-    pub(super) roles: Vec<(u64, Option<Role>)>,
-    /// When work of the application ran.
-    pub(super) work: Vec<Band>,
-    /// When it was bound by a promise to a leader, or by its restart.
-    pub(super) promises: Vec<Band>,
-    /// When its disk wrote, and whether that failed.
-    pub(super) writes: Vec<(Band, bool)>,
-    /// When it stood still.
-    pub(super) pauses: Vec<Band>,
+/// The bands of a node by the class of their mark, each in the order of time.
+pub(super) type Lane = BTreeMap<&'static str, Vec<Band>>;
+
+/// How a band is drawn: its class in the style sheet, its name in the legend, its top from the
+/// middle of a lane, and its height. A role can be told by its height, without its colour.
+#[derive(Clone, Copy, Serialize)]
+pub(super) struct Mark(
+    pub(super) &'static str,
+    pub(super) &'static str,
+    pub(super) f64,
+    pub(super) f64,
+);
+
+/// At each moment a lane has one of these.
+pub(super) const ROLES: [Mark; 6] = [
+    Mark("gone", "no record", 0.0, 0.0),
+    Mark("stopped", "stopped", -1.0, 2.0),
+    Mark("follower", "follower", -2.5, 5.0),
+    Mark("pre", "pre-candidate", -5.0, 10.0),
+    Mark("candidate", "candidate", -7.0, 14.0),
+    Mark("leader", "leader", -9.0, 18.0),
+];
+
+/// Work, leases and promises are above the role, and the disk is below it.
+pub(super) const DETAILS: [Mark; 6] = [
+    Mark("work", "work runs", -22.0, 3.0),
+    Mark("lease", "exclusive lease", -16.0, 3.0),
+    Mark("promise", "promise to a leader", -16.0, 3.0),
+    Mark("write", "disk write", 14.0, 6.0),
+    Mark("failed", "write failed", 14.0, 6.0),
+    Mark("pause", "paused", -23.0, 46.0),
+];
+
+/// These lie across all lanes.
+pub(super) const OUTAGES: [Mark; 2] =
+    [Mark("leaderless", "no leader", 0.0, 14.0), Mark("unobserved", "unobserved", 0.0, 14.0)];
+
+pub(super) fn lane(history: &History, node: &Name) -> Lane {
+    let (mut lane, (first, last)) = (Lane::new(), history.span());
+    let mut lives = history.lives().filter(|life| life.node == *node).peekable();
+    while let Some(life) = lives.next() {
+        let mut open = Open { lane: &mut lane, role: None, from: life.first.0, open: Vec::new() };
+        let events = history.during(life.first, life.last).iter();
+        events.filter(|event| event.node() == node).for_each(|event| open.take(event));
+        open.end(life.last.0);
+        let next = lives.peek().map_or(last, |next| next.first);
+        let stopped = life.is_stopped.then_some(Band::new(life.last.0, next.0));
+        lane.entry("stopped").or_default().extend(stopped);
+    }
+    // Followers prove a leadership also where the leader has no records.
+    let led = history.eras().iter().filter(|era| era.leader == *node);
+    let led = led.map(|era| Band::new(era.since.0, era.led_until().0));
+    lane.entry("leader").or_default().extend(led);
+    let roles = ROLES.iter().filter_map(|role| lane.get(role.0)).flatten();
+    let known = joined(roles.copied().collect());
+    let starts = [first.0].into_iter().chain(known.iter().map(|band| band.to));
+    let ends = known.iter().map(|band| band.from).chain([last.0]);
+    let gone = starts.zip(ends).filter(|(from, to)| from < to);
+    lane.insert("gone", gone.map(|(from, to)| Band::new(from, to)).collect());
+    let mut lane: Lane = lane.into_iter().map(|(class, bands)| (class, joined(bands))).collect();
+    // A guard looks at the clock: it says no during a pause, but can record that only afterwards.
+    let pauses = lane.get("pause").cloned().unwrap_or_default();
+    for lease in lane.entry("lease").or_default() {
+        let pause = pauses.get(pauses.partition_point(|pause| pause.to < lease.to));
+        let pause = pause.filter(|pause| pause.has(lease.to));
+        *lease = Band::new(lease.from, pause.map_or(lease.to, |pause| pause.from));
+    }
+    lane
 }
 
-impl Lane {
-    /// Each role with the time for which it lasted.
-    pub(super) fn bands(&self, end: u64) -> impl Iterator<Item = (Band, Role)> {
-        let ends = self.roles.iter().skip(1).map(|(at, _)| *at).chain([end]);
-        let bands = self.roles.iter().zip(ends);
-        bands.filter_map(|((from, role), to)| Some((Band::new(*from, to), (*role)?)))
-    }
-
-    fn is(&self, role: Option<Role>) -> bool {
-        self.roles.last().is_some_and(|(_, last)| *last == role)
-    }
-
-    fn becomes(&mut self, at: u64, role: Option<Role>) {
-        if !self.is(role) {
-            self.roles.push((at, role));
-        }
-    }
+/// In order, and those that overlap as one.
+pub(super) fn joined(mut bands: Vec<Band>) -> Vec<Band> {
+    bands.sort_by_key(|band| band.from);
+    bands.dedup_by(|next, last| {
+        let meets = last.meets(*next);
+        *last = if meets { last.with(*next) } else { *last };
+        meets
+    });
+    bands
 }
 
-/// What others notice of a node.
-#[derive(Debug, Clone, Copy)]
-struct Sign {
-    at: u64,
-    /// Since when it is gone; `None` if it lives.
-    gone_since: Option<u64>,
-}
-
-/// The lane of each node.
-pub(super) fn lanes(group: &Group) -> Vec<Lane> {
-    let signs = signs(group);
-    let mut open: Vec<Open<'_>> = signs.iter().map(|signs| Open::new(signs)).collect();
-    for event in &group.events {
-        if let Some(open) = open.get_mut(event.node) {
-            open.take(event);
-        }
-    }
-    // Until when each tells of itself.
-    let mut told: Vec<Option<u64>> =
-        open.iter().map(|open| open.incarnation.map(|_| open.last)).collect();
-    let mut lanes: Vec<Lane> = open.into_iter().map(|open| open.finish(group.time.to)).collect();
-    for event in &group.events {
-        hear_of_others(group, event, &mut told, &mut lanes);
-    }
-    lanes
-}
-
-/// Of a node that tells nothing, or nothing any more, others tell whether it leads.
-fn hear_of_others(group: &Group, event: &Event, told: &mut [Option<u64>], lanes: &mut [Lane]) {
-    let (other, at, role) = match &event.record.fact {
-        Fact::LeaderKnown { leader } => (leader, event.at, Some(Role::Leader)),
-        Fact::LeaderLost { leader, contact_age, .. } => {
-            (leader, event.at.saturating_sub(nanos(*contact_age)), None)
-        }
-        _ => return,
-    };
-    let Some(other) = group.node(other) else { return };
-    if told[other].is_some_and(|last| role.is_none() || at <= last) {
-        return;
-    }
-    let lane = &mut lanes[other];
-    let last = lane.roles.last().map_or(0, |(at, _)| *at);
-    if !lane.is(role) {
-        told[other] = None;
-        lane.becomes(at.max(last), role);
-    }
-}
-
-/// For each node, what others notice of it, in the order of time.
-fn signs(group: &Group) -> Vec<Vec<Sign>> {
-    let mut signs: Vec<Vec<Sign>> = vec![Vec::new(); group.nodes.len()];
-    // Leaders that somebody misses, and when anybody heard them last. They are gone once another
-    // one is elected: before that, the one who misses them may be cut off itself.
-    let mut missed: BTreeMap<usize, u64> = BTreeMap::new();
-    for Event { at, node, record } in &group.events {
-        let (other, gone_since) = match &record.fact {
-            Fact::VoteCounted { voter: other, .. }
-            | Fact::AcknowledgementReceived { follower: other, .. }
-            | Fact::LeaderKnown { leader: other } => (other, None),
-            Fact::CallFailed { to, error, .. } if *error == "connection_refused" => (to, Some(*at)),
-            Fact::LeaderLost { leader, contact_age, .. } => {
-                let heard = at.saturating_sub(nanos(*contact_age));
-                if let Some(leader) = group.node(leader).filter(|leader| leader != node) {
-                    let last = missed.entry(leader).or_default();
-                    *last = heard.max(*last);
-                }
-                continue;
-            }
-            Fact::Elected { .. } => {
-                for (gone, heard) in std::mem::take(&mut missed) {
-                    if gone != *node {
-                        signs[gone].push(Sign { at: *at, gone_since: Some(heard) });
-                    }
-                }
-                continue;
-            }
-            _ => continue,
-        };
-        if let Some(other) = group.node(other) {
-            signs[other].push(Sign { at: *at, gone_since });
-        }
-    }
-    signs
-}
-
-/// A lane that is being drawn.
-struct Open<'s> {
-    lane: Lane,
-    signs: &'s [Sign],
-    incarnation: Option<u64>,
-    last: u64,
-    work: Option<u64>,
-    writes: BTreeMap<u64, u64>,
+/// The life of a process that is being drawn.
+struct Open<'l> {
+    lane: &'l mut Lane,
+    /// Its role, once a record shows it, and since when.
+    role: Option<Role>,
+    from: u64,
+    /// The other bands that have begun.
+    open: Vec<(&'static str, u64)>,
 }
 
 impl Open<'_> {
-    fn new(signs: &[Sign]) -> Open<'_> {
-        let (lane, writes) = (Lane::default(), BTreeMap::new());
-        Open { lane, signs, incarnation: None, last: 0, work: None, writes }
-    }
-
     fn take(&mut self, event: &Event) {
-        let (at, record) = (event.at, &event.record);
-        if self.incarnation < Some(record.who.incarnation) {
-            if self.incarnation.is_some() {
-                self.end(at, true);
-            }
-            self.incarnation = Some(record.who.incarnation);
-            self.lane.becomes(at, Some(Role::Follower));
-        }
-        self.last = at;
-        let told = record.state.as_ref().map(|state| state.role);
+        let (at, record) = (event.at.0, &event.record);
+        let mut role = record.state.as_ref().map(|state| state.role);
         match &record.fact {
-            Fact::RoleChanged { from, to } => {
-                // The first that is known of a node whose start is not told.
-                if let [first] = &mut self.lane.roles[..] {
-                    first.1 = Some(*from);
-                }
-                self.lane.becomes(at, Some(*to));
+            Fact::RoleChanged { from, to } => (self.role, role) = (Some(*from), Some(*to)),
+            Fact::Alive(sign) => {
+                role = Some(sign.role);
+                self.switch("lease", sign.is_exclusive, at);
+                self.switch("work", sign.is_working, at);
             }
-            Fact::Stopped { .. } => self.lane.becomes(at, Some(Role::Stopped)),
-            _ => {
-                if let Some(role) = told {
-                    self.lane.becomes(at, Some(role));
-                }
-            }
-        }
-        self.did(at, &record.fact);
-    }
-
-    fn did(&mut self, at: u64, fact: &Fact) {
-        let lane = &mut self.lane;
-        match fact {
             Fact::Started { quarantine: bound, .. }
             | Fact::VoteCast { remaining: Some(bound), .. }
                 if !bound.is_zero() =>
             {
-                let band = Band::new(at, at.saturating_add(nanos(*bound)));
-                match lane.promises.last_mut().filter(|last| last.meets(band)) {
-                    Some(last) => *last = last.with(band),
-                    None => lane.promises.push(band),
-                }
+                self.add("promise", at, event.at.after(*bound).0);
             }
-            Fact::WorkStarted => self.work = Some(at),
-            Fact::WorkEnded { .. } => {
-                let from = self.work.take();
-                lane.work.extend(from.map(|from| Band::new(from, at)));
+            Fact::Exclusive { .. } => self.switch("lease", true, at),
+            Fact::GuardRevoked { .. } | Fact::LeadershipEnded { .. } => {
+                self.switch("lease", false, at);
             }
-            Fact::Paused { lag } => {
-                lane.pauses.push(Band::new(at.saturating_sub(nanos(*lag)), at));
+            Fact::WorkStarted => self.switch("work", true, at),
+            Fact::WorkEnded { .. } => self.switch("work", false, at),
+            Fact::Paused { lag } => self.add("pause", at.saturating_sub(nanos(*lag)), at),
+            Fact::PersistStarted { .. } => self.switch("write", true, at),
+            Fact::PersistEnded { took, error, .. } => {
+                self.switch("write", false, at);
+                let class = if error.is_some() { "failed" } else { "write" };
+                self.add(class, at.saturating_sub(nanos(*took)), at);
             }
-            Fact::PersistStarted { write, .. } => drop(self.writes.insert(*write, at)),
-            Fact::PersistEnded { write, took, error } => {
-                let from = self.writes.remove(write).unwrap_or(at.saturating_sub(nanos(*took)));
-                lane.writes.push((Band::new(from, at), error.is_some()));
+            _ => {}
+        }
+        if role.is_some() && self.role.is_some() && role != self.role {
+            self.end_role(at);
+        }
+        self.role = role.or(self.role);
+    }
+
+    fn add(&mut self, class: &'static str, from: u64, to: u64) {
+        self.lane.entry(class).or_default().push(Band::new(from, to));
+    }
+
+    fn switch(&mut self, class: &'static str, is_on: bool, at: u64) {
+        match (self.open.iter().position(|(open, _)| *open == class), is_on) {
+            (None, true) => self.open.push((class, at)),
+            (Some(place), false) => {
+                let (_, from) = self.open.remove(place);
+                self.add(class, from, at);
             }
             _ => {}
         }
     }
 
-    /// A life ends: by its own word, or else when others noticed it.
-    fn end(&mut self, next: u64, is_followed: bool) {
-        let after = self.signs.partition_point(|sign| sign.at < self.last);
-        let mut gone = None;
-        for sign in self.signs[after..].iter().take_while(|sign| sign.at < next) {
-            gone = sign.gone_since.map(|since| gone.map_or(since, |known: u64| known.min(since)));
-        }
-        let gone = gone.map(|since| since.max(self.last));
-        let end = gone.unwrap_or(next);
-        if !self.lane.is(Some(Role::Stopped)) && (gone.is_some() || is_followed) {
-            self.lane.becomes(end, None);
-        }
-        self.lane.work.extend(self.work.take().map(|from| Band::new(from, end)));
-        let unfinished = std::mem::take(&mut self.writes).into_values();
-        self.lane.writes.extend(unfinished.map(|from| (Band::new(from, end), is_followed)));
+    fn end_role(&mut self, at: u64) {
+        let class = match self.role.unwrap_or(Role::Follower) {
+            Role::PreCandidate => "pre",
+            role => role.code(),
+        };
+        self.add(class, self.from, at);
+        self.from = at;
     }
 
-    fn finish(mut self, end: u64) -> Lane {
-        if self.incarnation.is_some() {
-            self.end(end.saturating_add(1), false);
+    fn end(mut self, at: u64) {
+        self.end_role(at);
+        while let Some((class, from)) = self.open.pop() {
+            self.add(class, from, at);
         }
-        self.lane
     }
 }

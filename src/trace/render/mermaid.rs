@@ -2,11 +2,11 @@
 
 use std::fmt::Write;
 
-use super::Story;
-use super::campaign::{Round, Vote};
-use super::election::{Answer, Election};
+use super::election::Election;
 use super::moment::length;
-use super::words;
+use super::{Story, words};
+use crate::trace::explain::{Round, Vote, spoken};
+use crate::trace::{Name, printable};
 
 /// More elections than these make a diagram that nobody reads.
 const ELECTIONS_MAX: usize = 6;
@@ -28,9 +28,9 @@ struct Diagram<'d> {
 
 impl Diagram<'_> {
     fn write(&mut self) {
-        let (names, elections) = (&self.story.group.nodes, &self.story.elections);
-        for (node, name) in names.iter().enumerate() {
-            self.line(&format!("participant {} as {}", self.id(node), plain(name)));
+        let Story { nodes, elections, .. } = self.story;
+        for name in nodes {
+            self.line(&format!("participant {} as {}", self.id(name), plain(name)));
         }
         for election in elections.iter().take(ELECTIONS_MAX) {
             self.election(election);
@@ -45,62 +45,50 @@ impl Diagram<'_> {
         let _ = writeln!(self.text, "    {line}");
     }
 
-    fn id(&self, node: usize) -> String {
-        format!("g{}n{node}", self.number)
+    /// Members without a lane share one more.
+    fn id(&self, node: &Name) -> String {
+        format!("g{}n{}", self.number, self.story.node(node).unwrap_or(self.story.nodes.len()))
     }
 
     /// Across all lanes.
     fn note(&mut self, text: &str) {
-        let (first, last) = (self.id(0), self.id(self.story.group.nodes.len().saturating_sub(1)));
-        self.line(&format!("Note over {first},{last}: {}", plain(text)));
+        let (group, last) = (self.number, self.story.nodes.len().saturating_sub(1));
+        self.line(&format!("Note over g{group}n0,g{group}n{last}: {}", plain(text)));
     }
 
     fn election(&mut self, election: &Election) {
-        let headline = words::headline(self.story, election);
-        let gap = election.leaderless().map(|gap| format!(", {} without a leader", length(gap)));
-        self.note(&format!("Term {}: {headline}{}", election.term, gap.unwrap_or_default()));
-        for row in election.rows() {
-            if row.times > 1 {
-                self.line(&format!("loop {} times", row.times));
+        self.note(&words::title(election));
+        for (round, times) in election.rows() {
+            if times > 1 {
+                self.line(&format!("loop {times} times"));
             }
-            self.round(row.round);
-            if row.times > 1 {
+            self.round(round);
+            if times > 1 {
                 self.line("end");
             }
         }
-        let Some(led) = election.won.and_then(|won| self.story.leaderships.get(won)) else {
-            return;
-        };
-        let after = length(led.time.from.saturating_sub(election.time.from));
+        let (Some(led), [_, ..]) = (&election.won, &election.campaigns[..]) else { return };
+        let after = length(led.since.0.saturating_sub(election.time.from));
         let text = format!("leader of T{}, {after} after the first campaign", led.term);
-        self.line(&format!("Note over {}: {text}", self.id(led.node)));
+        self.line(&format!("Note over {}: {text}", self.id(&led.leader)));
     }
 
     /// Questions first, then the answers in the order of their arrival.
     fn round(&mut self, round: &Round) {
-        let candidate = self.id(round.candidate);
-        let ballot = words::ballot(round.ballot);
+        let (candidate, ballot) = (self.id(&round.candidate), words::ballot(round.ballot));
         for vote in &round.votes {
-            let arrow = if matches!(vote.answer(), Answer::Silent(_)) { "-x" } else { "->>" };
-            let voter = self.id(vote.voter);
+            let (arrow, voter) = (vote.handled.map_or("-x", |_| "->>"), self.id(&vote.voter));
             self.line(&format!("{candidate}{arrow}{voter}: {ballot} T{}?", round.term));
         }
         let mut votes: Vec<&Vote> = round.votes.iter().collect();
-        votes.sort_by_key(|vote| vote.returned.or(vote.answered));
+        votes.sort_by_key(|vote| vote.returned.or(vote.handled.map(|(_, answered)| answered)));
         for vote in votes {
-            let text = words::answer(vote.answer(), vote.voted_for.as_ref());
-            let voter = self.id(vote.voter);
-            match vote.answer() {
-                Answer::Silent(_) => {
-                    self.line(&format!("Note over {voter}: {}", plain(&text)));
-                }
-                _ => {
-                    let times = vote.asked.zip(vote.returned);
-                    let took = times.map(|(asked, back)| length(back.saturating_sub(asked)));
-                    let took = took.map(|took| format!(", {took}")).unwrap_or_default();
-                    self.line(&format!("{voter}-->>{candidate}: {}{took}", plain(&text)));
-                }
-            }
+            let (voter, text) = (self.id(&vote.voter), plain(&words::answer(&vote.answer).1));
+            let took = vote.took().map(|took| format!(", {}", spoken(took))).unwrap_or_default();
+            self.line(&match vote.handled {
+                Some(_) => format!("{voter}-->>{candidate}: {text}{took}"),
+                None => format!("Note over {voter}: {text}"),
+            });
         }
     }
 }
@@ -109,15 +97,11 @@ impl Diagram<'_> {
 fn plain(text: &str) -> String {
     let is_word = text.trim().eq_ignore_ascii_case("end");
     let mut plain = String::with_capacity(text.len());
-    for c in text.chars() {
-        let is_safe =
-            c.is_alphanumeric() || matches!(c, ' ' | '.' | ',' | '-' | '_' | '/' | '(' | ')');
-        match c {
-            _ if c.is_control() => plain.push(' '),
-            c if is_safe && !is_word => plain.push(c),
-            c => {
-                let _ = write!(plain, "#{};", u32::from(c));
-            }
+    for c in printable(text).chars() {
+        if !is_word && (c.is_alphanumeric() || " .,-_/()".contains(c)) {
+            plain.push(c);
+        } else {
+            let _ = write!(plain, "#{};", u32::from(c));
         }
     }
     plain

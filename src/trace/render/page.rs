@@ -1,20 +1,20 @@
 //! The page: its data as compact JSON, in a template that needs nothing else.
 
-use std::collections::HashMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
 
 use serde::Serialize;
+use serde_json::{Value, json};
 
-use super::campaign::Vote;
-use super::election::{Answer, Election, Phase, Row};
-use super::group::Event;
-use super::lane::Lane;
-use super::leadership::Leadership;
+use super::election::Election;
+use super::lane::{DETAILS, Lane, Mark, OUTAGES, ROLES, joined};
 use super::message::{Message, messages};
-use super::moment::{Band, date};
+use super::moment::{Band, date, nanos};
 use super::picture::{MARKS, picture};
 use super::sketch::escape;
 use super::{Chart, Story, words};
-use crate::trace::{Fact, Role};
+use crate::trace::explain::{Event, Finding, Moment, Round, Vote, Wanted, phases, review};
+use crate::trace::{Fact, printable};
 use tasks::TasksData;
 
 mod tasks;
@@ -24,12 +24,15 @@ const TASKS: &str = include_str!("page/tasks.js");
 /// So many events are listed one by one. Of a longer trace, only those of the elections that matter
 /// most: a page must open at once.
 const EVENTS_MAX: usize = 60_000;
+/// So many incidents have their cause in the page: the newest, and those that lasted longest.
+const REVIEWS_MAX: usize = 200;
 
 pub(super) fn page(chart: &Chart) -> String {
     let groups: Vec<GroupData> = chart.stories.iter().map(GroupData::of).collect();
-    let data = serde_json::to_string(&Data { groups, remarks: &chart.remarks }).unwrap_or_default();
+    let data = Data { groups, remarks: &chart.remarks, marks: [&ROLES, &OUTAGES, &DETAILS] };
+    let data = serde_json::to_string(&data).unwrap_or_default();
     let title = chart.stories.first().map_or(String::new(), |story| {
-        format!("{}: elections of {}", story.group.name, date(story.shown.from))
+        format!("{}: elections of {}", story.name, date(story.shown.from))
     });
     // Nothing in the data can end the element that it stands in.
     let data = data.replace('<', "\\u003c");
@@ -56,6 +59,7 @@ pub(super) fn page(chart: &Chart) -> String {
 struct Data<'c> {
     groups: Vec<GroupData>,
     remarks: &'c [String],
+    marks: [&'c [Mark]; 3],
 }
 
 /// Times are microseconds since `start`; nodes, files and texts are numbers.
@@ -66,68 +70,22 @@ struct GroupData {
     /// In microseconds since 1970.
     start: u64,
     length: u64,
-    lanes: Vec<LaneData>,
+    /// At the end of the evidence.
+    state: String,
+    lanes: Vec<BTreeMap<&'static str, Vec<(u64, u64)>>>,
     /// Node, term, from, to.
-    leaders: Vec<(usize, u64, u64, u64)>,
-    leaderless: Vec<(u64, u64)>,
-    elections: Vec<ElectionData>,
+    leaders: Vec<(Option<usize>, u64, u64, u64)>,
+    /// Without a leader, and unobserved.
+    outages: [Vec<(u64, u64)>; 2],
+    elections: Vec<Value>,
     tasks: TasksData,
-    messages: Vec<MessageData>,
+    /// From, to, sent, arrived, class, note.
+    messages: Vec<(usize, usize, u64, Option<u64>, &'static str, usize)>,
     /// Time, node, text, file, line, trace.
     events: Vec<(u64, usize, usize, usize, u64, Option<String>)>,
     texts: Vec<String>,
     files: Vec<String>,
 }
-
-/// As the script numbers them. `None` where nothing shows that a node lives.
-const ROLES: [Option<Role>; 6] = [
-    None,
-    Some(Role::Stopped),
-    Some(Role::Follower),
-    Some(Role::PreCandidate),
-    Some(Role::Candidate),
-    Some(Role::Leader),
-];
-
-#[derive(Serialize)]
-struct LaneData {
-    /// Each role from a moment on, as its place in [`ROLES`].
-    roles: Vec<(u64, usize)>,
-    work: Vec<(u64, u64)>,
-    leases: Vec<(u64, u64)>,
-    promises: Vec<(u64, u64)>,
-    writes: Vec<(u64, u64)>,
-    failed: Vec<(u64, u64)>,
-    pauses: Vec<(u64, u64)>,
-}
-
-#[derive(Serialize)]
-struct ElectionData {
-    term: u64,
-    from: u64,
-    to: u64,
-    /// Numbers of texts.
-    headline: usize,
-    summary: usize,
-    /// `2 of 3 needed`
-    needed: String,
-    won: bool,
-    /// How long nobody led.
-    leaderless: Option<u64>,
-    phases: Vec<(&'static str, u64, u64)>,
-    rounds: Vec<RoundData>,
-    /// Whether its events and messages are in the page.
-    whole: bool,
-}
-
-/// From, to, sent, arrived, kind, note.
-type MessageData = (usize, usize, u64, Option<u64>, &'static str, String);
-
-/// Candidate, ballot, term, times, result, and each answer.
-type RoundData = (usize, &'static str, u64, usize, &'static str, Vec<VoteData>);
-
-/// Voter, class, answer, and how long it took.
-type VoteData = (usize, &'static str, String, Option<u64>);
 
 /// Counts from the beginning of what is shown.
 #[derive(Clone, Copy)]
@@ -138,7 +96,7 @@ impl Since {
         at.clamp(self.0.from, self.0.to).saturating_sub(self.0.from) / 1000
     }
 
-    fn bands(self, bands: impl Iterator<Item = Band>) -> Vec<(u64, u64)> {
+    fn bands<'b>(self, bands: impl Iterator<Item = &'b Band>) -> Vec<(u64, u64)> {
         let shown = bands.filter(|band| band.meets(self.0));
         shown.map(|band| (self.at(band.from), self.at(band.to))).collect()
     }
@@ -154,7 +112,7 @@ struct Texts {
 impl Texts {
     fn number(&mut self, text: String) -> usize {
         *self.numbers.entry(text).or_insert_with_key(|text| {
-            self.all.push(text.clone());
+            self.all.push(printable(text).into_owned());
             self.all.len() - 1
         })
     }
@@ -162,64 +120,71 @@ impl Texts {
 
 impl GroupData {
     fn of(story: &Story) -> GroupData {
-        let (since, mut texts) = (Since(story.shown), Texts::default());
-        let is_long = story.group.events.len() > EVENTS_MAX;
-        let whole = whole(story);
+        let (history, since) = (&story.history, Since(story.shown));
+        let (mut texts, mut files) = (Texts::default(), Texts::default());
+        let (mut elections, mut arrows, mut whole) = (Vec::new(), Vec::new(), Vec::new());
+        for (election, (is_whole, is_reviewed)) in story.elections.iter().zip(detailed(story)) {
+            let mut data = listed(story, election, since);
+            if is_whole {
+                data["rounds"] = election.rows().iter().map(|row| round(story, *row)).collect();
+                arrows.extend(messages(story, election));
+                whole.push(election.time.widened());
+            }
+            if is_reviewed {
+                data["review"] = reviewed(story, election).into();
+            }
+            elections.push(data);
+        }
+        arrows.sort_by_key(|message| message.sent);
+        let (whole, is_short) = (joined(whole), story.events(story.shown).len() <= EVENTS_MAX);
         let is_whole = |at: u64| {
-            let next = story.elections.partition_point(|election| election.time.widened().to < at);
-            let mut near = story.elections[next..].iter().zip(&whole[next..]).take(4);
-            near.any(|(election, whole)| *whole && election.time.widened().has(at))
+            let next = whole.get(whole.partition_point(|time| time.to < at));
+            is_short || next.is_some_and(|time| time.has(at))
         };
-        let lane = |(node, lane)| {
-            let leases = story.leaderships.iter().filter(|led| led.node == node);
-            LaneData::of(lane, leases, since, &|band| !is_long || is_whole(band.from))
+        let lane = |lane: &Lane| {
+            let is_many = |class: &str| matches!(class, "write" | "promise");
+            let shown = lane.iter().map(|(class, all)| {
+                (
+                    *class,
+                    since.bands(all.iter().filter(|one| !is_many(class) || is_whole(one.from))),
+                )
+            });
+            shown.collect()
         };
-        let leader =
-            |led: &Leadership| (led.node, led.term, since.at(led.time.from), since.at(led.time.to));
-        let election = |(election, whole): (&Election, &bool)| {
-            ElectionData::of(story, election, *whole, since, &mut texts)
-        };
-        let led = story.leaderships.iter().filter(|led| led.time.meets(story.shown));
-        let messages = messages(story).into_iter().filter(|message| is_whole(message.sent));
-        let mut data = GroupData {
-            name: story.group.name.clone(),
-            nodes: story.group.nodes.iter().map(ToString::to_string).collect(),
-            start: story.shown.from / 1000,
-            length: story.shown.len() / 1000,
-            lanes: story.lanes.iter().enumerate().map(lane).collect(),
-            leaders: led.map(leader).collect(),
-            leaderless: since.bands(story.leaderless.iter().copied()),
-            elections: story.elections.iter().zip(&whole).map(election).collect(),
-            tasks: TasksData::of(story, since, &mut texts),
-            messages: messages.map(|message| told(message, since)).collect(),
-            events: Vec::new(),
-            texts: Vec::new(),
-            files: Vec::new(),
-        };
-        data.list(story, since, &mut texts, |event| {
-            !is_long || is_whole(event.at) || is_rare(&event.record.fact)
-        });
-        data.texts = texts.all;
-        data
-    }
-
-    fn list(
-        &mut self,
-        story: &Story,
-        since: Since,
-        texts: &mut Texts,
-        is_listed: impl Fn(&Event) -> bool,
-    ) {
-        let mut files = Texts::default();
-        let shown = story.group.events.iter().filter(|event| story.shown.has(event.at));
-        for event in shown.filter(|event| is_listed(event)).take(2 * EVENTS_MAX) {
-            let Event { at, node, record } = event;
+        let events = story.events(story.shown).iter().filter_map(|event| {
+            let Event { at, record } = event;
+            let is_listed = !is_noise(event) && (is_whole(at.0) || is_rare(&record.fact));
+            let node = story.node(event.node()).filter(|_| is_listed)?;
             let text = texts.number(record.fact.told(record.term));
             let file = files.number(record.source.file.to_string());
             let trace = record.source.span.map(|(trace, _)| format!("{trace:032x}"));
-            self.events.push((since.at(*at), *node, text, file, record.source.line, trace));
+            Some((since.at(at.0), node, text, file, record.source.line, trace))
+        });
+        let events = events.take(2 * EVENTS_MAX).collect();
+        let arrow = |Message { from, to, sent, arrived, class, note }| {
+            (from, to, since.at(sent), arrived.map(|at| since.at(at)), class, texts.number(note))
+        };
+        let leaders = history.eras().iter().filter_map(|era| {
+            let (from, to) =
+                *since.bands([Band::new(era.since.0, era.led_until().0)].iter()).first()?;
+            Some((story.node(&era.leader), era.term, from, to))
+        });
+        GroupData {
+            name: story.name.clone(),
+            nodes: story.nodes.iter().map(ToString::to_string).collect(),
+            start: story.shown.from / 1000,
+            length: story.shown.len() / 1000,
+            state: printable(&history.health().to_string()).into_owned(),
+            lanes: story.lanes.iter().map(lane).collect(),
+            leaders: leaders.collect(),
+            outages: story.outages.each_ref().map(|bands| since.bands(bands.iter())),
+            elections,
+            messages: arrows.into_iter().map(arrow).collect(),
+            tasks: TasksData::of(story, since, &mut texts),
+            events,
+            texts: texts.all,
+            files: without_folder(&files.all),
         }
-        self.files = without_folder(&files.all);
     }
 }
 
@@ -249,104 +214,87 @@ fn is_rare(fact: &Fact) -> bool {
     )
 }
 
-/// Which elections are shown with all of their events: if not all, then first those that took longest.
-fn whole(story: &Story) -> Vec<bool> {
-    let events = &story.group.events;
-    let count = |election: &Election| {
-        let time = election.time.widened();
-        let before = |at: u64| events.partition_point(|event| event.at < at);
-        before(time.to) - before(time.from)
-    };
+/// A sign of life, or half of an exchange whose other half says more.
+fn is_noise(event: &Event) -> bool {
+    const HALVES: [&str; 6] = [
+        "request_sent",
+        "request_received",
+        "request_answered",
+        "reply_received",
+        "quorum_reached",
+        "raft.quorum.reached",
+    ];
+    let record = &event.record;
+    match &record.fact {
+        Fact::Alive(_) => true,
+        Fact::Other { name } => HALVES.contains(&&**name),
+        Fact::VoteCounted { .. } => record.source.span.is_some() && record.sequence.is_some(),
+        _ => false,
+    }
+}
+
+/// Of each election: whether all its events are in the page, and whether its cause is. The newest
+/// comes first, and then those that left the group without a leader for longest.
+fn detailed(story: &Story) -> Vec<(bool, bool)> {
     let mut order: Vec<(usize, &Election)> = story.elections.iter().enumerate().collect();
-    order.sort_by_key(|(_, election)| std::cmp::Reverse(election.leaderless()));
-    let (mut whole, mut listed) = (vec![false; order.len()], 0);
-    for (at, election) in order {
-        listed += count(election);
-        whole[at] = listed <= EVENTS_MAX;
+    let (mut detailed, mut listed) = (vec![(false, false); order.len()], 0);
+    order.sort_by_key(|(at, election)| {
+        Reverse((at + 1 == detailed.len(), election.outage.as_ref().map(|(time, _)| time.len())))
+    });
+    for (rank, (at, election)) in order.into_iter().enumerate() {
+        let events = story.events(election.time.widened()).len();
+        let fits = listed + events <= EVENTS_MAX;
+        listed += if fits { events } else { 0 };
+        detailed[at] = (fits, rank < REVIEWS_MAX);
     }
-    whole
+    detailed
 }
 
-fn told(message: Message, since: Since) -> MessageData {
-    let Message { from, to, sent, arrived, kind, note } = message;
-    (from, to, since.at(sent), arrived.map(|at| since.at(at)), kind.class(), note)
+/// What the page has of every election.
+fn listed(story: &Story, election: &Election, since: Since) -> Value {
+    let incident = election.incident.as_ref();
+    let phases = incident.map(|incident| phases(&story.history, incident)).unwrap_or_default();
+    let phases: Vec<_> = phases.iter().map(|(name, took)| (name, nanos(*took) / 1000)).collect();
+    let began = election.won.as_ref().map(|era| era.since).or(incident.map(|one| one.from));
+    let outage = election.outage.as_ref();
+    json!({
+        "term": election.term(),
+        "at": began.unwrap_or(Moment(election.time.from)).clock(),
+        "from": since.at(election.time.from),
+        "to": since.at(election.time.to),
+        "headline": words::headline(election),
+        "summary": words::summary(election),
+        "first": election.won.is_some() && election.previous.is_none(),
+        "open": incident.is_some_and(|incident| incident.until.is_none()),
+        // It may begin before what is shown.
+        "outage": outage.map(|(of, text)| (since.at(of.from), since.at(of.to), of.len() / 1000, text)),
+        "phases": phases,
+    })
 }
 
-impl LaneData {
-    fn of<'l>(
-        lane: &Lane,
-        led: impl Iterator<Item = &'l Leadership>,
-        since: Since,
-        is_shown: &dyn Fn(&Band) -> bool,
-    ) -> LaneData {
-        let role = |role| ROLES.iter().position(|known| *known == role).unwrap_or_default();
-        // The one that was in force at the beginning, and those that follow.
-        let first = lane.roles.partition_point(|(at, _)| *at <= since.0.from).saturating_sub(1);
-        let roles = lane.roles.iter().skip(first).take_while(|(at, _)| *at <= since.0.to);
-        let writes = |failed: bool| {
-            let writes = lane.writes.iter().filter(move |(_, is)| *is == failed);
-            since.bands(writes.map(|(band, _)| *band).filter(|band| failed || is_shown(band)))
-        };
-        LaneData {
-            roles: roles.map(|(at, is)| (since.at(*at), role(*is))).collect(),
-            work: since.bands(lane.work.iter().copied()),
-            leases: since.bands(led.filter_map(|led| led.exclusive)),
-            promises: since.bands(lane.promises.iter().copied().filter(is_shown)),
-            writes: writes(false),
-            failed: writes(true),
-            pauses: since.bands(lane.pauses.iter().copied()),
-        }
-    }
+/// Cause and advice as `hustings why` states them: a label and a text for each line.
+fn reviewed(story: &Story, election: &Election) -> Option<Value> {
+    let review = review(&story.history, Wanted::At(election.incident.as_ref()?.from)).ok()?;
+    let explanation = review.explanation.as_ref()?;
+    let mut lines = vec![("Cause", explanation.cause.summary())];
+    lines.extend(explanation.trigger.iter().map(|trigger| ("Trigger", trigger.summary())));
+    let also = |also: &Finding| format!("at {}: {}", also.at.clock(), also.diagnosis.summary());
+    lines.extend(review.also.iter().map(|finding| ("Also", also(finding))));
+    lines.extend([("Duration", review.duration()?), ("Do", review.advice())]);
+    lines.extend(explanation.notes.iter().map(|note| ("Note", note.clone())));
+    Some(lines.iter().map(|(label, text)| json!([label, printable(text)])).collect())
 }
 
-impl ElectionData {
-    fn of(
-        story: &Story,
-        election: &Election,
-        whole: bool,
-        since: Since,
-        texts: &mut Texts,
-    ) -> ElectionData {
-        let rows = if whole { election.rows() } else { Vec::new() };
-        let told = rows.iter().find(|row| row.round.quorum > 0);
-        let needed = told.map(|row| format!("{} of {} needed", row.round.quorum, row.round.voters));
-        // These may begin before what is shown.
-        let phase =
-            |phase: &Phase| (phase.name, since.at(phase.time.from), phase.time.len() / 1000);
-        ElectionData {
-            term: election.term,
-            from: since.at(election.time.from),
-            to: since.at(election.time.to),
-            headline: texts.number(words::headline(story, election)),
-            summary: texts.number(words::summary(story, election)),
-            needed: needed.unwrap_or_default(),
-            won: election.won.is_some(),
-            leaderless: election.leaderless().map(|gap| gap / 1000),
-            phases: election.phases.iter().map(phase).collect(),
-            rounds: rows.iter().map(round).collect(),
-            whole,
-        }
-    }
-}
-
-fn round(row: &Row<'_>) -> RoundData {
-    let round = row.round;
-    let result = match round.won {
-        Some(true) => "won",
-        Some(false) => "not won",
-        None => "",
+/// Its title, its candidate, its result, and of each vote: voter, class, answer and duration.
+fn round(story: &Story, (round, times): (&Round, usize)) -> Value {
+    let vote = |vote: &Vote| {
+        let (class, text) = words::answer(&vote.answer);
+        (story.node(&vote.voter), class, text, vote.took().map(|took| nanos(took) / 1000))
     };
-    let votes = round.votes.iter().map(vote).collect();
-    (round.candidate, words::ballot(round.ballot), round.term, row.times, result, votes)
-}
-
-fn vote(vote: &Vote) -> VoteData {
-    let class = match vote.answer() {
-        Answer::Granted => "yes",
-        Answer::Refused(_) => "no",
-        Answer::Late | Answer::Silent(_) => "lost",
-    };
-    let back = vote.returned.or(vote.failed.as_ref().map(|(at, _)| *at));
-    let took = vote.asked.zip(back).map(|(asked, back)| back.saturating_sub(asked) / 1000);
-    (vote.voter, class, words::answer(vote.answer(), vote.voted_for.as_ref()), took)
+    let result = round.won.map_or("", |won| if won { "won" } else { "not won" });
+    let counted = round.granted.zip(round.quorum);
+    let counted = counted.map(|(yes, (needed, all))| format!(": {yes} of {all}, {needed} needed"));
+    let result = result.to_owned() + &counted.unwrap_or_default();
+    let votes: Vec<_> = round.votes.iter().map(vote).collect();
+    json!([words::round(round, times), story.node(&round.candidate), result, votes])
 }

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::moment::{Band, clock, date, length};
-use crate::trace::Name;
+use crate::trace::{Name, printable};
 
 /// Of a character, on average, in parts of the font's size.
 const CHARACTER: f64 = 0.56;
@@ -23,9 +23,9 @@ impl Axis {
     }
 
     /// Where bands of one kind lie. Those that touch on paper become one.
-    pub(super) fn strips(&self, bands: impl Iterator<Item = Band>) -> Vec<(f64, f64)> {
+    pub(super) fn strips(&self, bands: &[Band]) -> Vec<(f64, f64)> {
         let mut strips: Vec<(f64, f64)> = Vec::new();
-        for band in bands.filter(|band| band.meets(self.time)) {
+        for band in bands.iter().filter(|band| band.meets(self.time)) {
             let (from, to) = (self.x(band.from), self.x(band.to));
             match strips.last_mut().filter(|(_, end)| from <= *end + 0.3) {
                 Some((_, end)) => *end = to.max(*end),
@@ -37,11 +37,11 @@ impl Axis {
 
     /// With more bands than there is room for: what took most of each place. Else a state of a moment
     /// would fill everything.
-    pub(super) fn mostly(&self, bands: Vec<Band>) -> Vec<Band> {
+    pub(super) fn mostly(&self, bands: &[Band]) -> Vec<Band> {
         const PLACES: u64 = 800;
         let wide = self.time.len() / PLACES;
         if bands.len() < PLACES as usize || wide == 0 {
-            return bands;
+            return bands.to_vec();
         }
         let place = |at: u64| {
             let from = self.time.from + at * wide;
@@ -91,12 +91,30 @@ impl Axis {
     }
 }
 
+/// Where labels are, so that none covers another: from, to and baseline.
+#[derive(Default)]
+pub(super) struct Taken(Vec<(f64, f64, f64)>);
+
+impl Taken {
+    /// Takes the place for a text that starts there, if it is free.
+    pub(super) fn claim(&mut self, x: f64, y: f64, text: &str) -> bool {
+        let end = x + width(text) + 6.0;
+        let is_free =
+            self.0.iter().all(|(from, to, at)| (at - y).abs() > 13.0 || x > *to || end < *from);
+        self.0.extend(is_free.then_some((x, end, y)));
+        is_free
+    }
+}
+
 /// A picture in the making. Texts are escaped here, and nowhere else.
 #[derive(Debug, Default)]
 pub(super) struct Sketch(pub(super) String);
 
 impl Sketch {
     pub(super) fn rect(&mut self, class: &str, (from, to): (f64, f64), y: f64, height: f64) {
+        if height == 0.0 {
+            return self.line(class, (from, y), (to, y));
+        }
         let width = to - from;
         let _ = writeln!(
             self.0,
@@ -136,7 +154,7 @@ impl Sketch {
     /// A text that is cut to a width. `class` may end in `end` or `middle`, for its anchor.
     pub(super) fn text(&mut self, class: &str, x: f64, y: f64, width: f64, text: &str) {
         let size = if class.contains("title") { 15.0 } else { 11.0 };
-        let text = cut(text, width / (size * CHARACTER));
+        let text = cut(&printable(text), width / (size * CHARACTER));
         let _ = writeln!(
             self.0,
             r#"<text class="{class}" x="{x:.1}" y="{y:.1}">{}</text>"#,
@@ -184,16 +202,14 @@ fn cut(text: &str, characters: f64) -> String {
 /// For HTML and for XML, also within quotes. What XML forbids is replaced.
 pub(super) fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
-    for c in text.chars() {
+    for c in printable(text).chars() {
         match c {
             '&' => escaped.push_str("&amp;"),
             '<' => escaped.push_str("&lt;"),
             '>' => escaped.push_str("&gt;"),
             '"' => escaped.push_str("&quot;"),
             '\'' => escaped.push_str("&#39;"),
-            '\t' | '\n' | '\r' => escaped.push(' '),
             '\u{fffe}' | '\u{ffff}' => escaped.push('\u{fffd}'),
-            c if c.is_control() => escaped.push('\u{fffd}'),
             c => escaped.push(c),
         }
     }

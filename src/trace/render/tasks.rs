@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 
-use super::group::Hours;
 use super::moment::{Band, nanos};
+use crate::trace::Name;
 use crate::trace::agents::{Act, Kind, Request, requests};
-use crate::trace::{Clocks, Name};
+use crate::trace::explain::{History, Moment};
 
 /// So many tasks are shown one by one: more than anybody looks at.
 const LISTED_MAX: usize = 300;
@@ -35,14 +35,17 @@ pub(super) struct Agent {
 }
 
 /// The requests in what was read, on the clocks that the elections are drawn by.
-pub(super) fn corrected(mut acts: Vec<Act>, clocks: &BTreeMap<Name, Clocks>) -> Vec<Request> {
-    let mut hours: HashMap<&str, Hours<'_>> = HashMap::new();
+pub(super) fn corrected(mut acts: Vec<Act>, histories: &[History]) -> Vec<Request> {
+    const HOUR: u64 = 3_600_000_000_000;
+    let mut hours = HashMap::new();
     for act in &mut acts {
-        let cluster = act.election.as_ref().and_then(|election| election.split('/').next());
-        let known = cluster.and_then(|cluster| clocks.get_key_value(cluster));
-        let (Some((cluster, clocks)), Some(by)) = (known, &act.by) else { continue };
-        let hours = hours.entry(cluster).or_insert_with(|| Hours::new(clocks));
-        (act.start, act.end) = (hours.correct(by, act.start), hours.correct(by, act.end));
+        let mut named = act.election.as_deref().unwrap_or_default().split('/');
+        let named = (named.next(), named.next());
+        let known = histories.iter().position(|of| named == (Some(&of.cluster), Some(&of.group)));
+        let (Some(at), Some(by)) = (known, &act.by) else { continue };
+        let offsets = hours.entry((at, act.start / HOUR));
+        let offsets = offsets.or_insert_with(|| histories[at].offsets(Moment(act.start)));
+        (act.start, act.end) = (offsets.correct(by, act.start), offsets.correct(by, act.end));
     }
     requests(&acts)
 }

@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use super::Story;
-use super::campaign::{Campaign, Vote};
-use super::election::{Answer, Election};
+use super::election::Election;
 use super::moment::{length, nanos};
-use crate::trace::{Ballot, Fact, LogId, Name, Role};
+use crate::trace::explain::{Answer, Campaign, IncidentKind, Round};
+use crate::trace::{Ballot, Fact, Name, Role, printable};
 
 /// A word of the trace for people: `already_voted` is *already voted*.
 pub(in crate::trace) fn plain(code: &str) -> String {
-    code.replace("pre_", "pre-").replace('_', " ")
+    printable(code).replace("pre_", "pre-").replace('_', " ")
 }
 
 pub(super) fn ballot(ballot: Ballot) -> &'static str {
@@ -20,54 +19,58 @@ pub(super) fn ballot(ballot: Ballot) -> &'static str {
     }
 }
 
-pub(super) fn role(role: Role) -> &'static str {
-    match role {
-        Role::Follower => "follower",
-        Role::PreCandidate => "pre-candidate",
-        Role::Candidate => "candidate",
-        Role::Leader => "leader",
-        Role::Stopped => "stopped",
-    }
+fn role(role: Role) -> String {
+    plain(role.code())
 }
 
 fn time(duration: Duration) -> String {
     length(nanos(duration))
 }
 
-/// What the answer of a voter is called.
-pub(super) fn answer(answer: Answer<'_>, voted_for: Option<&Name>) -> String {
+/// The class of an answer in the style sheet, and what it is called.
+pub(super) fn answer(answer: &Answer) -> (&'static str, String) {
     match answer {
-        Answer::Granted => "granted".to_owned(),
-        Answer::Late => "granted too late".to_owned(),
-        Answer::Refused(reason) => match voted_for {
-            Some(other) => format!("voted for {other}"),
-            None => plain(reason),
-        },
-        Answer::Silent("unanswered") => "no answer in time".to_owned(),
-        Answer::Silent(error) => plain(error),
+        Answer::Granted => ("yes", "granted".to_owned()),
+        Answer::Late => ("lost", "granted late".to_owned()),
+        Answer::Uncounted => ("lost", "granted, not counted".to_owned()),
+        Answer::Refused(_, Some(other)) => ("no", format!("voted for {other}")),
+        Answer::Refused(reason, None) => ("no", plain(reason)),
+        Answer::Failed(error) => ("lost", plain(error)),
+        Answer::Unanswered => ("lost", "no answer in time".to_owned()),
     }
 }
 
+/// `b: pre-vote T2 ×3`
+pub(super) fn round(round: &Round, times: usize) -> String {
+    let times = if times > 1 { format!(" ×{times}") } else { String::new() };
+    format!("{}: {} T{}{times}", round.candidate, ballot(round.ballot), round.term)
+}
+
 /// What came of an election, for somebody who knows no Raft.
-pub(super) fn headline(story: &Story, election: &Election) -> String {
-    let node = |led: usize| {
-        let node = story.leaderships.get(led)?.node;
-        Some((node, story.group.nodes.get(node)?))
+pub(super) fn headline(election: &Election) -> String {
+    let Some(name) = election.won.as_ref().map(|era| &era.leader) else {
+        return match election.incident.as_ref().map(|incident| &incident.kind) {
+            Some(IncidentKind::Change { .. }) => "No new leader: the outage is not over".to_owned(),
+            Some(IncidentKind::Apart(member)) => format!("{member} loses contact with the leader"),
+            Some(IncidentKind::Member(member)) => format!("Incident on {member}"),
+            None => "Nobody is elected".to_owned(),
+        };
     };
-    let Some((winner, name)) = election.won.and_then(node) else {
-        return "Nobody is elected".to_owned();
-    };
-    let by = |campaign: &&Campaign| campaign.node == winner;
-    let trigger =
-        election.campaigns.iter().rfind(by).and_then(|campaign| campaign.trigger.as_ref());
-    match election.previous.and_then(node) {
-        Some((previous, _)) if previous == winner => format!("{name} is elected again"),
-        Some((_, previous)) if trigger.is_some_and(|trigger| *trigger == "transfer") => {
-            format!("{previous} hands over to {name}")
-        }
-        Some((_, previous)) => format!("{name} takes over from {previous}"),
+    let own = election.campaigns.iter().rfind(|campaign| campaign.candidate == *name);
+    let is_transfer = own.is_some_and(|own| own.trigger.as_deref() == Some("transfer"));
+    match election.previous.as_ref().map(|era| &era.leader) {
+        Some(previous) if previous == name => format!("{name} is elected again"),
+        Some(previous) if is_transfer => format!("{previous} hands over to {name}"),
+        Some(previous) => format!("{name} takes over from {previous}"),
         None => format!("{name} is elected"),
     }
+}
+
+/// `Term 2: a takes over from c, 68 ms without a leader`
+pub(super) fn title(election: &Election) -> String {
+    let term = election.term().map(|term| format!("Term {term}: ")).unwrap_or_default();
+    let outage = election.outage.as_ref().map(|(_, took)| format!(", {took} without a leader"));
+    format!("{term}{}{}", headline(election), outage.unwrap_or_default())
 }
 
 /// Why somebody campaigned.
@@ -96,23 +99,26 @@ fn outcome(code: &str) -> String {
 }
 
 /// Why it came to it, and how each candidate fared.
-pub(super) fn summary(story: &Story, election: &Election) -> String {
+pub(super) fn summary(election: &Election) -> String {
+    let mut all: Vec<&Campaign> = election.campaigns.iter().collect();
+    all.sort_by_key(|campaign| &campaign.candidate);
     let mut fates: Vec<String> = Vec::new();
-    for (node, name) in story.group.nodes.iter().enumerate() {
-        let own = || election.campaigns.iter().filter(|campaign| campaign.node == node);
-        let Some(last) = own().next_back() else { continue };
-        let code = last.outcome.as_ref().map_or("campaigned", |code| &**code);
-        let round = last.rounds.last().filter(|round| round.voters > 0);
-        let votes = round.filter(|_| matches!(code, "won" | "lost")).map(|round| {
-            let counts = |vote: &&Vote| vote.answer() == Answer::Granted && !vote.spare;
-            let yes = round.votes.iter().filter(counts).count();
-            format!(" with {} of {} {}s", yes + 1, round.voters, ballot(round.ballot))
+    for own in all.chunk_by(|one, other| one.candidate == other.candidate) {
+        let (first, last) = (own[0], own[own.len() - 1]);
+        let unended = if last.elected.is_some() { "won" } else { "campaigned" };
+        let code = last.outcome.as_deref().unwrap_or(unended);
+        let round = last.rounds.last().filter(|_| matches!(code, "won" | "lost"));
+        let votes = round.and_then(|round| {
+            let (yes, (_, all)) = round.granted.zip(round.quorum)?;
+            Some(format!(" with {yes} of {all} {}s", ballot(round.ballot)))
         });
-        let times = election.tries(node);
-        let times = if times > 1 { format!(" ({times} tries)") } else { String::new() };
-        let fate = format!("{name} {}{}{times}", outcome(code), votes.unwrap_or_default());
+        // A candidate also counts the attempts that its journal leaves out.
+        let tries = last.attempt.saturating_sub(first.attempt).saturating_add(1);
+        let tries = tries.max(own.len() as u64);
+        let tries = if tries > 1 { format!(" ({tries} tries)") } else { String::new() };
+        let (name, votes) = (&last.candidate, votes.unwrap_or_default());
         let place = if code == "won" { 0 } else { fates.len() };
-        fates.insert(place, fate);
+        fates.insert(place, format!("{name} {}{votes}{tries}", outcome(code)));
     }
     let first = election.campaigns.iter().find_map(|campaign| campaign.trigger.as_ref());
     let why = first.map(|code| format!("{}: ", trigger(code))).unwrap_or_default();
@@ -124,12 +130,12 @@ impl Fact {
     /// after it.
     #[must_use]
     pub fn told(&self, term: Option<u64>) -> String {
-        event(self, term)
+        event(self, term.map(|term| format!(" T{term}")).unwrap_or_default().as_str())
     }
 }
 
-fn event(fact: &Fact, term: Option<u64>) -> String {
-    let in_term = term.map(|term| format!(" T{term}")).unwrap_or_default();
+// tidy: a table, one arm each
+fn event(fact: &Fact, in_term: &str) -> String {
     match fact {
         Fact::Started { amnesiac, quarantine, .. } => {
             let bound = if quarantine.is_zero() {
@@ -171,24 +177,6 @@ fn event(fact: &Fact, term: Option<u64>) -> String {
         Fact::Repeated { events, .. } => format!("{events} events like those before"),
         Fact::Dropped { events } => format!("{events} events had no room in the journal"),
         Fact::Other { name } => plain(name.trim_start_matches("raft.")).replace('.', " "),
-        _ => campaign(fact)
-            .or_else(|| vote(fact))
-            .or_else(|| leadership(fact, &in_term))
-            .or_else(|| record(fact))
-            .unwrap_or_else(|| format!("{fact:?}")),
-    }
-}
-
-fn after_colon(text: Option<&Name>) -> String {
-    text.map(|text| format!(": {}", plain(text))).unwrap_or_default()
-}
-
-fn list(names: &[Name]) -> String {
-    names.iter().map(|name| &**name).collect::<Vec<_>>().join(", ")
-}
-
-fn campaign(fact: &Fact) -> Option<String> {
-    Some(match fact {
         Fact::ElectionStarted { attempt, trigger, timeout, previous, contact_age } => {
             let mut text = format!("campaigns: {}", self::trigger(trigger));
             if let Some(timeout) = timeout {
@@ -219,12 +207,6 @@ fn campaign(fact: &Fact) -> Option<String> {
             let again = retry_in.map(|rest| format!(", tries again in {}", time(rest)));
             format!("campaign over: {}{to}{}", plain(outcome), again.unwrap_or_default())
         }
-        _ => return None,
-    })
-}
-
-fn vote(fact: &Fact) -> Option<String> {
-    Some(match fact {
         Fact::VoteRequested { ballot: kind, voter, term, .. } => {
             format!("asks {voter} for a {} in T{term}", ballot(*kind))
         }
@@ -244,7 +226,7 @@ fn vote(fact: &Fact) -> Option<String> {
                 let rest = rest.map(|rest| format!(", former lease ends in {}", time(rest)));
                 format!("grants {candidate} a {kind} in T{term}{}", rest.unwrap_or_default())
             } else {
-                let why = answer(Answer::Refused(reason), voted_for.as_ref());
+                let (_, why) = answer(&Answer::Refused(reason.clone(), voted_for.clone()));
                 let rest = rest.map(|rest| format!(", for another {}", time(rest)));
                 format!(
                     "refuses {candidate} a {kind} in T{term}: {why}{}",
@@ -264,12 +246,6 @@ fn vote(fact: &Fact) -> Option<String> {
             format!("waits no longer for {to}")
         }
         Fact::CallFailed { to, error, .. } => format!("cannot reach {to}: {}", plain(error)),
-        _ => return None,
-    })
-}
-
-fn leadership(fact: &Fact, in_term: &str) -> Option<String> {
-    Some(match fact {
         Fact::Elected { barrier } if barrier.is_zero() => format!("is elected leader{in_term}"),
         Fact::Elected { barrier } => {
             format!("is elected leader{in_term}, former leases end in {}", time(*barrier))
@@ -301,16 +277,9 @@ fn leadership(fact: &Fact, in_term: &str) -> Option<String> {
             format!("hands over to {to}{}", after_colon(cause.as_ref()))
         }
         Fact::TransferEnded { to, outcome } => format!("hand-over to {to}: {}", plain(outcome)),
-        _ => return None,
-    })
-}
-
-fn record(fact: &Fact) -> Option<String> {
-    let id = |entry: &LogId| format!("record {entry}");
-    Some(match fact {
-        Fact::Appended { entry, cause, .. } => format!("appends {}: {}", id(entry), plain(cause)),
-        Fact::Accepted { entry, from, .. } => format!("accepts {} from {from}", id(entry)),
-        Fact::Adopted { entry, from } => format!("adopts {} from {from}", id(entry)),
+        Fact::Appended { entry, cause, .. } => format!("appends record {entry}: {}", plain(cause)),
+        Fact::Accepted { entry, from, .. } => format!("accepts record {entry} from {from}"),
+        Fact::Adopted { entry, from } => format!("adopts record {entry} from {from}"),
         Fact::Acknowledged { leader, accepted: true, .. } => format!("acknowledges to {leader}"),
         Fact::Acknowledged { leader, reason, .. } => format!("refuses {leader}: {}", plain(reason)),
         Fact::AcknowledgementReceived { follower, accepted: true, .. } => {
@@ -319,7 +288,7 @@ fn record(fact: &Fact) -> Option<String> {
         Fact::AcknowledgementReceived { follower, reason, .. } => {
             format!("is refused by {follower}: {}", plain(reason))
         }
-        Fact::Committed { entry } => format!("commits {}", id(entry)),
+        Fact::Committed { entry } => format!("commits record {entry}"),
         Fact::MembersChanged { voters, non_voters, .. } => {
             let others = match non_voters.is_empty() {
                 true => String::new(),
@@ -338,6 +307,13 @@ fn record(fact: &Fact) -> Option<String> {
         Fact::PersistStalled { outstanding } => {
             format!("disk has not answered for {}", time(*outstanding))
         }
-        _ => return None,
-    })
+    }
+}
+
+fn after_colon(text: Option<&Name>) -> String {
+    text.map(|text| format!(": {}", plain(text))).unwrap_or_default()
+}
+
+fn list(names: &[Name]) -> String {
+    names.iter().map(Name::to_string).collect::<Vec<_>>().join(", ")
 }

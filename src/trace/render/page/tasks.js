@@ -1,5 +1,5 @@
 // What agents did. Below the lanes of the members: all tasks in hand, and then each agent at work.
-const TASK_MARKS = [['task', 'tasks in hand', 14], ['waits', 'nobody goes on', 14], ['works', 'an agent works', 14], ['asks', 'a model or a tool', 5]];
+const TASK_MARKS = [['task', 'tasks in hand', 0, 18], ['waits', 'tasks stalled', 0, 18], ['works', 'an agent works', 0, 18], ['asks', 'a model or a tool', 0, 6]];
 const TASK_LANE = 30;
 let task = -1;
 const focus = () => group.tasks.list[task] ?? group.elections[election];
@@ -70,9 +70,7 @@ function drawTask(svg, scale, middle) {
       notes.push([x1 + 4, y1 + 26, `authorized by T${led?.[1] ?? '?'}`]);
       continue;
     }
-    const far = Math.hypot(x2 - x1, y2 - y1) || 1, ux = (x2 - x1) / far * 6, uy = (y2 - y1) / far * 6;
-    draw(svg, 'path', {class: `link ${relation.replace(' ', '-')}`,
-      d: `M${x1} ${y1}L${x2} ${y2}M${x2 - ux - uy / 2} ${y2 - uy + ux / 2}L${x2} ${y2}L${x2 - ux + uy / 2} ${y2 - uy - ux / 2}`});
+    draw(svg, 'path', {class: `link ${relation.replace(' ', '-')}`, d: arrow(x1, y1, x2, y2)});
     if (relation !== 'delegated by') notes.push([(x1 + x2) / 2 + 6, (y1 + y2) / 2 + 4, relation]);
   }
   for (const [from, , kind, lane, , note, failed] of each.acts) {
@@ -81,13 +79,7 @@ function drawTask(svg, scale, middle) {
     else if (failed) draw(svg, 'path', {class: 'no mark', d: `M${scale.x(from) + 5} ${y(lane)}${VERDICTS.no}`});
     if (kind === 'point' && note) notes.push([scale.x(from) + 8, y(lane) + 26, note]);
   }
-  const taken = [];
-  for (const [x, height, note] of notes) {
-    const wide = note.length * 6.2;
-    if (x + wide > scale.width || taken.some(([left, right, at]) => Math.abs(at - height) < 12 && x < right && x + wide > left)) continue;
-    draw(svg, 'text', {class: 'ink halo', x, y: height}, note);
-    taken.push([x, x + wide, height]);
-  }
+  drawLabels(svg, scale, 'ink halo', notes);
 }
 
 function listTasks() {
@@ -95,7 +87,7 @@ function listTasks() {
   $('lists').hidden = !all;
   $('tasks').hidden = task < 0;
   $('elections').hidden = task >= 0;
-  for (const [id, name, isShown] of [['by-election', count(group.elections.length, 'election'), task < 0], ['by-task', count(all, 'task'), task >= 0]]) {
+  for (const [id, name, isShown] of [['by-election', 'elections', task < 0], ['by-task', count(all, 'task'), task >= 0]]) {
     $(id).textContent = name;
     $(id).setAttribute('aria-pressed', isShown);
   }
@@ -120,6 +112,7 @@ function tellTask() {
   const ends = each.outcome ? `: ${each.outcome}` : '', again = ['', ', and another leader went on with it'][each.resumed] ?? `, and ${each.resumed} other leaders went on with it`;
   $('headline').textContent = `${each.name}${ends} after ${length(each.to - each.from)}${again}`;
   $('summary').textContent = `${group.texts[each.summary]} · trace ${each.trace}`;
+  $('review').replaceChildren();
   const causes = each.links.filter(link => link[5] !== null && link[5] !== task && !seen.has(link[5]) && seen.add(link[5]));
   const buttons = causes.map(([, , , , relation, other]) =>
     make('button', {textContent: `${relation} ${group.tasks.list[other].name}`, onclick: () => chooseTask(other)}));

@@ -129,14 +129,14 @@ impl Lanes<'_> {
             Kind::Worked => act.about.clone(),
             _ => above.find(act, |act| act.by.clone()),
         };
-        by.and_then(|by| self.named(&by)).unwrap_or(self.story.group.nodes.len())
+        by.and_then(|by| self.named(&by)).unwrap_or(self.story.nodes.len())
     }
 
     fn named(&self, name: &Name) -> Option<usize> {
         let agents = &self.story.tasks.agents;
         let agent = || agents.iter().position(|agent| agent.name == *name);
-        let members = self.story.group.nodes.len();
-        self.story.group.node(name).or_else(|| agent().map(|at| members + 1 + at))
+        let members = self.story.nodes.len();
+        self.story.node(name).or_else(|| agent().map(|at| members + 1 + at))
     }
 
     fn links(&self, task: &Request, above: &Above<'_>) -> Vec<LinkData> {
@@ -178,8 +178,9 @@ impl Lanes<'_> {
     /// From the election of a leader to the first thing that it did for the task.
     fn authority(&self, act: &Act, lane: usize, at: u64, known: &[LinkData]) -> Option<LinkData> {
         let term = act.election.as_ref()?.rsplit('/').next()?.parse::<u64>().ok()?;
-        let led = self.story.leaderships.iter().find(|led| led.term == term && led.node == lane)?;
-        let from = self.since.at(led.time.from);
+        let (mut eras, leader) = (self.story.history.eras().iter(), self.story.nodes.get(lane)?);
+        let from =
+            self.since.at(eras.find(|era| era.term == term && era.leader == *leader)?.since.0);
         let is_known =
             known.iter().any(|link| (link.0, link.1, link.4) == (lane, from, "authorized by"));
         (!is_known).then_some((lane, from, lane, at, "authorized by", None))
