@@ -2,8 +2,10 @@
 //! after it was given: each exchange that both sides tell of bounds the difference from both sides.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 use std::time::Duration;
 
+use super::render::nanos;
 use super::{Ballot, Fact, Name, Record};
 
 /// How many exchanges of two nodes are kept: those of the newest terms.
@@ -34,6 +36,8 @@ pub struct Clocks {
     pairs: BTreeMap<(Name, Name), BTreeMap<Question, Exchange>>,
     /// When each leader of a term sent its first entry.
     led: BTreeMap<(u64, Name), u64>,
+    /// What the exchanges show of each pair, in the order of time. The first question works it out.
+    bounds: OnceLock<BTreeMap<(Name, Name), Vec<Bounds>>>,
 }
 
 /// What was asked. The first question and the first answer of a kind and term belong together.
@@ -83,6 +87,7 @@ impl Clocks {
     /// Takes what a record tells. They may come in any order, and more than once.
     pub fn add(&mut self, record: &Record) {
         let (me, Some(wall)) = (&record.who.node, record.wall) else { return };
+        self.bounds.take();
         let first = |known: &mut Option<u64>| *known = Some(known.map_or(wall, |k| k.min(wall)));
         match &record.fact {
             Fact::VoteRequested { ballot, voter, term, .. } => {
@@ -132,19 +137,24 @@ impl Clocks {
     /// The offsets at a moment, in nanoseconds since 1970.
     #[must_use]
     pub fn at(&self, wall: u64) -> Offsets {
-        let mut bounds: BTreeMap<(&Name, &Name), Vec<Bounds>> = BTreeMap::new();
+        let bounds = self.bounds.get_or_init(|| self.sorted()).iter();
+        centred(&bounds.map(|((one, other), seen)| ((one, other), agreed(seen, wall))).collect())
+    }
+
+    fn sorted(&self) -> BTreeMap<(Name, Name), Vec<Bounds>> {
+        let mut bounds: BTreeMap<(Name, Name), Vec<Bounds>> = BTreeMap::new();
         for ((asker, asked), exchanges) in &self.pairs {
             for (question, exchange) in exchanges {
                 let led = self.led.get(&(question.term, asker.clone())).copied();
                 let sent = exchange.sent.or(led.filter(|_| question.ballot.is_none()));
                 if let Some(seen) = exchange.bounds(sent) {
-                    bounds.entry((asker, asked)).or_default().push(seen);
-                    bounds.entry((asked, asker)).or_default().push(seen.turned());
+                    bounds.entry((asker.clone(), asked.clone())).or_default().push(seen);
+                    bounds.entry((asked.clone(), asker.clone())).or_default().push(seen.turned());
                 }
             }
         }
-        let links = bounds.into_iter().map(|(pair, seen)| (pair, agreed(seen, wall))).collect();
-        centred(&links)
+        bounds.values_mut().for_each(|seen| seen.sort_by_key(|bounds| bounds.at));
+        bounds
     }
 }
 
@@ -174,7 +184,9 @@ impl Bounds {
 
 /// What most of the nearest exchanges agree on (Marzullo's algorithm, as NTP uses it): a clock that
 /// was set, or a question that was paired with a wrong answer, is outvoted.
-fn agreed(mut seen: Vec<Bounds>, wall: u64) -> (i128, i128) {
+fn agreed(all: &[Bounds], wall: u64) -> (i128, i128) {
+    let next = all.partition_point(|bounds| bounds.at < wall);
+    let mut seen = all[next.saturating_sub(NEAREST)..all.len().min(next + NEAREST)].to_vec();
     seen.sort_by_key(|bounds| bounds.at.abs_diff(wall));
     seen.truncate(NEAREST);
     let mut edges = Vec::with_capacity(2 * seen.len());
@@ -267,8 +279,4 @@ impl Offset {
     pub fn is_certain(&self) -> bool {
         u128::from(self.ahead.unsigned_abs()) > self.error.as_nanos()
     }
-}
-
-fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }

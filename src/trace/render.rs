@@ -236,15 +236,25 @@ impl Story {
         self.history.during(Moment(time.from), Moment(time.to))
     }
 
-    /// What was corrected, and what is left out.
+    /// The first elections and outages, and how many more there are. Only the page lists the
+    /// incidents of single members.
+    fn first(&self) -> (Vec<&Election>, usize) {
+        const DRAWN_MAX: usize = 6;
+        let mut all = self.elections.iter().filter(|one| one.term().is_some() || one.outage.is_some());
+        (all.by_ref().take(DRAWN_MAX).collect(), all.count())
+    }
+
+    /// What was corrected by a millisecond or more, and what is left out.
     fn remarks(&self) -> Vec<String> {
         let Story { name, history, .. } = self;
         let mut clocks: BTreeMap<&Name, (u64, &str)> = BTreeMap::new();
-        for event in history.events.iter().filter(|event| event.record.wall != Some(event.at.0)) {
+        for event in &history.events {
             let wall = event.record.wall.unwrap_or(event.at.0);
             let off =
                 (wall.abs_diff(event.at.0), if wall > event.at.0 { "ahead" } else { "behind" });
-            clocks.entry(event.node()).and_modify(|most| *most = off.max(*most)).or_insert(off);
+            if off.0 >= 1_000_000 {
+                clocks.entry(event.node()).and_modify(|most| *most = off.max(*most)).or_insert(off);
+            }
         }
         let corrected = clocks.into_iter().map(|(node, (by, way))| {
             format!("{name}: the clock of {node} was {} {way}; its times are corrected", length(by))

@@ -261,7 +261,7 @@ fn the_page_shows_the_state_the_cause_and_only_the_marks_that_are_drawn() {
     let script = "const text = id => document.getElementById(id).textContent;
         const boxes = [...document.querySelectorAll('#chart text')].map(each => each.getBoundingClientRect());
         const covers = (a, b) => a !== b && a.left < b.right && b.left < a.right && a.top + 2 < b.bottom && b.top + 2 < a.bottom;
-        return [/T3/.test(text('title')), /^CauseCRASH of c.*Do/.test(text('review')), /no leader/.test(text('marks')),
+        return [/^STOPPED/.test(text('title')), /^CauseCRASH of c.*Do/.test(text('review')), /no leader/.test(text('marks')),
           /paused|failed/.test(text('marks')), boxes.some(a => boxes.some(b => covers(a, b)))].join();";
     assert_eq!(
         browser::ask("review", &chart(JOURNALS).html(), script),

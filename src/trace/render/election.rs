@@ -2,10 +2,10 @@
 
 use super::moment::{Band, length};
 use crate::trace::Ballot;
-use crate::trace::explain::{Campaign, Era, History, Incident, IncidentKind, Round};
+use crate::trace::explain::{Campaign, Era, History, Incident, IncidentKind, Round, Status};
 
-/// A campaign outside of any incident belongs to an election that ended less than so long before
-/// it, in nanoseconds.
+/// A campaign outside of any incident belongs to an election of its term that is nearer than this,
+/// in nanoseconds.
 const PAUSE: u64 = 1_000_000_000;
 
 /// An incident with the campaigns that started in it, or campaigns outside of any incident.
@@ -37,12 +37,11 @@ pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<
         open.extend(std::mem::replace(&mut next, begun)..begun);
         open.retain(|at| incidents[*at].until.is_none_or(|until| now <= until));
         let within = open.iter().copied().max_by_key(|at| all[*at].outage.is_some());
-        let follows = last.filter(|at| {
-            let term = all[*at].term();
-            term == campaign.term() && campaign.at.0 < all[*at].time.to.saturating_add(PAUSE)
-        });
         let time = Band::new(campaign.at.0, campaign.end().0);
-        let at = within.or(follows).unwrap_or_else(|| {
+        let around = Band::new(time.from.saturating_sub(PAUSE), time.to.saturating_add(PAUSE));
+        let mut near = last.into_iter().chain(Some(begun).filter(|at| *at < incidents.len()));
+        let near = near.find(|at| all[*at].term() == campaign.term() && all[*at].time.meets(around));
+        let at = within.or(near).unwrap_or_else(|| {
             let (incident, campaigns, previous, won, outage) = Default::default();
             all.push(Election { incident, time, campaigns, previous, won, outage });
             all.len() - 1
@@ -56,6 +55,10 @@ pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<
         }
         election.campaigns.push(campaign);
         last = Some(at);
+    }
+    // An orderly shutdown of the whole group is its state, and no outage.
+    if history.health().status == Status::Stopped {
+        all.retain(|election| !election.is_open() || !election.campaigns.is_empty());
     }
     all.sort_by_key(|election| election.time.from);
     all
@@ -86,6 +89,11 @@ impl Election {
     pub(super) fn is_of(&self, term: u64) -> bool {
         let is_vote = |round: &Round| (round.ballot, round.term) == (Ballot::Vote, term);
         self.term() == Some(term) || self.rounds().any(is_vote)
+    }
+
+    /// Whether it goes on at the end of the evidence.
+    pub(super) fn is_open(&self) -> bool {
+        self.incident.as_ref().is_some_and(|incident| incident.until.is_none())
     }
 
     /// With the time before its first campaign.

@@ -8,9 +8,6 @@ use super::{Story, words};
 use crate::trace::explain::{Round, Vote, spoken};
 use crate::trace::{Name, printable};
 
-/// More elections than these make a diagram that nobody reads.
-const ELECTIONS_MAX: usize = 6;
-
 pub(super) fn diagram(stories: &[Story]) -> String {
     let mut text = "sequenceDiagram\n".to_owned();
     for (number, story) in stories.iter().enumerate() {
@@ -28,14 +25,13 @@ struct Diagram<'d> {
 
 impl Diagram<'_> {
     fn write(&mut self) {
-        let Story { nodes, elections, .. } = self.story;
-        for name in nodes {
+        let (elections, rest) = self.story.first();
+        for name in &self.story.nodes {
             self.line(&format!("participant {} as {}", self.id(name), plain(name)));
         }
-        for election in elections.iter().take(ELECTIONS_MAX) {
+        for election in elections {
             self.election(election);
         }
-        let rest = elections.len().saturating_sub(ELECTIONS_MAX);
         if rest > 0 {
             self.note(&format!("and {rest} more elections"));
         }

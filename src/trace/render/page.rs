@@ -265,7 +265,7 @@ fn listed(story: &Story, election: &Election, since: Since) -> Value {
         "headline": words::headline(election),
         "summary": words::summary(election),
         "first": election.won.is_some() && election.previous.is_none(),
-        "open": incident.is_some_and(|incident| incident.until.is_none()),
+        "open": election.is_open(),
         // It may begin before what is shown.
         "outage": outage.map(|(of, text)| (since.at(of.from), since.at(of.to), of.len() / 1000, text)),
         "phases": phases,

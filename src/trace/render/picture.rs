@@ -15,8 +15,6 @@ const LEFT: f64 = 84.0;
 const RIGHT: f64 = 16.0;
 /// The height of a lane with all details.
 const LANE: f64 = 56.0;
-/// More elections than these are only counted.
-const CARDS_MAX: usize = 6;
 const ROWS_MAX: usize = 12;
 /// Of so many times without a leader the length may be written.
 const NAMED_MAX: usize = 30;
@@ -50,17 +48,17 @@ struct Picture {
 
 impl Picture {
     fn story(&mut self, story: &Story) {
-        if !matches!(&story.elections[..], [one] if one.time.widened() == story.shown) {
+        let (elections, rest) = story.first();
+        if !matches!(&elections[..], [one] if one.time.widened() == story.shown) {
             self.heading(&format!("{} · {}", story.name, story.shown));
             self.overview(story);
         }
-        for election in story.elections.iter().take(CARDS_MAX) {
+        for election in elections {
             self.heading(&words::title(election));
             self.remark(&words::summary(election));
             self.card(story, election);
             self.votes(story, election);
         }
-        let rest = story.elections.len().saturating_sub(CARDS_MAX);
         if rest > 0 {
             self.remark(&format!("And {rest} more elections: choose one by its term."));
         }
@@ -166,7 +164,7 @@ impl Picture {
             }
             if matches!(message.class, "yes" | "no") {
                 self.sketch.verdict(message.class, x, y);
-                notes.push((x + 8.0, y - 6.0, message.note));
+                notes.push((x + 8.0, y - 11.0, message.note));
             } else {
                 notes.push((stub.0 + 8.0, stub.1 + 4.0, message.note));
             }

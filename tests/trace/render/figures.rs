@@ -44,7 +44,7 @@ fn every_figure_is_that_of_the_other_commands() {
         let (page, stats) = (data_of(&chart), stats(&history));
         let since = |at: Moment| micros(at.since(history.span().0));
         let won: Vec<&Value> =
-            list(&page["elections"]).iter().filter(|one| !one["outage"].is_null()).collect();
+            list(&page["elections"]).iter().filter(|one| !one["outage"].is_null() && one["open"] == false).collect();
         let (terms, mut before, mut failovers) = (eras(&history), None, Vec::new());
         assert_eq!(
             (won.len(), list(&page["leaders"]).len()),
@@ -196,7 +196,7 @@ fn an_outage_that_is_not_over_says_so_and_the_dead_leader_s_lane_ends() {
     let (chart, history) = both(all);
     let page = data_of(&chart);
     let last = list(&page["elections"]).last().expect("an outage");
-    assert_eq!(last["headline"], "No new leader: the outage is not over");
+    assert_eq!(last["headline"], "No new leader, and the outage is not over");
     assert!(last["outage"][3].as_str().is_some_and(|label| label.ends_with(" so far")));
     assert!(line(last, "Cause").contains("CRASH of c") && !line(last, "Do").starts_with("nothing"));
     assert!(page["state"].as_str().is_some_and(|state| state.starts_with("LEADERLESS")));
