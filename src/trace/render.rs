@@ -240,7 +240,8 @@ impl Story {
     /// incidents of single members.
     fn first(&self) -> (Vec<&Election>, usize) {
         const DRAWN_MAX: usize = 6;
-        let mut all = self.elections.iter().filter(|one| one.term().is_some() || one.outage.is_some());
+        let mut all =
+            self.elections.iter().filter(|one| one.term().is_some() || one.outage.is_some());
         (all.by_ref().take(DRAWN_MAX).collect(), all.count())
     }
 

@@ -40,7 +40,8 @@ pub(super) fn elections(history: &History, mut campaigns: Vec<Campaign>) -> Vec<
         let time = Band::new(campaign.at.0, campaign.end().0);
         let around = Band::new(time.from.saturating_sub(PAUSE), time.to.saturating_add(PAUSE));
         let mut near = last.into_iter().chain(Some(begun).filter(|at| *at < incidents.len()));
-        let near = near.find(|at| all[*at].term() == campaign.term() && all[*at].time.meets(around));
+        let near =
+            near.find(|at| all[*at].term() == campaign.term() && all[*at].time.meets(around));
         let at = within.or(near).unwrap_or_else(|| {
             let (incident, campaigns, previous, won, outage) = Default::default();
             all.push(Election { incident, time, campaigns, previous, won, outage });

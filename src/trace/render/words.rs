@@ -51,8 +51,12 @@ pub(super) fn headline(election: &Election) -> String {
     let Some(name) = election.won.as_ref().map(|era| &era.leader) else {
         let open = if election.is_open() { ", not over" } else { "" };
         return match election.incident.as_ref().map(|incident| &incident.kind) {
-            Some(IncidentKind::Change { .. }) => "No new leader, and the outage is not over".to_owned(),
-            Some(IncidentKind::Apart(member)) => format!("{member} loses contact with the leader{open}"),
+            Some(IncidentKind::Change { .. }) => {
+                "No new leader, and the outage is not over".to_owned()
+            }
+            Some(IncidentKind::Apart(member)) => {
+                format!("{member} loses contact with the leader{open}")
+            }
             Some(IncidentKind::Member(member)) => format!("Incident on {member}{open}"),
             None => "Nobody is elected".to_owned(),
         };

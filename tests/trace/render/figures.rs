@@ -7,7 +7,7 @@ use hustings::trace::explain::{
     Histories, History, IntervalKind, Moment, Wanted, eras, explain, spoken, stats,
 };
 use hustings::trace::render::{Chart, Part, Timeline};
-use hustings::trace::{Ballot, Fact, Record, Role, Source, Who};
+use hustings::trace::{Ballot, Fact, Reader, Record, Role, Source, Who};
 use serde_json::{Value, json};
 
 use super::data_of;
@@ -43,8 +43,10 @@ fn every_figure_is_that_of_the_other_commands() {
         let (chart, history) = both(samples::read(&files).0);
         let (page, stats) = (data_of(&chart), stats(&history));
         let since = |at: Moment| micros(at.since(history.span().0));
-        let won: Vec<&Value> =
-            list(&page["elections"]).iter().filter(|one| !one["outage"].is_null() && one["open"] == false).collect();
+        let won: Vec<&Value> = list(&page["elections"])
+            .iter()
+            .filter(|one| !one["outage"].is_null() && one["open"] == false)
+            .collect();
         let (terms, mut before, mut failovers) = (eras(&history), None, Vec::new());
         assert_eq!(
             (won.len(), list(&page["leaders"]).len()),
@@ -229,4 +231,33 @@ fn time_without_records_is_neither_led_nor_detection() {
     assert!(election["outage"][3].as_str().is_some_and(|label| label.starts_with("up to 1 min")));
     assert!(chart.svg().contains("class=\"unobserved\""));
     assert!(page["leaders"][0][3].as_u64() < Some(2_000_000), "{}", page["leaders"]);
+}
+
+/// A minute of signs of life under leader a. Those of c end after 20 s.
+#[test]
+fn signs_of_life_carry_the_lanes_and_are_not_listed() {
+    let (mut journal, mut all) = (String::new(), Vec::new());
+    for (node, role, peers, seconds) in
+        [("a", "leader", "b c", 60), ("b", "follower", "c", 60), ("c", "follower", "b", 20)]
+    {
+        for at in (0..=seconds).step_by(5).map(|second: u64| second * 1_000_000_000) {
+            let run = json!({
+                "cluster": "demo", "group": "main", "node": node, "incarnation": 1,
+                "wall_unix_ns": 1_797_765_238_000_000_000 + at, "at": at,
+            });
+            let line = json!({
+                "v": 2, "run": run, "term": 3, "alive": role, "leader": "a", "peers": peers,
+                "timeout_ms": 600, "stall_ms": 0,
+            });
+            journal += &format!("{line}\n");
+        }
+    }
+    Reader::new().read("made", journal.as_bytes(), &mut |read| all.push(read.expect("a record")));
+    let page = data_of(&both(all).0);
+    assert_eq!(page["events"], json!([]));
+    assert_eq!(page["leaders"], json!([[0, 3, 0, 60_000_000]]));
+    assert_eq!(page["lanes"][0]["work"], json!([[0, 60_000_000]]));
+    assert_eq!(page["lanes"][1]["follower"], json!([[0, 60_000_000]]));
+    assert_eq!(page["lanes"][2]["follower"], json!([[0, 20_000_000]]));
+    assert_eq!(page["lanes"][2]["gone"], json!([[20_000_000, 60_000_000]]));
 }
