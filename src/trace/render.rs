@@ -127,7 +127,8 @@ impl Timeline {
     /// Without events.
     #[must_use]
     pub fn new(part: Part) -> Timeline {
-        let (histories, acts, has_untimed) = Default::default();
+        // The same records as `why` keeps, so that every figure is the same.
+        let (histories, acts, has_untimed) = (Histories::lean(), Vec::new(), false);
         Timeline { part, histories, acts, far: Some(Vec::new()), has_untimed }
     }
 
@@ -169,13 +170,8 @@ impl Timeline {
         let (mut requests, is_alone) = (tasks::corrected(acts, &histories), histories.len() == 1);
         let mut stories = Vec::new();
         for history in histories {
-            let name = format!("{}/{}", history.cluster, history.group);
-            let tasks = Tasks::take(
-                &mut requests,
-                &format!("{}/{}", &*history.cluster, &*history.group),
-                is_alone,
-            );
-            match Story::of(name, history, tasks, part) {
+            let name = format!("{}/{}", &*history.cluster, &*history.group);
+            match Story::of(history, Tasks::take(&mut requests, &name, is_alone), part) {
                 Ok(story) => stories.push(story),
                 Err(reason) => nothing = reason,
             }
@@ -194,7 +190,7 @@ impl Timeline {
 }
 
 impl Story {
-    fn of(name: String, history: History, mut tasks: Tasks, part: Part) -> Result<Story, Nothing> {
+    fn of(history: History, mut tasks: Tasks, part: Part) -> Result<Story, Nothing> {
         let (first, last) = history.span();
         // A leader may have work done long after the last record of a member.
         let time = tasks.time().into_iter().fold(Band::new(first.0, last.0), Band::with);
@@ -224,6 +220,7 @@ impl Story {
             intervals.map(|interval| Band::new(interval.from.0, interval.until.0)).collect()
         });
         let lanes = nodes.iter().map(|node| lane::lane(&history, node)).collect();
+        let name = format!("{}/{}", history.cluster, history.group);
         Ok(Story { name, history, nodes, lanes, outages, elections, tasks, shown })
     }
 

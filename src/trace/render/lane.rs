@@ -123,7 +123,9 @@ impl Open<'_> {
             Fact::WorkStarted => self.switch("work", true, at),
             Fact::WorkEnded { .. } => self.switch("work", false, at),
             Fact::Paused { lag } => self.add("pause", at.saturating_sub(nanos(*lag)), at),
-            Fact::PersistStarted { .. } => self.switch("write", true, at),
+            Fact::PersistStalled { outstanding } => {
+                self.switch("write", true, event.at.before(*outstanding).0);
+            }
             Fact::PersistEnded { took, error, .. } => {
                 self.switch("write", false, at);
                 let class = if error.is_some() { "failed" } else { "write" };

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::election::Election;
-use super::lane::{DETAILS, Lane, Mark, OUTAGES, ROLES, joined};
+use super::lane::{DETAILS, Mark, OUTAGES, ROLES, joined};
 use super::message::{Message, messages};
 use super::moment::{Band, date, nanos};
 use super::picture::{MARKS, picture};
@@ -25,7 +25,7 @@ const TASKS: &str = include_str!("page/tasks.js");
 /// most: a page must open at once.
 const EVENTS_MAX: usize = 60_000;
 /// So many incidents have their cause in the page: the newest, and those that lasted longest.
-const REVIEWS_MAX: usize = 200;
+const REVIEWS_MAX: usize = 100;
 
 pub(super) fn page(chart: &Chart) -> String {
     let groups: Vec<GroupData> = chart.stories.iter().map(GroupData::of).collect();
@@ -141,15 +141,9 @@ impl GroupData {
             let next = whole.get(whole.partition_point(|time| time.to < at));
             is_short || next.is_some_and(|time| time.has(at))
         };
-        let lane = |lane: &Lane| {
-            let is_many = |class: &str| matches!(class, "write" | "promise");
-            let shown = lane.iter().map(|(class, all)| {
-                (
-                    *class,
-                    since.bands(all.iter().filter(|one| !is_many(class) || is_whole(one.from))),
-                )
-            });
-            shown.collect()
+        let bands = |(class, all): (&&'static str, &Vec<Band>)| {
+            let is_few = !matches!(*class, "write" | "promise");
+            (*class, since.bands(all.iter().filter(|band| is_few || is_whole(band.from))))
         };
         let events = story.events(story.shown).iter().filter_map(|event| {
             let Event { at, record } = event;
@@ -165,9 +159,9 @@ impl GroupData {
             (from, to, since.at(sent), arrived.map(|at| since.at(at)), class, texts.number(note))
         };
         let leaders = history.eras().iter().filter_map(|era| {
-            let (from, to) =
-                *since.bands([Band::new(era.since.0, era.led_until().0)].iter()).first()?;
-            Some((story.node(&era.leader), era.term, from, to))
+            let led = Band::new(era.since.0, era.led_until().0);
+            let (from, to) = (since.at(led.from), since.at(led.to));
+            led.meets(story.shown).then(|| (story.node(&era.leader), era.term, from, to))
         });
         GroupData {
             name: story.name.clone(),
@@ -175,7 +169,7 @@ impl GroupData {
             start: story.shown.from / 1000,
             length: story.shown.len() / 1000,
             state: printable(&history.health().to_string()).into_owned(),
-            lanes: story.lanes.iter().map(lane).collect(),
+            lanes: story.lanes.iter().map(|lane| lane.iter().map(bands).collect()).collect(),
             leaders: leaders.collect(),
             outages: story.outages.each_ref().map(|bands| since.bands(bands.iter())),
             elections,
@@ -214,20 +208,11 @@ fn is_rare(fact: &Fact) -> bool {
     )
 }
 
-/// A sign of life, or half of an exchange whose other half says more.
+/// A sign of life, or an answer that the span of its request has too, with more.
 fn is_noise(event: &Event) -> bool {
-    const HALVES: [&str; 6] = [
-        "request_sent",
-        "request_received",
-        "request_answered",
-        "reply_received",
-        "quorum_reached",
-        "raft.quorum.reached",
-    ];
     let record = &event.record;
     match &record.fact {
         Fact::Alive(_) => true,
-        Fact::Other { name } => HALVES.contains(&&**name),
         Fact::VoteCounted { .. } => record.source.span.is_some() && record.sequence.is_some(),
         _ => false,
     }

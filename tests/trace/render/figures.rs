@@ -14,7 +14,7 @@ use super::data_of;
 use crate::support::samples::{self, JOURNALS, SPANS};
 
 fn both(records: Vec<Record>) -> (Chart, History) {
-    let (mut timeline, mut histories) = (Timeline::new(Part::All), Histories::default());
+    let (mut timeline, mut histories) = (Timeline::new(Part::All), Histories::lean());
     for record in records {
         timeline.add(record.clone());
         histories.add(record);
