@@ -203,6 +203,9 @@ fn is_rare(fact: &Fact) -> bool {
             | Fact::Stopped { .. }
             | Fact::Paused { .. }
             | Fact::Alarm { .. }
+            | Fact::Condition { .. }
+            | Fact::PeerLost { .. }
+            | Fact::PeerRegained { .. }
             | Fact::PersistStalled { .. }
             | Fact::LeadershipEnded { .. }
     )
