@@ -144,7 +144,11 @@ fn objectives_of_tasks_are_judged() {
     let stats = stats_of_tasks(|_| {});
     assert_eq!((stats.tasks.count(), stats.tasks.time_to_resume.len()), (5, 2));
     for (objective, is_met, told) in [
-        ("outcome = \"done\"", true, "4 of 4 tasks done; of 1 more no end is told, 100 %"),
+        (
+            "outcome = \"done\"",
+            true,
+            "4 of 4 tasks done; of 1 more no end is told; the target is 100 %",
+        ),
         ("outcome = \"booked\"\nshare = 0.5", false, "0 of 4 tasks booked, 4 done;"),
         ("task_duration = \"1s\"", true, "4 of 4 within 1.00 s"),
         ("task_duration = \"500ms\"\nshare = 0.9", false, "2 of 4 within 500 ms"),
@@ -155,7 +159,7 @@ fn objectives_of_tasks_are_judged() {
         ("tokens = \"1910\"", true, "4 of 4 within 1910 tokens"),
         ("cost = \"0.001 EUR\"", true, "4 of 4 within 0.001 EUR"),
         ("cost = \"0.0008 EUR\"", false, "0 of 4 within 0.0008 EUR"),
-        ("cost = \"0.001 USD\"", true, "nothing was measured in USD"),
+        ("cost = \"0.001 USD\"", false, "nothing was measured in USD"),
     ] {
         let (met, said) = judged(objective, &stats);
         assert!(met == is_met && said.starts_with(told), "{objective}: {said}");
@@ -188,7 +192,7 @@ fn a_task_is_stuck_only_if_its_leader_lived_on() {
 #[test]
 fn a_wrong_objective_is_named_with_its_line() {
     let error = |text: &str| Objective::parse(text).expect_err("wrong");
-    assert!(error("[a]\nleaderless = 3").starts_with("line 2: expected a text in quotes"));
+    assert!(error("[a]\nleaderless = 3").starts_with("line 2: expected a duration"));
     assert!(error("[a]\nlatency = \"3s\"").starts_with("line 2: expected leaderless"));
     assert!(error("[a]\nleaderless = \"3 parsecs\"").starts_with("line 2: expected a duration"));
     assert!(error("[a]\navailability = \"all\"").starts_with("line 2: expected \"leader\""));

@@ -1,10 +1,12 @@
 //! From the findings about members and links to the cause of an incident.
 
+use std::time::Duration;
+
 use super::cause::{Cause, Finding, list};
 use super::incident::IncidentKind;
-use super::moment::spoken;
-use super::scene::Scene;
-use super::{Fact, Name};
+use super::moment::{Moment, spoken};
+use super::scene::{REFUSED, Scene};
+use super::{Event, Fact, Name};
 
 /// Everything that was found in one incident.
 #[derive(Debug)]
@@ -119,10 +121,8 @@ impl Scene<'_> {
             has_finding || self.roster.life(node, self.from).0.is_none()
         };
         // The moments at which somebody found a voter gone.
-        let mut refusals = self
-            .misses
-            .iter()
-            .filter(|miss| miss.at <= self.until && miss.cause == super::scene::REFUSED);
+        let mut refusals =
+            self.misses.iter().filter(|miss| miss.at <= self.until && miss.cause == REFUSED);
         let is_bootstrap = self.before.is_none() && self.after.is_none();
         let gone: Vec<&Name> = refusals.find_map(|miss| {
             let is_down = |node: &&Name| {
@@ -171,13 +171,9 @@ impl Scene<'_> {
         }
         let (failures, whole) = (self.failures(), self.until.since(self.incident.from));
         let failed: u64 = failures.values().sum();
-        let is_start =
-            |event: &&super::Event| matches!(event.record.fact, Fact::ElectionStarted { .. });
-        let mut starts = self.events.iter().filter(is_start).filter(|event| event.at <= self.until);
-        let began = starts.next().map_or(self.until, |event| event.at);
-        let won = starts.rfind(|event| self.after.is_some_and(|era| era.leader == *event.node()));
-        let lost = won.map_or(began, |event| event.at).since(began);
-        let is_prolonged = self.incident.until.is_none() || failed > 0 && lost * 2 >= whole;
+        let (began, lost) = self.time_lost();
+        let is_prolonged = self.incident.until.is_none()
+            || lost * 2 >= whole && (failed > 0 || lost >= self.timeout);
         let misconfigured =
             is_prolonged.then(|| take(found, |f| f.cause() == Cause::Misconfigured));
         if let Some(finding) = misconfigured.flatten().or(no_quorum) {
@@ -215,7 +211,32 @@ impl Scene<'_> {
             take(found, blocks)
                 .or(is_split.then(|| Finding::new(Cause::SplitVote, &[], began, text)))
         };
-        is_prolonged.then(obstacle).flatten()
+        is_prolonged.then(|| obstacle().or_else(|| self.hidden_obstacle(began, lost))).flatten()
+    }
+
+    /// Elections failed, and a voter that took part left no record.
+    fn hidden_obstacle(&self, began: Moment, lost: Duration) -> Option<Finding> {
+        let silent = self.history.silent();
+        self.after.and(silent.iter().find(|node| !self.is_refusing(node)))?;
+        let text = format!("elections led to nothing for {}", spoken(lost));
+        let candidates = [Cause::SlowDisk, Cause::Paused, Cause::Cut, Cause::SplitVote];
+        let decides = format!("the journal of {} decides", list(&silent));
+        Some(Finding::new(Cause::Unknown, &[], began, text).one_of(&candidates, &decides))
+    }
+
+    /// When the members began to elect, and how long it took until the winning campaign began.
+    fn time_lost(&self) -> (Moment, Duration) {
+        let events = self.history.during(self.from, self.until);
+        let campaigns = |event: &&Event| matches!(event.record.fact, Fact::ElectionStarted { .. });
+        // Where the journal of a candidate is missing, its voters show that it campaigned.
+        let notices = |event: &&Event| {
+            campaigns(event)
+                || matches!(&event.record.fact, Fact::LeaderLost { leader, .. } if leader != event.node())
+        };
+        let began = events.iter().find(notices).map_or(self.until, |event| event.at);
+        let wins = |event: &&Event| self.after.is_some_and(|era| era.leader == *event.node());
+        let won = events.iter().filter(campaigns).rfind(wins);
+        (began, won.map_or(self.until, |event| event.at).since(began))
     }
 }
 

@@ -191,7 +191,8 @@ impl<'h> Drafts<'h> {
             self.present.insert(me, (term, life));
             self.led.extend((leader == me).then_some((me, term)));
         }
-        let is_fresh = self.is_fresh(me, at);
+        let is_fresh = self.is_fresh(me, at)
+            || self.led.get(me).is_some_and(|term| self.is_elected_since_stall(*term, at));
         let present = self.present.get(me).filter(|(_, since)| *since == life);
         if let Some(draft) = present.and_then(|(term, _)| self.by_term.get_mut(term))
             && is_fresh
@@ -225,6 +226,13 @@ impl<'h> Drafts<'h> {
     fn is_fresh(&self, node: &Name, at: Moment) -> bool {
         let timeout = self.roster.timeout(at);
         !self.roster.stalls(node, at.before(timeout), at).iter().any(|stall| stall.is_exact)
+    }
+
+    fn is_elected_since_stall(&self, term: u64, at: Moment) -> bool {
+        let era = self.by_term.get(&term).map(|draft| &draft.era);
+        era.is_some_and(|era| {
+            era.until.is_none() && self.roster.stalls(&era.leader, era.since, at).is_empty()
+        })
     }
 
     fn take_loss(
@@ -303,18 +311,20 @@ impl Draft<'_> {
         let (life, next_life) = roster.life(&era.leader, own);
         let interval = life.and_then(|life| life.interval);
         let is_overdue = interval.is_some_and(|interval| end.since(seen) > 2 * interval);
-        let is_abandoned = lost.values().any(|(at, _)| *at >= seen)
-            && (is_overdue || roster.blocks_quorum(lost.len(), seen));
-        let is_over = has_next || next_life.is_some() || era.is_gone || is_abandoned;
+        let is_abandoned =
+            lost.values().any(|(at, _)| *at >= seen) && roster.blocks_quorum(lost.len(), seen);
+        let is_dead = next_life.is_some() || life.is_some_and(|life| life.refused_at.is_some());
+        let is_over = has_next || is_dead || era.is_gone || is_overdue || is_abandoned;
         if let Some(until) = era.until {
             // A leader that stalled past its lease records the end when it wakes.
             let stalls = roster.stalls(&era.leader, until.before(timeout), until).iter();
             let stall = stalls.filter(|stall| stall.is_exact).map(|stall| stall.from).min();
-            let unrecorded = (era.end.as_deref() == Some("paused")).then_some(last_heard);
-            let is_given_up = era.is_given_up();
-            let stalled = stall.or(unrecorded).filter(|_| !is_given_up);
-            let led = stalled.map_or(until, |from| from.min(until).max(era.since));
-            if era.work_ended.is_some_and(|ended| ended > led) && stalled.is_some() {
+            let is_stalled =
+                !era.is_given_up() && (stall.is_some() || era.end.as_deref() == Some("paused"));
+            // Its timers are late only from the next heartbeat on.
+            let began = stall.into_iter().chain(era.last_contact).min().filter(|_| is_stalled);
+            let led = began.map_or(until, |from| from.min(until).max(era.since));
+            if led < until && era.work_ended.is_some_and(|ended| ended > led) {
                 era.worked = era.worked.saturating_sub(until.since(led));
                 era.work_ended = Some(led);
             }

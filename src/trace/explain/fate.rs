@@ -37,12 +37,13 @@ impl<'h> Scene<'h> {
 
     /// Whether nothing listened at its address after its last record.
     pub(super) fn is_refusing(&self, node: &Name) -> bool {
-        let (last, next) =
-            self.process(node).map(|(life, next)| (life.last, next)).unwrap_or_default();
-        let mut refusals = self.misses_of(node).filter(|miss| miss.cause == REFUSED);
-        refusals.any(|miss| {
-            miss.at >= last && next.is_none_or(|next| miss.at < next.first.after(self.timeout))
-        })
+        let refusals = || self.misses_of(node).filter(|miss| miss.cause == REFUSED);
+        match self.process(node) {
+            Some((life, _)) => {
+                life.refused_at.is_some_and(|at| refusals().any(|miss| miss.at >= at))
+            }
+            None => refusals().next().is_some(),
+        }
     }
 
     fn gave_up(&self, node: &Name) -> Option<Finding> {
@@ -97,22 +98,24 @@ impl<'h> Scene<'h> {
             return (life.has_lost_disk && is_news)
                 .then(|| Finding::new(Cause::LostDisk, &[node], life.first, text));
         }
-        let back = next.map_or(format!("{node} has not restarted"), |next| {
-            format!("{node} restarted at {}", next.first.clock())
-        });
+        let back = next
+            .map(|next| format!(", and restarted at {}", next.first.clock()))
+            .unwrap_or_default();
         if life.is_stopped {
-            return Some(
-                Finding::new(Cause::Planned, &[node], at, format!("{node} stopped in order"))
-                    .and(back),
-            );
+            return Some(Finding::new(
+                Cause::Planned,
+                &[node],
+                at,
+                format!("{node} stopped in order{back}"),
+            ));
         }
         let crash = Finding::new(
             Cause::Crash,
             &[node],
             at,
-            format!("{node} ended without recording a stop"),
+            format!("{node} ended without recording a stop{back}"),
         );
-        Some(self.restart_loop(node).unwrap_or_else(|| crash.and(refused).and(back)))
+        Some(self.restart_loop(node).unwrap_or_else(|| crash.and(refused)))
     }
 
     fn restart_loop(&self, node: &Name) -> Option<Finding> {
@@ -203,8 +206,7 @@ impl<'h> Scene<'h> {
             }
             None => format!("{node} does not answer, and there is no record of it"),
         };
-        let decides =
-            format!("the state of the process and host of {node} decides, or its journal");
+        let decides = "the state of the process and its host decides, or a current journal";
         let candidates: &[Cause] = match life {
             // A member that is only cut off goes on writing its journal.
             Some(life) if life.is_journal => &[Cause::Crash, Cause::Paused],
@@ -214,7 +216,7 @@ impl<'h> Scene<'h> {
             }
         };
         is_silent.then(|| {
-            Finding::new(Cause::Unknown, &[node], self.from, text).one_of(candidates, &decides)
+            Finding::new(Cause::Unknown, &[node], self.from, text).one_of(candidates, decides)
         })
     }
 

@@ -11,7 +11,18 @@ use super::eras::{iso, words};
 use super::history::History;
 use super::intervals::IntervalKind;
 use super::moment::{Moment, spoken};
+use super::roster::SILENCE_MAX;
 use super::{Fact, Name};
+
+/// Conditions under which a group with a leader tolerates fewer failures than it should.
+const FAULTS: [&str; 6] = [
+    "wrong_address",
+    "other_bootstrap",
+    "storage_failed",
+    "storage_slow",
+    "disk_not_admitted",
+    "work_stalled",
+];
 
 /// The state of a group at the end of the evidence. Its `Display` is one sentence.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,8 +79,7 @@ impl History {
     pub fn health(&self) -> Health {
         let (at, interval) = (self.span().1, self.roster.interval());
         let era = self.eras().last().filter(|era| era.until.is_none() && era.is_established());
-        let recent =
-            self.during(at.before(interval.map_or(Duration::from_secs(75), |i| 2 * i)), at);
+        let recent = self.during(at.before(interval.map_or(SILENCE_MAX, |i| 2 * i)), at);
         let mut signs = BTreeMap::new();
         for event in recent {
             if let Fact::Alive(sign) = &event.record.fact {
@@ -117,11 +127,16 @@ impl History {
         let outage =
             self.intervals().iter().rev().take_while(|interval| interval.kind != IntervalKind::Led);
         let is_leaderless = outage
-            .take_while(|i| at.since(i.until) <= interval.unwrap_or(Duration::from_secs(75)))
+            .take_while(|i| at.since(i.until) <= interval.unwrap_or(SILENCE_MAX))
             .any(|i| i.kind == IntervalKind::Leaderless);
         let status = match era {
             _ if self.is_stopped() && self.silent().is_empty() => Status::Stopped,
-            Some(_) if !missing.is_empty() => Status::Degraded,
+            Some(_)
+                if !missing.is_empty()
+                    || FAULTS.iter().any(|code| conditions.contains_key(*code)) =>
+            {
+                Status::Degraded
+            }
             Some(_) if voters.iter().all(|node| in_contact.contains(node)) => Status::Healthy,
             None if is_leaderless => Status::Leaderless,
             _ => Status::Unknown,
@@ -141,7 +156,7 @@ impl Health {
         let conditions: Vec<&Name> = self.conditions.keys().collect();
         Some(match (self.silent_for, self.status) {
             _ if self.conditions.contains_key("disk_admission_impossible") => return None,
-            (_, Status::Degraded) => format!("bring {} back: until then the group tolerates fewer failures.", list(&self.missing)),
+            (_, Status::Degraded) if !self.missing.is_empty() => format!("bring {} back: until then the group tolerates fewer failures.", list(&self.missing)),
             (_, Status::Leaderless) => return None,
             (Some(_), _) => "run `hustings status`: if this evidence is current, every member is down or has stopped recording.".to_owned(),
             (_, Status::Unknown) => "run `hustings status`: the evidence does not show whether all members run.".to_owned(),

@@ -12,6 +12,9 @@ use super::{Fact, Name, Role};
 /// What matters more is preferred to what came later by less than this.
 const RECENT: Duration = Duration::from_secs(600);
 
+/// Incidents within this time of each other belong together.
+pub(super) const NEAR: Duration = Duration::from_secs(60);
+
 /// Something that happened to a group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Incident {
@@ -78,7 +81,12 @@ pub(super) fn newest(history: &History) -> Option<usize> {
         |incident: &Incident| matches!(incident.kind, IncidentKind::Change { after: None, .. });
     let recent =
         all.filter(|(_, incident)| newest.since(incident.from) <= RECENT || is_outage(incident));
-    recent.max_by_key(|(at, incident)| (incident.weight(history), *at)).map(|(at, _)| at)
+    // A change of leader says more than the troubles of members that follow on its heels.
+    let rank = |(_, incident): &(usize, &Incident)| {
+        let is_change = matches!(incident.kind, IncidentKind::Change { .. });
+        (incident.weight(history), incident.from.after(NEAR * u32::from(is_change)))
+    };
+    recent.max_by_key(rank).map(|(at, _)| at)
 }
 
 /// The incident at a moment, or the nearest to it, and how far away that is.
@@ -185,7 +193,7 @@ impl<'h> Troubles<'h> {
             Fact::LeaderKnown { .. } | Fact::Elected { .. } => self.close((me, false), at),
             Fact::Stopped { .. } => self.open((me, false), at, false),
             Fact::Started { .. } => {
-                let Some(former) = roster.life(me, at.before(Duration::from_nanos(1))).0 else {
+                let Some(former) = roster.former(me, at) else {
                     return;
                 };
                 // Without signs of life, its last record may be long before its end.
@@ -218,16 +226,18 @@ impl<'h> Troubles<'h> {
                 self.open((peer, false), from, false);
             }
             Fact::PeerRegained { peer } if leads().is_some() => self.close((peer, false), at),
-            Fact::Alive(sign) if sign.role == Role::Leader && leads().is_some() => {
+            Fact::Alive(sign) if sign.role == Role::Leader => {
+                let Some(era) = leads() else { return };
+                // What a candidate has reported, it does not report again as leader.
+                let from = if at.since(era.since) <= sign.interval { era.since } else { at };
                 for peer in &sign.peers {
-                    // A peer that has just ended counts as in contact for a moment.
-                    let is_running = || {
-                        let life = self.history.roster.life(&peer.node, at).0;
-                        life.is_none_or(|life| !life.is_stopped || at <= life.last)
-                    };
+                    // A peer counts as in contact for a moment after its end, and after an election.
+                    let life = self.history.roster.life(&peer.node, at).0;
+                    let has_answered =
+                        peer.round_trip.is_some() && life.is_none_or(|life| at <= life.last);
                     match peer.in_contact {
-                        Some(false) => self.open((&peer.node, false), at, false),
-                        Some(true) if is_running() => self.close((&peer.node, false), at),
+                        Some(false) => self.open((&peer.node, false), from, false),
+                        Some(true) if has_answered => self.close((&peer.node, false), at),
                         _ => {}
                     }
                 }

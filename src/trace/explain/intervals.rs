@@ -8,6 +8,7 @@ use super::eras::iso;
 use super::history::History;
 use super::incident::{Incident, IncidentKind};
 use super::moment::Moment;
+use super::roster::CLOCK_ERROR;
 
 /// A stretch of the timeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,7 +81,9 @@ impl History {
         let (at_most, unobserved) =
             (until.since(incident.from), unobserved.map(Interval::lasted).sum());
         // A leader that did not record its end may have held its lease after the last contact.
-        let unannounced = before.map(|at| &self.eras()[at]).filter(|era| era.end.is_none());
+        let unannounced = before
+            .map(|at| &self.eras()[at])
+            .filter(|era| era.end.as_ref().is_none_or(|end| *end == "paused"));
         let lease = unannounced.map_or(Duration::ZERO, |era| {
             let expiry = incident.from.after(self.roster.timeout(incident.from));
             let mut events = self.during(incident.from, expiry).iter();
@@ -111,10 +114,14 @@ pub(super) fn divide(history: &History) -> Vec<Interval> {
             extend(incident.from, IntervalKind::Led, Some(before));
         }
         extend(incident.from, IntervalKind::Unobserved, None);
-        let until = incident.until.unwrap_or(last);
+        let (mut observed, until) = (incident.from, incident.until.unwrap_or(last));
         for (from, to) in leaderless(history, incident, until) {
-            extend(from, IntervalKind::Unobserved, None);
-            extend(to, IntervalKind::Leaderless, None);
+            // The records of two members never begin or end at the very same moment.
+            if from.since(observed) > CLOCK_ERROR {
+                extend(from, IntervalKind::Unobserved, None);
+            }
+            observed = if until.since(to) > CLOCK_ERROR { to } else { until };
+            extend(observed, IntervalKind::Leaderless, None);
         }
         extend(until, IntervalKind::Unobserved, None);
         leader = after;
@@ -145,26 +152,22 @@ fn leaderless(history: &History, incident: &Incident, until: Moment) -> Vec<(Mom
     for node in roster.voters(from) {
         let lives = roster.lives(node);
         let first = lives.partition_point(|life| life.first <= from).saturating_sub(1);
-        let refusals = events.iter().filter(|event| event.record.fact.finds_gone(node));
-        let mut refusals = refusals.map(|event| event.at).peekable();
-        if lives.first().is_none_or(|life| life.first > from) {
-            let start = lives.first().map_or(until, |life| life.first);
-            edges.extend(
-                refusals
-                    .next_if(|at| *at < start)
-                    .map(|_| [(from, 1), (start, -1)])
-                    .into_iter()
-                    .flatten(),
-            );
+        let start = lives.first().map_or(until, |life| life.first);
+        let mut before_start = events.iter().take_while(|event| event.at < start);
+        if before_start.any(|event| event.record.fact.finds_gone(node)) {
+            edges.extend([(from, 1), (start, -1)]);
         }
         for (place, life) in
             lives.iter().enumerate().skip(first).take_while(|(_, life)| life.first <= until)
         {
             edges.extend(life.observed.iter().flat_map(|(from, until)| [(*from, 1), (*until, -1)]));
             let next = lives.get(place + 1).map_or(until, |next| next.first).max(life.last);
-            while refusals.next_if(|at| *at < life.last).is_some() {}
-            if life.is_stopped || refusals.next_if(|at| *at < next).is_some() {
-                edges.extend([(life.last, 1), (next, -1)]);
+            let down = life
+                .is_stopped
+                .then_some(life.last)
+                .or(life.refused_at.map(|at| at.before(roster.timeout(at))));
+            if let Some(down) = down {
+                edges.extend([(down.clamp(life.last, next), 1), (next, -1)]);
             }
         }
     }

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use std::time::Duration;
+
 use super::cause::{Cause, Finding, list};
 use super::eras::words;
 use super::moment::{Moment, spoken};
@@ -28,6 +30,10 @@ const ALARMS: [&str; 7] = [
     "duplicate_node",
     "cluster_exists",
 ];
+
+/// Conditions whose text says more of them: addresses, and the names of other clusters.
+const CONDITIONS: [&str; 4] =
+    ["wrong_address", "other_cluster", "other_bootstrap", "cluster_exists"];
 
 type Link<'h> = (&'h Name, &'h Name);
 
@@ -59,7 +65,7 @@ impl<'h> Scene<'h> {
         let finding = Finding::new(Cause::Misconfigured, &about, self.from, lines.next()?);
         let text = self.events.iter().find_map(|event| match &event.record.fact {
             Fact::Condition { condition, holds: true, text, .. }
-                if !condition.starts_with("no_") =>
+                if CONDITIONS.contains(&&**condition) =>
             {
                 Some(format!("{} logs: {text}", event.node()))
             }
@@ -70,12 +76,18 @@ impl<'h> Scene<'h> {
 
     /// Every request took so long that acknowledgements come too late for a lease.
     pub(super) fn slow_network(&self) -> Option<Finding> {
-        let too_far = self.alarms().find(|(_, alarm, _)| *alarm == "too_far");
+        // One member alone also measures that on a link that has just healed.
+        let too_far: BTreeSet<&Name> =
+            self.alarms().filter(|(_, alarm, _)| *alarm == "too_far").map(|(by, ..)| by).collect();
         let text = match self.quickest().filter(|quickest| *quickest >= self.timeout / 4) {
             Some(quickest) => {
                 format!("even the quickest request took {} one way", spoken(quickest))
             }
-            None => format!("{} measured round trips that are too long for a lease", too_far?.0),
+            None if too_far.len() < 2 => return None,
+            None => format!(
+                "{} measured round trips that are too long for a lease",
+                list(&Vec::from_iter(too_far))
+            ),
         };
         let timeout = format!("the election timeout is {}", spoken(self.timeout));
         Some(Finding::new(Cause::ShortTimeouts, &[], self.from, text).and(timeout))
@@ -88,7 +100,12 @@ impl<'h> Scene<'h> {
         let is_quiet = life.interval.is_none() && !self.is_change() && !life.is_stopped;
         let is_there = life.last >= at
             || is_quiet && self.roster.life(node, at).0.is_some_and(|l| l.first == life.first);
-        is_there && self.roster.stalls(node, since, at.after(2 * self.timeout)).is_empty()
+        // Connections take a while after a start.
+        let is_settled = !life.has_start
+            || at.since(life.first) > (5 * self.timeout).max(Duration::from_secs(1));
+        is_there
+            && is_settled
+            && self.roster.stalls(node, since, at.after(2 * self.timeout)).is_empty()
     }
 
     /// The failures between members that both ran.
@@ -106,21 +123,39 @@ impl<'h> Scene<'h> {
                 && self.ran(miss.by, miss.at, miss.at)
                 && self.ran(miss.peer, miss.at, miss.at.before(2 * self.timeout))
         };
-        self.misses.iter().filter(is_broken).copied().collect()
+        let mut broken: Vec<Miss<'h>> = self.misses.iter().filter(is_broken).copied().collect();
+        // One call may fail on a busy host. A lost leader or a lapsed lease is more than that.
+        let mut lasting = BTreeSet::new();
+        let mut first: BTreeMap<Link<'h>, Miss<'h>> = BTreeMap::new();
+        for miss in &broken {
+            let first = first.entry(miss.link()).or_insert(*miss);
+            let is_leaders = !self.is_change()
+                || self
+                    .before
+                    .into_iter()
+                    .chain(self.after)
+                    .any(|era| era.leader == *miss.by || era.leader == *miss.peer);
+            let is_lasting = miss.at.since(first.at) >= self.timeout || miss.by != first.by;
+            lasting.extend(
+                (is_lasting || is_leaders && matches!(miss.cause, "silent" | "unheard" | REFUSED))
+                    .then_some(miss.link()),
+            );
+        }
+        broken.retain(|miss| lasting.contains(&miss.link()));
+        broken
     }
 
     /// A fault of the network among the members that have no fault of their own.
     pub(super) fn cut(&self, faulty: &[&Name]) -> Option<Finding> {
         let broken = self.broken(faulty);
         let (first, last) = (broken.first()?, broken.last()?);
-        let links: BTreeSet<Link<'h>> =
-            broken.iter().map(|miss| (miss.by.min(miss.peer), miss.by.max(miss.peer))).collect();
-        let side: Vec<&Name> = ends(&links).into_iter().collect();
+        let links: BTreeSet<Link<'h>> = broken.iter().map(Miss::link).collect();
+        let side = self.isolated(&links);
         let all: BTreeSet<&Name> = links.iter().flat_map(|(one, other)| [*one, *other]).collect();
         let others: Vec<&Name> = all.into_iter().filter(|node| !side.contains(node)).collect();
         let (one, other) = if others.is_empty() { side.split_at(1) } else { (&*side, &*others) };
         let text =
-            format!("{} and {} ran, and lost contact with each other", group(one), group(other));
+            format!("{} lost contact with {}, while all of them ran", list(one), list(other));
         if last.at == first.at && self.before.is_some_and(|era| era.leader == *first.by) {
             let text =
                 format!("{} had no acknowledgements in time, and nothing else failed", first.by);
@@ -131,26 +166,7 @@ impl<'h> Scene<'h> {
             );
         }
         let finding = |cause| Finding::new(cause, &side, self.from, text.clone());
-        let passed = self.passed(&links, first.at);
-        let healed = passed.iter().find(|(.., is_answer)| *is_answer).map(|(at, ..)| *at);
-        if healed.is_some_and(|healed| last.at > healed.after(2 * self.timeout)) {
-            return Some(
-                finding(Cause::FlappingLink).and("some messages passed in between".to_owned()),
-            );
-        }
-        // A link that heals lets stale messages of one direction through first.
-        let end = healed.unwrap_or(last.at);
-        let limit = first
-            .at
-            .after(end.since(first.at) / 2)
-            .min(healed.map_or(end, |at| at.before(self.timeout * 2 / 3)));
-        let mut senders: BTreeSet<bool> = passed
-            .iter()
-            .filter(|(at, ..)| *at <= limit.max(self.from))
-            .map(|(_, from, _)| one.contains(from))
-            .collect();
-        senders.extend(self.heard_to_the_end().map(|leader| one.contains(&leader)));
-        let (from, to) = match (senders.contains(&true), senders.contains(&false)) {
+        let (from, to) = match self.directions(&links, one, first.at, last.at) {
             (true, true) => {
                 return Some(
                     finding(Cause::FlappingLink).and("some messages passed each way".to_owned()),
@@ -158,16 +174,8 @@ impl<'h> Scene<'h> {
             }
             (true, false) => (other, one),
             (false, true) => (one, other),
-            (false, false) if broken.iter().all(|miss| miss.cause != REFUSED) => {
-                return Some(finding(Cause::Cut));
-            }
             (false, false) => {
-                let mut finding = finding(Cause::Cut).and("connections were refused".to_owned());
-                finding.advice = format!(
-                    "check the peer addresses and ports of {}, and any firewall or proxy that rejects connections.",
-                    list(&side)
-                );
-                return Some(finding);
+                return Some(self.refusals(&broken, &side).unwrap_or_else(|| finding(Cause::Cut)));
             }
         };
         let mut finding =
@@ -175,6 +183,74 @@ impl<'h> Scene<'h> {
         finding.diagnosis.about = [from, to].map(|side| Name::from(&*list(side))).into();
         finding.advice = finding.diagnosis.advice();
         Some(finding)
+    }
+
+    /// The members that are cut off; of a single link both ends, unless a dead member tells them
+    /// apart: its host refuses whoever reaches it.
+    fn isolated(&self, links: &BTreeSet<Link<'h>>) -> Vec<&'h Name> {
+        let side: Vec<&Name> = ends(links).into_iter().collect();
+        let dead: Vec<&Name> = self.voters().iter().filter(|node| self.is_refusing(node)).collect();
+        let lacks_refusal = |node: &&Name| {
+            let first =
+                self.misses.iter().find(|miss| miss.by == *node && dead.contains(&miss.peer));
+            first.is_some_and(|miss| miss.cause != REFUSED)
+        };
+        let cut_off: Vec<&Name> = side.iter().copied().filter(lacks_refusal).collect();
+        if links.len() == 1 && cut_off.len() == 1 { cut_off } else { side }
+    }
+
+    /// Running members refuse each other, and have never been in contact.
+    fn refusals(&self, broken: &[Miss<'h>], side: &[&Name]) -> Option<Finding> {
+        let has_reached = |one: &Name, other: &Name, at| {
+            self.roster.life(one, at).0.is_some_and(|life| life.reached.contains(other))
+        };
+        let is_refused = |miss: &Miss<'h>| {
+            miss.cause == REFUSED
+                && !has_reached(miss.by, miss.peer, miss.at)
+                && !has_reached(miss.peer, miss.by, miss.at)
+        };
+        let miss = broken.iter().find(|miss| is_refused(miss))?;
+        let text = format!(
+            "{} and {} both ran and could not reach each other: connections were refused",
+            miss.by, miss.peer
+        );
+        let mut finding = Finding::new(Cause::Unknown, side, self.from, text);
+        finding.advice = format!(
+            "check the peer addresses and ports of {}, and any firewall that rejects connections.",
+            list(side)
+        );
+        Some(finding.one_of(
+            &[Cause::Misconfigured, Cause::Cut],
+            "the peer addresses in their configuration decide",
+        ))
+    }
+
+    /// Whether messages crossed these links from one side, and from the other, while they failed.
+    fn directions(
+        &self,
+        links: &BTreeSet<Link<'h>>,
+        one: &[&Name],
+        first: Moment,
+        last: Moment,
+    ) -> (bool, bool) {
+        let passed = self.passed(links, first);
+        let answered = passed.iter().find(|(.., is_answer)| *is_answer).map(|(at, ..)| *at);
+        if answered.is_some_and(|answered| last > answered.after(2 * self.timeout)) {
+            return (true, true);
+        }
+        // A link that heals lets the stale messages of one direction through first.
+        let healed = answered.or(self.incident.until.filter(|_| !self.is_change()));
+        let limit =
+            healed.map(|at| first.after(at.since(first) / 2).min(at.before(self.timeout * 2 / 3)));
+        let early = passed
+            .iter()
+            .filter(|(at, ..)| *at <= limit.unwrap_or(self.until.after(self.timeout / 2)));
+        let senders: Vec<&Name> =
+            early.map(|(_, from, _)| *from).chain(self.heard_to_the_end()).collect();
+        (
+            senders.iter().any(|from| one.contains(from)),
+            senders.iter().any(|from| !one.contains(from)),
+        )
     }
 
     /// The messages that crossed these links: when, from whom, and whether it answered a request.
@@ -232,7 +308,8 @@ fn ends<'h>(links: &BTreeSet<Link<'h>>) -> BTreeSet<&'h Name> {
     }
 }
 
-/// `a`, or `(b and c)`.
-fn group(nodes: &[&Name]) -> String {
-    if nodes.len() > 1 { format!("({})", list(nodes)) } else { list(nodes) }
+impl<'h> Miss<'h> {
+    fn link(&self) -> Link<'h> {
+        (self.by.min(self.peer), self.by.max(self.peer))
+    }
 }

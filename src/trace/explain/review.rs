@@ -12,14 +12,12 @@ use super::diagnose::Findings;
 use super::fate::REPEATED;
 use super::health::{Health, Status};
 use super::history::History;
-use super::incident::{self, Incident};
+use super::incident::{self, Incident, NEAR};
 use super::intervals::Outage;
 use super::moment::{Moment, spoken};
 use super::scene::Scene;
 
-/// Incidents within this time of the one that is explained are mentioned beside it.
-const NEAR: Duration = Duration::from_secs(60);
-/// So many of them at most, on each side.
+/// So many incidents on each side of the one that is explained are mentioned beside it.
 const NEAR_MAX: usize = 8;
 
 const RECOVERY: &str = "bring back the lost disks if they still exist. Otherwise run `hustings disk recover` on one \
@@ -145,7 +143,8 @@ impl Review {
         let mut known: Vec<Finding> = Vec::new();
         for finding in std::mem::take(&mut self.also) {
             let repeats = |other: &Finding| {
-                (other.cause() == finding.cause() || finding.cause() == Cause::Unknown)
+                (other.cause() == finding.cause()
+                    || finding.cause() == Cause::Unknown && !finding.members.is_empty())
                     && finding.members.iter().all(|node| other.members.contains(node))
             };
             if finding.cause() != Cause::ColdStart && !self.causes.iter().chain(&known).any(repeats)
@@ -195,7 +194,8 @@ impl Review {
             .map(|finding| finding.advice.clone())
             .take(2)
             .collect();
-        actions.extend(self.state.advice());
+        let is_vague = self.state.status == Status::Unknown && self.state.silent_for.is_none();
+        actions.extend(self.state.advice().filter(|_| actions.is_empty() || !is_vague));
         if actions.is_empty() && self.state.status != Status::Healthy {
             actions.push("run `hustings status`, and start the members that are down.".to_owned());
         }

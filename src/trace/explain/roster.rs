@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use super::history::Event;
 use super::moment::Moment;
+use super::scene::REFUSED;
 use super::{Fact, Name, Role, SignOfLife};
 
 /// The smallest election timeout, where the evidence shows none.
 const TIMEOUT_DEFAULT: Duration = Duration::from_millis(150);
 /// Without signs of life, a member that has no leader still writes a summary once a minute.
-const SILENCE_MAX: Duration = Duration::from_secs(75);
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(75);
+/// By how much the corrected clocks of two members may still differ.
+pub(super) const CLOCK_ERROR: Duration = Duration::from_millis(50);
 
 /// One process of a member, from its first record to its last.
 #[derive(Debug, Clone)]
@@ -30,6 +33,10 @@ pub(in crate::trace) struct Life {
     pub(super) interval: Option<Duration>,
     /// The stretches without a hole in its records.
     pub(super) observed: Vec<(Moment, Moment)>,
+    /// When a peer first found nothing listening at its address, after its last record.
+    pub(super) refused_at: Option<Moment>,
+    /// The peers from which it has received anything.
+    pub(super) reached: BTreeSet<Name>,
     start: Option<u64>,
 }
 
@@ -63,7 +70,30 @@ impl Roster {
             roster.take(event);
         }
         roster.named.extend(roster.lives.keys().cloned());
+        roster.take_refusals(events);
         roster
+    }
+
+    /// A refused connection shows that a process is gone, unless the same peer was also refused
+    /// while it ran: then the peer's address is wrong, or a firewall rejects it.
+    fn take_refusals(&mut self, events: &[Event]) {
+        let mut misled: BTreeMap<(&Name, &Name), Moment> = BTreeMap::new();
+        for event in events {
+            let (by, at, timeout) = (event.node(), event.at, self.timeout(event.at));
+            event.record.fact.misses(|peer, cause| {
+                let Some(lives) = self.lives.get_mut(peer).filter(|_| cause == REFUSED) else {
+                    return;
+                };
+                let begun = lives.partition_point(|life| life.first <= at);
+                let Some(life) = lives[..begun].last_mut() else { return };
+                let was_misled = misled.get(&(by, peer)).filter(|when| **when > life.first);
+                if at.after(CLOCK_ERROR) < life.last {
+                    misled.extend((at > life.first.after(2 * timeout)).then_some(((by, peer), at)));
+                } else if was_misled.is_none_or(|when| life.last.since(*when) > SILENCE_MAX) {
+                    life.refused_at.get_or_insert(at);
+                }
+            });
+        }
     }
 
     fn take_life(&mut self, event: &Event) {
@@ -141,6 +171,12 @@ impl Roster {
         (before.last(), after.first())
     }
 
+    /// The process of a member before its newest one.
+    pub(super) fn former(&self, node: &Name, at: Moment) -> Option<&Life> {
+        let lives = self.lives(node);
+        lives.get(lives.partition_point(|life| life.first <= at).checked_sub(2)?)
+    }
+
     /// The stalls of a member that touch a stretch of time.
     pub(super) fn stalls(&self, node: &Name, from: Moment, until: Moment) -> &[Stall] {
         let stalls = self.stalls.get(node).map_or(&[][..], Vec::as_slice);
@@ -182,6 +218,8 @@ impl Life {
             is_journal: false,
             interval: None,
             observed: Vec::new(),
+            refused_at: None,
+            reached: BTreeSet::new(),
             start: who.start,
         }
     }
@@ -199,7 +237,13 @@ impl Life {
                 self.is_stopped = true;
             }
             Fact::Alarm { alarm, .. } if *alarm == "amnesiac" => self.has_lost_disk = true,
-            Fact::Alive(sign) => self.interval = Some(sign.interval),
+            Fact::Alive(sign) => {
+                self.interval = Some(sign.interval);
+                self.reached.extend(sign.leader.clone());
+            }
+            Fact::VoteCounted { voter: peer, .. }
+            | Fact::PeerRegained { peer }
+            | Fact::LeaderKnown { leader: peer } => drop(self.reached.insert(peer.clone())),
             Fact::Paused { lag: ago } | Fact::LeaderLost { contact_age: ago, .. } => {
                 since = at.before(*ago);
             }

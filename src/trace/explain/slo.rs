@@ -269,7 +269,8 @@ fn available(stats: &Stats, good: Duration) -> Result<Share, String> {
     let (least, unobserved) = (stats.share(good), stats.share(doubt.unobserved));
     let mut told = format!("{:.3} % of the time", least * 100.0);
     told.extend(
-        (unobserved > 0.0).then(|| format!(", and {:.3} % is unobserved", unobserved * 100.0)),
+        (unobserved >= 0.000_005)
+            .then(|| format!(", and {:.3} % is unobserved", unobserved * 100.0)),
     );
     told.extend(doubt.ongoing.map(|_| ", and an outage is not over"));
     Ok(Share {

@@ -8,7 +8,7 @@ use super::agent_state::AgentState;
 use super::eras::iso;
 use super::history::{Event, History};
 use super::moment::Moment;
-use super::scene::REFUSED;
+
 use super::{Ballot, Fact, Name, Role};
 
 /// What a member was at a moment, as far as it is told.
@@ -47,16 +47,8 @@ pub fn states(history: &History, at: Moment) -> Vec<MemberState> {
         if event.at >= life.first {
             members.entry(event.node()).or_insert_with(|| MemberState::new(event)).take(event);
         }
-        event.record.fact.misses(|peer, cause| {
-            let life = history.roster.life(peer, at).0;
-            // A process that records more afterwards was only out of reach.
-            let has_ended = life.is_some_and(|life| life.last <= event.at);
-            if let Some(state) = members.get_mut(peer).filter(|_| cause == REFUSED && has_ended) {
-                (state.is_gone, state.is_working) = (true, false);
-            }
-        });
     }
-    members.values_mut().filter(|state| !state.is_gone).for_each(|state| state.expire(history, at));
+    members.values_mut().for_each(|state| state.expire(history, at));
     members.into_values().collect()
 }
 
@@ -91,7 +83,12 @@ impl MemberState {
             .rfind(|era| Some(era.term) == self.term && era.leader == self.node);
         let is_deposed = self.role == Some(Role::Leader)
             && era.and_then(|era| era.until).is_some_and(|until| until < at);
-        if (is_unobserved || is_deposed) && self.role != Some(Role::Stopped) {
+        if self.role == Some(Role::Stopped) {
+            return;
+        }
+        if life.refused_at.is_some_and(|refused| refused <= at) {
+            (self.is_gone, self.is_working) = (true, false);
+        } else if is_unobserved || is_deposed {
             (self.role, self.leader, self.is_working) = (None, None, false);
         }
     }

@@ -16,7 +16,7 @@ const fn incident(name: &'static str, cause: &'static str, story: &'static str) 
 
 pub(crate) const INCIDENTS: &[Incident] = &[
     incident("a first start", "cold_start", ""),
-    incident("all members restarted", "cold_start", "crash a b c\nrun 1s\nstart a b c\nrun 1s"),
+    incident("all members restarted", "crash", "crash a b c\nrun 1s\nstart a b c\nrun 1s"),
     incident("a killed leader", "crash", "crash L\nrun 1s"),
     incident("a leader's machine reboots", "crash", "vanish L\nrun 2s\nstart L\nrun 1s"),
     incident("a follower killed and back", "crash", "crash F\nrun 1s\nstart F\nrun 1s"),
