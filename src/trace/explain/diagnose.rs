@@ -105,6 +105,14 @@ impl Scene<'_> {
     }
 
     fn unexplained(&self) -> Finding {
+        if let IncidentKind::Apart(node) | IncidentKind::Member(node) = &self.incident.kind {
+            let text = format!("{node} was out of contact, and no record shows why");
+            let candidates =
+                [Cause::Cut, Cause::FlappingLink, Cause::Paused, Cause::Crash, Cause::Planned];
+            let decides = "the journals of all members decide, or the packet loss and CPU pressure at that time";
+            return Finding::new(Cause::Unknown, &[node], self.from, text)
+                .one_of(&candidates, decides);
+        }
         let text = "no member recorded a fault in the time that the evidence covers".to_owned();
         let candidates =
             [Cause::Crash, Cause::Planned, Cause::Paused, Cause::Cut, Cause::ColdStart];

@@ -7,7 +7,7 @@ use super::cause::{Cause, Finding};
 use super::eras::words;
 use super::moment::spoken;
 use super::roster::Life;
-use super::scene::{REFUSED, Scene};
+use super::scene::{Miss, REFUSED, Scene};
 use super::{Fact, Name};
 
 /// So many crashes are a loop, and so many stalls are starvation.
@@ -77,7 +77,9 @@ impl<'h> Scene<'h> {
         let refused = is_refusing.then(|| format!("connections to {node} were refused"));
         let Some((life, next)) = self.process(node) else {
             // In a recording without signs of life, an idle leader leaves no record.
-            let is_evident = self.is_lost_leader(node) && self.roster.interval().is_none();
+            let is_evident = self.is_lost_leader(node)
+                && self.roster.interval().is_none()
+                && !self.has_resigned();
             let finding =
                 Finding::new(Cause::Crash, &[node], self.from, refused.filter(|_| is_evident)?);
             return Some(finding.and(format!("{node} did not resign")));
@@ -109,6 +111,23 @@ impl<'h> Scene<'h> {
                 format!("{node} stopped in order{back}"),
             ));
         }
+        // The record of a stop may be among those that are missing.
+        let is_incomplete = match self.is_lost_leader(node) {
+            true => self.has_resigned(),
+            false => self.misses_of(node).next().is_some_and(|miss| {
+                self.was_in_contact(miss) && life.is_overdue(miss.at.before(2 * self.timeout))
+            }),
+        };
+        if is_incomplete {
+            let text = format!(
+                "{node} ended{back}, and its records stop earlier, at {}",
+                life.last.clock()
+            );
+            let finding = Finding::new(Cause::Unknown, &[node], at, text);
+            return Some(
+                finding.one_of(&[Cause::Crash, Cause::Planned], "its complete journal decides"),
+            );
+        }
         let crash = Finding::new(
             Cause::Crash,
             &[node],
@@ -116,6 +135,23 @@ impl<'h> Scene<'h> {
             format!("{node} ended without recording a stop{back}"),
         );
         Some(self.restart_loop(node).unwrap_or_else(|| crash.and(refused)))
+    }
+
+    /// Whether the followers were released by their leader, which a crash does not do.
+    fn has_resigned(&self) -> bool {
+        self.events.iter().any(|event| match &event.record.fact {
+            Fact::LeaderLost { cause, .. } => *cause == "resigned",
+            Fact::ElectionStarted { trigger, .. } => {
+                *trigger == "transfer" || *trigger == "leader_resigned"
+            }
+            _ => false,
+        })
+    }
+
+    /// Whether a leader that had been in contact with the peer missed it, and so knows when it went.
+    fn was_in_contact(&self, miss: &Miss<'_>) -> bool {
+        let mut events = self.history.during(miss.at, miss.at).iter();
+        events.any(|event| matches!(&event.record.fact, Fact::PeerLost { peer, silent_for: Some(silent), .. } if peer == miss.peer && *silent < 2 * self.timeout))
     }
 
     fn restart_loop(&self, node: &Name) -> Option<Finding> {
@@ -191,9 +227,7 @@ impl<'h> Scene<'h> {
         let mut missed = self.misses_of(node).map(|miss| miss.at);
         let first = missed.next().or(self.is_lost_leader(node).then_some(self.until))?;
         let is_silent = life.is_none_or(|life| match life.interval {
-            Some(interval) => {
-                life.last < first || missed.any(|at| at > life.last.after(2 * interval))
-            }
+            Some(_) => life.last < first || missed.any(|at| life.is_overdue(at)),
             // Under a leader, such a recording has nothing of members that are well.
             None => life.last < first && self.is_change(),
         });
@@ -208,8 +242,6 @@ impl<'h> Scene<'h> {
         };
         let decides = "the state of the process and its host decides, or a current journal";
         let candidates: &[Cause] = match life {
-            // A member that is only cut off goes on writing its journal.
-            Some(life) if life.is_journal => &[Cause::Crash, Cause::Paused],
             Some(_) => &[Cause::Crash, Cause::Paused, Cause::Cut],
             None => {
                 &[Cause::Crash, Cause::Planned, Cause::Paused, Cause::Cut, Cause::Misconfigured]

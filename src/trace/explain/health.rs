@@ -12,7 +12,7 @@ use super::history::History;
 use super::intervals::IntervalKind;
 use super::moment::{Moment, spoken};
 use super::roster::SILENCE_MAX;
-use super::{Fact, Name};
+use super::{Event, Fact, Name};
 
 /// Conditions under which a group with a leader tolerates fewer failures than it should.
 const FAULTS: [&str; 6] = [
@@ -80,25 +80,16 @@ impl History {
         let (at, interval) = (self.span().1, self.roster.interval());
         let era = self.eras().last().filter(|era| era.until.is_none() && era.is_established());
         let recent = self.during(at.before(interval.map_or(SILENCE_MAX, |i| 2 * i)), at);
-        let mut signs = BTreeMap::new();
+        let (mut signs, mut ended) = (BTreeMap::new(), BTreeMap::new());
         for event in recent {
-            if let Fact::Alive(sign) = &event.record.fact {
-                signs.insert(event.node(), (event.at, sign));
+            match &event.record.fact {
+                Fact::Alive(sign) => drop(signs.insert(event.node(), (event.at, sign))),
+                Fact::Condition { condition, holds: false, .. } => {
+                    ended.insert((event.node(), condition), event.at);
+                }
+                _ => {}
             }
         }
-        let is_down = |node: &&Name| {
-            let life = self.roster.lives(node).last();
-            let mut later =
-                recent.iter().filter(|event| life.is_none_or(|life| life.last <= event.at));
-            let is_overdue =
-                life.is_none_or(|life| life.interval.is_some() && !signs.contains_key(node));
-            life.is_some_and(|life| life.is_stopped)
-                || later.any(|event| {
-                    let mut is_missed = false;
-                    event.record.fact.misses(|peer, _| is_missed |= peer == *node && is_overdue);
-                    is_missed || event.record.fact.finds_gone(node)
-                })
-        };
         let voters = self.roster.voters(at);
         let missing: BTreeSet<&Name> = match era {
             Some(era) => self
@@ -107,7 +98,7 @@ impl History {
                 .map(|(node, _)| node)
                 .filter(|node| **node != era.leader)
                 .collect(),
-            None => voters.iter().filter(is_down).collect(),
+            None => voters.iter().filter(|node| self.is_down(node, recent)).collect(),
         };
         let (mut conditions, mut in_contact) =
             (BTreeMap::<Name, Vec<Name>>::new(), BTreeSet::new());
@@ -117,8 +108,10 @@ impl History {
             if era.is_some_and(|era| era.since > *when) {
                 continue;
             }
+            let holds = |code: &&Name| ended.get(&(*node, *code)).is_none_or(|ended| ended < when);
             sign.conditions
                 .iter()
+                .filter(holds)
                 .for_each(|code| conditions.entry(code.clone()).or_default().push((*node).clone()));
             let peers = sign.peers.iter().filter(|peer| peer.in_contact == Some(true));
             in_contact
@@ -144,6 +137,17 @@ impl History {
         let leader = era.map(|era| (era.leader.clone(), era.term));
         let missing = missing.into_iter().cloned().collect();
         Health { at, status, leader, missing, conditions, silent_for: None, interval }
+    }
+
+    /// Whether a member had stopped, was found gone, or is silent while others miss it.
+    fn is_down(&self, node: &Name, recent: &[Event]) -> bool {
+        let life = self.roster.lives(node).last();
+        let mut is_missed = false;
+        for event in recent.iter().filter(|event| life.is_none_or(|life| life.is_overdue(event.at)))
+        {
+            event.record.fact.misses(|peer, _| is_missed |= peer == node);
+        }
+        is_missed || life.is_some_and(|life| life.is_stopped || life.refused_at.is_some())
     }
 }
 

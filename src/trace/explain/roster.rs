@@ -224,6 +224,12 @@ impl Life {
         }
     }
 
+    /// Whether a sign of life is missing by then. Spans wait for their batch to be exported.
+    pub(super) fn is_overdue(&self, at: Moment) -> bool {
+        let tenths = if self.is_journal { 12 } else { 22 };
+        self.interval.is_some_and(|interval| at.since(self.last) > interval * tenths / 10)
+    }
+
     fn began_before(&self, at: Moment) -> bool {
         self.has_start || at.since(self.first) > Duration::from_secs(1)
     }

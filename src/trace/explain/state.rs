@@ -74,9 +74,9 @@ impl MemberState {
         let (Some(life), next) = history.roster.life(&self.node, at) else { return };
         let is_absent =
             history.absent.iter().any(|(node, since)| *node == self.node && *since <= at);
-        let is_overdue = life.interval.is_some_and(|interval| at.since(life.last) > 2 * interval);
-        let is_unobserved =
-            at > life.last && (next.is_some() || is_absent || is_overdue || at > history.span().1);
+
+        let is_unobserved = at > life.last
+            && (next.is_some() || is_absent || life.is_overdue(at) || at > history.span().1);
         let era = history
             .eras()
             .iter()
