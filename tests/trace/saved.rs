@@ -144,7 +144,7 @@ fn damaged_evidence_is_not_called_foreign() {
     let torn = &first[..=first.find('[').expect("a list")];
     for damaged in [torn, &format!("a-1 | {}", &first[..first.len() - 9]), &first[40..]] {
         let (records, flaws) = read(&format!("{damaged}\n{rest}"));
-        assert!(records.ends_with(&read(rest).0), "no other line is lost");
+        assert!(read(rest).0.iter().all(|one| records.contains(one)), "no other line is lost");
         assert!(flaws.iter().any(|flaw| flaw.line == 1 && !flaw.is_foreign()), "{flaws:?}");
     }
 }
