@@ -7,13 +7,14 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use flate2::read::MultiGzDecoder;
-use memchr::{memchr, memchr2_iter, memmem};
+use memchr::{memchr, memmem};
 use serde::de::DeserializeSeed;
+use serde_json::Deserializer;
 
 use super::agents::Act;
 use super::journal::Journal;
 use super::name::{Name, Names, printable};
-use super::span::{Found, Spans};
+use super::span::{Found, Spans, Within};
 use super::telling::Teller;
 use super::{Flaw, Record, Source};
 
@@ -24,7 +25,7 @@ const LINE_KEPT_MAX: usize = 8 * 1024 * 1024;
 /// The most that may stand between two spans of a longer line, or in one of them.
 const SPAN_MAX: u64 = 16 * 1024 * 1024;
 /// How the flaw begins that sums up the foreign lines of a file.
-const FOREIGN: &str = "skipped what is neither a journal nor spans";
+const FOREIGN: &str = "skipped a line that is neither journal nor spans";
 
 /// Whoever takes what is read.
 pub type Each<'e> = &'e mut dyn FnMut(Result<Record, Flaw>);
@@ -103,11 +104,7 @@ impl Reader {
 
     /// Reads a file; `-` is the standard input. Gives each record and each flaw to `each`, in the
     /// order of the file.
-    pub fn read_file(
-        &mut self,
-        path: impl AsRef<Path>,
-        each: &mut dyn FnMut(Result<Record, Flaw>),
-    ) {
+    pub fn read_file(&mut self, path: impl AsRef<Path>, each: Each<'_>) {
         let path = path.as_ref();
         if path.as_os_str() == "-" {
             return self.read("(standard input)", io::stdin().lock(), each);
@@ -116,19 +113,14 @@ impl Reader {
         match File::open(path) {
             Ok(file) => self.read(&name, file, each),
             Err(error) => {
-                let reason = format!("cannot be opened: {error}");
-                each(Err(Flaw { file: self.names.get(&name), line: 0, reason, torn: false }));
+                let place = Place { file: self.names.get(&name), line: 0 };
+                each(Err(place.flaw(format!("cannot be opened: {error}"))));
             }
         }
     }
 
     /// Reads from anything. `name` stands for the file in the source of each record.
-    pub fn read(
-        &mut self,
-        name: &str,
-        from: impl Read,
-        each: &mut dyn FnMut(Result<Record, Flaw>),
-    ) {
+    pub fn read(&mut self, name: &str, from: impl Read, each: Each<'_>) {
         const GZIP: &[u8] = &[0x1f, 0x8b];
         let mut place = Place { file: self.names.get(name), line: 0 };
         let mut from = BufReader::with_capacity(BLOCK, from);
@@ -146,12 +138,8 @@ impl Reader {
             each(Err(place.flaw(format!("cannot be read further: {error}"))));
         }
         if let Some((line, last, count)) = self.foreign.take() {
-            let more = if count > 1 {
-                format!(", here and in {} more, up to line {last}", count - 1)
-            } else {
-                String::new()
-            };
-            each(Err(Flaw { line, ..place.flaw(format!("{FOREIGN}{more}")) }));
+            let more = (count > 1).then(|| format!(", and {} more up to line {last}", count - 1));
+            each(Err(Flaw { line, ..place.flaw(FOREIGN.to_owned() + &more.unwrap_or_default()) }));
         }
     }
 
@@ -166,8 +154,7 @@ impl Reader {
             place.line += 1;
             let ahead = from.fill_buf()?;
             // Nearly every line stands there as a whole, and need not be copied.
-            if let Some(end) = memchr(b'\n', ahead).filter(|end| opening(&ahead[..*end]).is_none())
-            {
+            if let Some(end) = memchr(b'\n', ahead).filter(|at| opening(&ahead[..*at]).is_none()) {
                 self.read_line(place, &ahead[..end], each);
                 from.consume(end + 1);
                 continue;
@@ -198,43 +185,37 @@ impl Reader {
         }
         let line = line.trim_ascii();
         let line = line.strip_suffix(b"\x1b[0m").unwrap_or(line);
-        let Some(json) = json_in(line) else {
-            return if !line.is_empty() {
-                self.skip(place)
-            };
+        let json = match json_in(line) {
+            Some(json) => json,
+            None if line.is_empty() => return,
+            None => return self.skip(place),
         };
-        if json.starts_with(b"{\"v\":")
-            && self.journal.read_line(&mut self.names, place, json, each).is_ok()
-        {
-            self.recognised += 1;
+        let is_journal = json.starts_with(b"{\"v\":");
+        if is_journal && self.read_journal(place, json, each).is_ok() {
             return;
         }
         // Once for the whole line: a good part of the time would go into looking at each text.
-        let flaw = match std::str::from_utf8(json).map(serde_json::Deserializer::from_str) {
-            Ok(json) => self
-                .documents(place, json, &Bounds::default(), each)
-                .err()
-                .map(|error| place.no_json(&error)),
-            Err(_) => Some(place.flaw("is no text".to_owned())),
-        };
-        // Brackets in the message of a log are no damaged evidence. All evidence names an incarnation.
-        let is_evidence = || {
-            json.len() == line.len()
-                || json.starts_with(b"{\"v\":")
-                || memmem::find(line, b"incarnation\"").is_some()
-        };
-        match flaw {
-            Some(flaw) if is_evidence() => each(Err(flaw)),
-            Some(_) => self.skip(place),
-            None => {}
+        let text = std::str::from_utf8(json).map_err(|_| place.flaw("is no text".to_owned()));
+        let read = text.map(Deserializer::from_str).and_then(|json| {
+            self.documents(place, json, &Bounds::default(), each).map_err(|it| place.no_json(&it))
+        });
+        let Err(flaw) = read else { return };
+        // Brackets in the message of a log are no damaged evidence, which names an incarnation.
+        if is_journal || json == line || memmem::find(line, b"incarnation\"").is_some() {
+            return each(Err(flaw));
         }
+        self.skip(place);
+    }
+
+    fn read_journal(&mut self, place: &Place, line: &[u8], each: Each<'_>) -> Result<(), Flaw> {
+        self.journal.read_line(&mut self.names, place, line, each).map(|()| self.recognised += 1)
     }
 
     /// Reads one document, and those that follow it in its last line.
     fn documents<'de>(
         &mut self,
         place: &Place,
-        mut json: serde_json::Deserializer<impl serde_json::de::Read<'de>>,
+        mut json: Deserializer<impl serde_json::de::Read<'de>>,
         bounds: &Bounds,
         each: Each<'_>,
     ) -> serde_json::Result<()> {
@@ -243,7 +224,7 @@ impl Reader {
                 bounds.since_span.set(0);
                 self.take(place, found, each);
             };
-            Spans { each: &mut take, is_outermost: true }.deserialize(&mut json)?;
+            Spans { each: &mut take, within: Within::Nothing }.deserialize(&mut json)?;
             let has_more_lines = bounds.has_more_lines.replace(false);
             if json.end().is_ok() {
                 return Ok(());
@@ -262,27 +243,17 @@ impl Reader {
         };
         let text = |name: &str| serde_json::from_str::<String>(fields.get(name)?.get()).ok();
         let line = || serde_json::to_string(&fields).unwrap_or_default().replace(['\r', '\n'], "");
+        let logged = || text("log").or_else(|| text("MESSAGE"));
         // Bunyan's logs have version 0.
         if fields.get("v").is_some_and(|version| version.get() != "0") {
-            match self.journal.read_line(&mut self.names, place, line().as_bytes(), each) {
-                Ok(()) => self.recognised += 1,
-                Err(flaw) => each(Err(flaw)),
-            }
+            self.read_journal(place, line().as_bytes(), each).unwrap_or_else(|it| each(Err(it)));
         } else if fields.contains_key("endTimeUnixNano") || fields.contains_key("operationName") {
             self.take(place, Found::Span(&serde_json::from_str(&line()).unwrap_or_default()), each);
-        } else if let Some(part) =
-            text("log").or_else(|| text("MESSAGE")).filter(|_| !self.is_unwrapped)
-        {
+        } else if let Some(part) = logged().filter(|_| !self.is_unwrapped) {
             // Docker splits lines at 16 KiB. Log shippers and journald drop the line feed.
-            let is_last = part.ends_with('\n') || (part.ends_with('}') && part.len() < 16_000);
+            let is_whole = text("stream").is_none() || (part.ends_with('}') && part.len() < 16_000);
             let stream = usize::from(text("stream").is_some_and(|stream| stream == "stderr"));
-            self.join(
-                place,
-                stream,
-                part.as_bytes(),
-                is_last || !fields.contains_key("stream"),
-                each,
-            );
+            self.join(place, stream, part.as_bytes(), is_whole || part.ends_with('\n'), each);
         } else {
             self.skip(place);
         }
@@ -314,16 +285,13 @@ impl Reader {
     ) -> io::Result<()> {
         let bounds = Bounds { has_more_lines: has_more_lines.into(), ..Bounds::default() };
         let mut part = Part { from, bounds: &bounds, is_line_over: false, lines: 0 };
-        let json = serde_json::Deserializer::from_reader(BufReader::new(&mut part));
+        let json = Deserializer::from_reader(BufReader::new(&mut part));
         match self.documents(place, json, &bounds, each) {
-            Err(error) if error.is_io() && bounds.since_span.get() <= SPAN_MAX => {
-                return Err(error.into());
+            Err(_) if bounds.since_span.get() > SPAN_MAX => {
+                let reason = format!("has {SPAN_MAX} bytes without a whole span: left out");
+                each(Err(place.flaw(reason)));
             }
-            Err(error) if error.is_io() => {
-                each(Err(
-                    place.flaw(format!("has {SPAN_MAX} bytes without a whole span: left out"))
-                ));
-            }
+            Err(error) if error.is_io() => return Err(error.into()),
             Err(error) => each(Err(place.no_json(&error))),
             Ok(()) => {}
         }
@@ -335,14 +303,11 @@ impl Reader {
 /// The line from where JSON begins: after a byte order mark, or the prefix that a log has added.
 fn json_in(line: &[u8]) -> Option<&[u8]> {
     let begins = |json: &&[u8]| {
-        matches!(
-            (json[0], json[1..].trim_ascii_start().first()),
-            (_, None) | (b'{', Some(b'"')) | (b'[', Some(b'{'))
-        )
+        let next = json[1..].trim_ascii_start().first();
+        matches!((json[0], next), (_, None) | (b'{', Some(b'"')) | (b'[', Some(b'{')))
     };
-    Some(line)
-        .filter(|line| line.starts_with(b"{\""))
-        .or_else(|| memchr2_iter(b'{', b'[', line).map(|at| &line[at..]).find(begins))
+    let starts = (0..line.len()).filter(|at| matches!(line[*at], b'{' | b'['));
+    starts.map(|at| &line[at..]).find(begins)
 }
 
 /// The line, if it is the first of a document with several.

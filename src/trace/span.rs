@@ -6,7 +6,8 @@ use std::fmt;
 use std::time::Duration;
 
 use base64::Engine;
-use base64::engine::general_purpose::{STANDARD_PAD_INDIFFERENT, URL_SAFE_PAD_INDIFFERENT};
+use base64::engine::general_purpose::STANDARD_PAD_INDIFFERENT as BASE64;
+use base64::engine::general_purpose::URL_SAFE_PAD_INDIFFERENT as BASE64_URL;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
@@ -18,8 +19,15 @@ use super::value::{Fields, Text, Value};
 /// Finds the spans in a document, and gives them away one by one.
 pub(super) struct Spans<'s> {
     pub(super) each: &'s mut dyn FnMut(Found<'_>),
-    /// Whether nothing but lists is around it.
-    pub(super) is_outermost: bool,
+    pub(super) within: Within,
+}
+
+/// What is around a value, lists apart.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Within {
+    Nothing,
+    Wrapper,
+    Spans,
 }
 
 /// What a document holds.
@@ -51,6 +59,12 @@ impl<'de> DeserializeSeed<'de> for Spans<'_> {
     }
 }
 
+macro_rules! pass_over {
+    ($($visit:ident($($value:ty)?)),+) => {
+        $(fn $visit<E>(self $(, _: $value)?) -> Result<(), E> { Ok(()) })+
+    };
+}
+
 impl<'de> Visitor<'de> for Spans<'_> {
     type Value = ();
 
@@ -59,15 +73,13 @@ impl<'de> Visitor<'de> for Spans<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
-        let Spans { each, is_outermost } = self;
+        let (each, is_outermost) = (self.each, self.within == Within::Nothing);
         let (mut other, mut wraps) = (BTreeMap::new(), false);
         while let Some(Text(name)) = entries.next_key()? {
-            if name == "spans" {
+            if name == "spans" || WRAPPERS.contains(&&*name) {
                 wraps = true;
-                entries.next_value_seed(Whole { each })?;
-            } else if WRAPPERS.contains(&&*name) {
-                wraps = true;
-                entries.next_value_seed(Spans { each, is_outermost: false })?;
+                let within = if name == "spans" { Within::Spans } else { Within::Wrapper };
+                entries.next_value_seed(Spans { each, within })?;
             } else if is_outermost && other.len() < FIELDS_MAX {
                 other.insert(name.into_owned(), entries.next_value()?);
             } else {
@@ -82,61 +94,19 @@ impl<'de> Visitor<'de> for Spans<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
-        let Spans { each, is_outermost } = self;
-        while items.next_element_seed(Spans { each, is_outermost })?.is_some() {}
-        Ok(())
-    }
-
-    fn visit_unit<E>(self) -> Result<(), E> {
-        Ok(())
-    }
-    fn visit_bool<E>(self, _: bool) -> Result<(), E> {
-        Ok(())
-    }
-    fn visit_u64<E>(self, _: u64) -> Result<(), E> {
-        Ok(())
-    }
-    fn visit_i64<E>(self, _: i64) -> Result<(), E> {
-        Ok(())
-    }
-    fn visit_f64<E>(self, _: f64) -> Result<(), E> {
-        Ok(())
-    }
-    fn visit_str<E>(self, _: &str) -> Result<(), E> {
-        Ok(())
-    }
-}
-
-/// A list of spans, each read as a whole.
-struct Whole<'s> {
-    each: &'s mut dyn FnMut(Found<'_>),
-}
-
-impl<'de> DeserializeSeed<'de> for Whole<'_> {
-    type Value = ();
-
-    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
-        from.deserialize_any(self)
-    }
-}
-
-impl<'de> Visitor<'de> for Whole<'_> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a list of spans")
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
-        while let Some(span) = items.next_element::<Fields<'_>>()? {
-            (self.each)(Found::Span(&span));
+        let Spans { each, within } = self;
+        if within == Within::Spans {
+            while let Some(span) = items.next_element()? {
+                each(Found::Span(&span));
+            }
+        } else {
+            while items.next_element_seed(Spans { each, within })?.is_some() {}
         }
         Ok(())
     }
 
-    fn visit_unit<E>(self) -> Result<(), E> {
-        Ok(())
-    }
+    pass_over!(visit_unit(), visit_bool(bool), visit_str(&str));
+    pass_over!(visit_u64(u64), visit_i64(i64), visit_f64(f64));
 }
 
 /// A span in one form.
@@ -202,6 +172,7 @@ impl<'a> Span<'a> {
     /// Times are microseconds there, and events are lists of fields, their name among them. Where
     /// clocks differ, they were moved: back to what the node itself said.
     fn of_jaeger(name: &'a str, fields: &'a Fields<'_>) -> Option<Span<'a>> {
+        let moved_by = |text: &str| signed(text.split_once("timestamps were adjusted by ")?.1);
         let moved = fields.list("warnings").iter().filter_map(Value::text).find_map(moved_by);
         let own_clock = |micros: u64| {
             let nanos = i128::from(micros) * 1000 - moved.unwrap_or_default();
@@ -260,23 +231,12 @@ fn parent_of(reference: &Value<'_>) -> Option<u64> {
     is_parent.then(|| short(id(reference.text("spanID").unwrap_or_default())))
 }
 
-/// By how many nanoseconds Jaeger has moved a span: `This span's timestamps were adjusted by
-/// -1m2.5s`.
-fn moved_by(warning: &str) -> Option<i128> {
-    signed(warning.split_once("timestamps were adjusted by ")?.1)
-}
-
 /// An id in hexadecimal, or in base64 as Tempo writes it; 0 if it is neither.
 fn id(text: &str) -> u128 {
     u128::from_str_radix(text, 16).unwrap_or_else(|_| {
-        let engine = if text.contains(['-', '_']) {
-            &URL_SAFE_PAD_INDIFFERENT
-        } else {
-            &STANDARD_PAD_INDIFFERENT
-        };
-        let mut bytes = [0; 18];
-        let len = engine.decode_slice(text, &mut bytes).ok().filter(|len| [8, 16].contains(len));
-        bytes[..len.unwrap_or(0)].iter().fold(0, |id, byte| id << 8 | u128::from(*byte))
+        let bytes = BASE64.decode(text).or_else(|_| BASE64_URL.decode(text)).unwrap_or_default();
+        let bytes = if matches!(bytes.len(), 8 | 16) { &bytes[..] } else { &[] };
+        bytes.iter().fold(0, |id, byte| id << 8 | u128::from(*byte))
     })
 }
 

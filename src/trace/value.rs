@@ -40,8 +40,7 @@ impl Value<'_> {
 
     /// A whole number, also as text, as OTLP writes those of 64 bits, or as `1.8e+18`, as `jq` does.
     pub(super) fn number(&self) -> Option<u64> {
-        let is_whole =
-            |float: &f64| float.fract() == 0.0 && (0.0..=u64::MAX as f64).contains(float);
+        let is_whole = |it: &f64| it.fract() == 0.0 && (0.0..=u64::MAX as f64).contains(it);
         let rounded = || self.float().filter(is_whole).map(|float| float as u64);
         match self {
             Value::Number(number) => Some(*number),

@@ -85,7 +85,7 @@ fn json_fields_of_reports_are_kept() {
     // One journal proves too little, and one whose term falls shows a violation.
     let forged = tempfile::NamedTempFile::new().expect("a file");
     let text = samples::plain("a.journal.gz").replace(r#""term":3,"role""#, r#""term":1,"role""#);
-    std::fs::write(&forged, text + "not JSON\n").expect("it is written");
+    std::fs::write(&forged, text + "{\"v\":2,oops}\n").expect("it is written");
     for (journal, exit) in [(&*samples::path("a.journal.gz"), 2), (forged.path(), 1)] {
         let (status, out, err) =
             run(&["check", "--format", "json", journal.to_str().expect("UTF-8")]);

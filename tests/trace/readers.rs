@@ -172,7 +172,7 @@ fn a_broken_line_is_named_and_costs_no_other() {
     let told: Vec<String> = flaws.iter().map(ToString::to_string).collect();
     assert_eq!(flaws.iter().map(|flaw| flaw.line).collect::<Vec<_>>(), [2, 4, 5], "{told:?}");
     assert!(flaws[0].torn && told[0].starts_with("text:2: breaks off"), "{told:?}");
-    assert!(told[1].contains("version 9") && told[2].ends_with("1 more, up to line 6"), "{told:?}");
+    assert!(told[1].contains("version 9") && told[2].ends_with("1 more up to line 6"), "{told:?}");
 }
 
 #[test]
@@ -262,4 +262,26 @@ fn damaged_input_panics_nobody() {
             assert!(checker.finish().len() < 20);
         }
     }
+}
+
+/// The kind tells an acknowledgement that was sent from one that was received.
+#[cfg(feature = "otel-sdk")]
+#[test]
+fn collected_spans_keep_their_kind_and_status() {
+    use opentelemetry::trace::{Span, SpanKind, Status, Tracer, TracerProvider};
+    use opentelemetry_sdk::trace::{InMemorySpanExporter, SdkTracerProvider};
+
+    let exporter = InMemorySpanExporter::default();
+    let provider = SdkTracerProvider::builder().with_simple_exporter(exporter.clone()).build();
+    let tracer = provider.tracer("test");
+    tracer.span_builder("one").with_kind(SpanKind::Server).start(&tracer).end();
+    tracer
+        .span_builder("two")
+        .with_kind(SpanKind::Client)
+        .start(&tracer)
+        .set_status(Status::error("no"));
+    let text = hustings::telemetry::to_json(&exporter.get_finished_spans().expect("spans"));
+    let export: serde_json::Value = serde_json::from_str(&text).expect("JSON");
+    let spans = &export["resourceSpans"][0]["scopeSpans"][0]["spans"];
+    assert_eq!([&spans[0]["kind"], &spans[1]["kind"], &spans[1]["status"]["code"]], [2, 3, 2]);
 }

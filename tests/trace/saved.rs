@@ -131,7 +131,7 @@ fn foreign_lines_anywhere_are_one_flaw() {
             assert!(records == read(&clean).0);
             let [flaw] = &flaws[..] else { panic!("{flaws:?}") };
             let last = text.lines().count() - write(all.last().expect("a line")).lines().count();
-            let more = format!("{} more, up to line {last}", 4 * all.len() - 1);
+            let more = format!("{} more up to line {last}", 4 * all.len() - 1);
             assert!(flaw.is_foreign() && flaw.line == 1 && flaw.reason.ends_with(&more), "{flaw}");
         }
     }

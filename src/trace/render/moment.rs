@@ -137,8 +137,7 @@ fn civil(text: &str) -> Option<When> {
     };
     let (time, offset) = time.split_at(time.find(['+', '-']).unwrap_or(time.len()));
     let read = |form| strtime::parse(form, offset).ok()?.offset();
-    let offset =
-        ["%z", "%:::z"].into_iter().find_map(read).or(offset.is_empty().then_some(Offset::UTC));
+    let offset = if offset.is_empty() { Offset::UTC } else { read("%z").or(read("%:::z"))? };
     let time = time.trim();
     let (form, len) = match (time.matches(':').count(), time.split_once('.')) {
         _ if time.is_empty() => ("", DAY),
@@ -148,7 +147,7 @@ fn civil(text: &str) -> Option<When> {
     };
     // jiff reads second 60 as 59.
     let time = Time::strptime(form, time).ok().filter(|_| !time.contains(":60"))?;
-    let at = offset?.to_timestamp(Date::strptime("%Y-%m-%d", date).ok()?.to_datetime(time)).ok()?;
+    let at = offset.to_timestamp(Date::strptime("%Y-%m-%d", date).ok()?.to_datetime(time)).ok()?;
     let from = u64::try_from(at.as_nanosecond()).ok()?;
     Some(When { from: if origin == Origin::Midnight { from % DAY } else { from }, len, origin })
 }
@@ -216,10 +215,8 @@ pub(in crate::trace) fn clock(at: u64) -> String {
 
 /// `2026-11-20`
 pub(in crate::trace) fn date(at: u64) -> String {
-    Offset::UTC
-        .to_datetime(Timestamp::from_nanosecond(at.into()).unwrap_or_default())
-        .date()
-        .to_string()
+    let at = Timestamp::from_nanosecond(at.into()).unwrap_or_default();
+    Offset::UTC.to_datetime(at).date().to_string()
 }
 
 /// `0.35 ms`, `2.4 ms`, `120 ms`, `6.10 s`, `2 min 5 s`, `3 h 12 min`

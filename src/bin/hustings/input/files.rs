@@ -186,7 +186,10 @@ impl Files<'_> {
                 self.pass_over(origin.name, &format!("line {line} {reason}"), !torn);
             }
             (None, looks, _) => {
-                let looks = looks.unwrap_or("it is an export without spans");
+                let fragment = "it looks like a fragment of JSON, or indented JSON with a prefix on \
+                    each line; save it whole, or with `jq -c`";
+                let empty = "it is an export without spans";
+                let looks = looks.unwrap_or(if flaws.is_empty() { empty } else { fragment });
                 self.pass_over(origin.name, looks, origin.is_named && !flaws.is_empty());
             }
         }

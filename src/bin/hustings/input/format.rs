@@ -118,7 +118,9 @@ pub(super) fn looks(head: &[u8]) -> Option<&'static str> {
         && !has(&["\"level\""])
     {
         return None;
-    } else if text.starts_with(['{', '[']) && text.contains("\":") {
+    } else if text.starts_with(['{', '['])
+        && (text.contains("\":") || !text.contains(char::is_alphabetic))
+    {
         "it looks like other JSON, or a JSON log; give journals, or spans as OTLP or Jaeger JSON"
     } else if [',', ';', '\t'].into_iter().any(columns) {
         "it looks like CSV; export the traces as JSON instead"

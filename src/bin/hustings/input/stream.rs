@@ -9,7 +9,7 @@ use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 /// How many bytes tell the format.
 const HEAD: u64 = 4096;
 /// A file may unpack to so many bytes, and to [`RATIO_MAX`] times its size more.
-const UNPACKED_FREE: u64 = 64 * 1024 * 1024;
+const UNPACKED_FREE: u64 = 32 * 1024 * 1024;
 /// Traces shrink 10 to 50 times.
 const RATIO_MAX: u64 = 400;
 
