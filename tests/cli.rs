@@ -3,6 +3,7 @@
 mod support;
 
 mod cli {
+    mod agents;
     mod commands;
     mod members;
     #[cfg(feature = "agent")]

@@ -1,7 +1,6 @@
 //! Files, lines and documents: finds the records in them, whatever their format.
 
 use std::cell::Cell;
-use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
@@ -11,7 +10,7 @@ use flate2::read::MultiGzDecoder;
 use memchr::memchr;
 use serde::de::DeserializeSeed;
 
-use super::agents::Act;
+use super::agents::{Act, Collector};
 use super::journal::Journal;
 use super::name::{Name, Names};
 use super::span::Spans;
@@ -87,17 +86,14 @@ impl Reader {
     /// Remembers what agents did, too: see [`agents`](super::agents).
     #[must_use]
     pub fn with_acts(mut self) -> Reader {
-        self.teller.acts = Some(Vec::new());
+        self.teller.acts = Some(Collector::default());
         self
     }
 
     /// What agents did, by all that was read since this was asked last: each act once, however often it
     /// was told.
     pub fn take_acts(&mut self) -> Vec<Act> {
-        let mut acts = self.teller.acts.as_mut().map(std::mem::take).unwrap_or_default();
-        let mut known = HashSet::new();
-        acts.retain(|act| known.insert((act.trace, act.id)));
-        acts
+        self.teller.acts.as_mut().map(Collector::take).unwrap_or_default()
     }
 
     /// Reads a file; `-` is the standard input. Gives each record and each flaw to `each`, in the

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::agents::Act;
+use super::agents::Collector;
 use super::fact::{Ballot, Fact, Timeout};
 use super::happening;
 use super::input::{Each, Place};
@@ -16,17 +16,12 @@ use super::{Record, Who};
 /// More starts of nodes than a trace has. Then all are forgotten, and known anew from then on.
 const LIVES_MAX: usize = 64 * 1024;
 
-/// More acts of agents than these are not kept: about half a gigabyte.
-const ACTS_MAX: usize = 1 << 20;
-
 /// Remembers who spoke, so that its records share that.
 #[derive(Debug, Default)]
 pub(super) struct Teller {
     lives: HashMap<Who, Arc<Who>>,
     /// What agents did, if somebody asks for it.
-    pub(super) acts: Option<Vec<Act>>,
-    /// Whether there were more, and somebody was told so.
-    is_full: bool,
+    pub(super) acts: Option<Collector>,
 }
 
 impl Teller {
@@ -39,7 +34,9 @@ impl Teller {
         each: Each<'_>,
     ) {
         let Some(span) = Span::of(fields) else { return };
-        self.take_act(names, place, &span, fields, each);
+        if let Some(warning) = self.acts.as_mut().and_then(|acts| acts.add(&span, fields, names)) {
+            each(Err(place.flaw(warning)));
+        }
         let Some(who) = self.who(names, &span) else { return };
         let source = place.source(Some((span.trace, span.id)));
         let mut give = |wall: u64, sequence: Option<u64>, term: Option<u64>, fact: Fact| {
@@ -82,25 +79,6 @@ impl Teller {
             );
             let own = span.attributes.number(TERM).filter(|_| is_in_term);
             give(span.end, sequence, term.or(own), closing);
-        }
-    }
-
-    fn take_act(
-        &mut self,
-        names: &mut Names,
-        place: &Place,
-        span: &Span<'_>,
-        fields: &Fields<'_>,
-        each: Each<'_>,
-    ) {
-        let Some(acts) = &mut self.acts else { return };
-        if acts.len() < ACTS_MAX {
-            acts.extend(Act::of(span, fields, names));
-        } else if !std::mem::replace(&mut self.is_full, true) {
-            let reason = format!(
-                "agents did more than {ACTS_MAX} things: what comes after them is left out"
-            );
-            each(Err(place.flaw(reason)));
         }
     }
 

@@ -184,7 +184,7 @@ fn what_agents_did_is_told() {
     }
     let elections = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/trace/samples/a.journal.gz");
     let (status, _, err) = run(&["graph", elections]);
-    assert_eq!((status, err.contains("no agent is told of there")), (2, true), "{err}");
+    assert_eq!((status, err.contains("OpenInference")), (2, true), "{err}");
 }
 
 #[test]

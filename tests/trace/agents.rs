@@ -8,6 +8,9 @@ use hustings::trace::agents::{Act, Costs, Graph, Kind, requests};
 
 use crate::support::samples;
 
+mod libraries;
+mod nesting;
+
 fn acts(times: usize) -> Vec<Act> {
     let mut reader = Reader::new().with_acts();
     for _ in 0..times {
@@ -25,12 +28,12 @@ fn a_request_is_told_from_its_beginning_to_its_end() {
     let steps: Vec<&str> =
         told.lines().filter_map(|line| line.split_once(" ms  ")).map(|(_, step)| step).collect();
     let expected = [
-        "the request is taken down",
+        "the task is announced",
         "gives research to researcher (elected in T",
-        "nobody goes on for ",
+        "stalled for ",
         "researcher works for ",
         "researcher asks the model small: ",
-        "goes on for orchestrator-",
+        "takes over from orchestrator-",
         "gives research to researcher (elected in T",
         "researcher works for ",
         "gives write to writer (elected in T",

@@ -1,15 +1,18 @@
 //! What agents did: `hustings request`, `costs` and `graph`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
 use clap::{Args, Subcommand, ValueEnum};
-use hustings::trace::Name;
-use hustings::trace::agents::{Cost, Costs, Graph, Row, requests};
+use hustings::trace::agents::{Act, Cost, Costs, Graph, Kind, Row, requests};
+use hustings::trace::{Name, printable};
+use serde_json::json;
 
-use super::forensics::table;
 use super::input::Input;
+use super::table::table;
 use super::{Verdict, unusable};
+
+mod json;
 
 const REQUEST_EXAMPLES: &str = "\
 Examples:
@@ -33,6 +36,9 @@ pub(crate) enum Command {
 /// Which request. The first of the files may be the id of a trace, or the name of a task.
 #[derive(Debug, Args)]
 pub(crate) struct Request {
+    /// Print JSON.
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     input: Input,
 }
@@ -40,11 +46,14 @@ pub(crate) struct Request {
 /// How to add up.
 #[derive(Debug, Args)]
 pub(crate) struct Spent {
-    #[command(flatten)]
-    input: Input,
     /// By what.
     #[arg(long, value_enum, default_value = "model")]
     by: By,
+    /// Print JSON.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    input: Input,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -60,11 +69,14 @@ enum By {
 /// How to draw.
 #[derive(Debug, Args)]
 pub(crate) struct Drawn {
-    #[command(flatten)]
-    input: Input,
     /// For whom.
     #[arg(long, value_enum, default_value = "text")]
     format: Form,
+    /// Print JSON.
+    #[arg(long, conflicts_with = "format")]
+    json: bool,
+    #[command(flatten)]
+    input: Input,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -79,7 +91,9 @@ enum Form {
     Svg,
 }
 
-const NOTHING: &str = "no agent is told of there: hustings::agent makes such spans, and so does whoever follows OpenTelemetry";
+/// The spans that these commands read.
+pub(crate) const CONVENTIONS: &str = "hustings reads OpenTelemetry's GenAI conventions (gen_ai.*), \
+    OpenLLMetry (traceloop.*, llm.*), OpenInference and the spans of hustings::agent";
 
 pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> {
     match command {
@@ -97,23 +111,96 @@ fn request(mut arguments: Request, out: &mut dyn Write) -> io::Result<Verdict> {
         Err(reason) => return unusable(out, &reason),
     };
     let mut found = requests(&acts);
-    if found.is_empty() {
-        return unusable(out, NOTHING);
-    }
     if let Some(task) = task {
+        let count = found.len();
         found.retain(|request| request.task.as_ref().is_some_and(|name| **name == *task));
         if found.is_empty() {
-            return unusable(out, &format!("no task {task} is told of there"));
+            let (task, requests) = (printable(&task), counted(count as u64, "request"));
+            return unusable(out, &format!("no task {task} found in {requests}, and no such file"));
         }
     }
     let Some(request) =
         found.iter().rev().max_by_key(|request| (request.resumed > 0, request.from))
     else {
-        return Ok(Verdict::Held);
+        return unusable(out, &nothing("requests", &acts));
     };
-    writeln!(out, "{request}")?;
-    writeln!(out, "Trace: {}", arguments.input.page_of(request.trace))?;
+    if arguments.json {
+        writeln!(out, "{}", json::request(request))?;
+    } else {
+        writeln!(out, "{request}")?;
+        writeln!(out, "Trace: {}", arguments.input.page_of(request.trace))?;
+    }
     Ok(Verdict::Held)
+}
+
+/// Says what is missing, what is there, and what would be read.
+fn nothing(wanted: &str, acts: &[Act]) -> String {
+    let agents = acts.iter().filter(|act| matches!(act.kind, Kind::Worked | Kind::Asked)).count();
+    let found = [(agents, "agent span"), (acts.len() - agents, "task span")];
+    let found = found.map(|(count, what)| counted(count as u64, what)).join(" and ");
+    format!("no {wanted} found: the input has {found}; {CONVENTIONS}")
+}
+
+fn counted(count: u64, what: &str) -> String {
+    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Some calls together.
+#[derive(Debug, Default)]
+struct Sum {
+    cost: Cost,
+    /// How many of them are model calls whose tokens are unknown.
+    without_usage: u64,
+}
+
+impl Sum {
+    fn of(acts: &[Act]) -> Sum {
+        let mut sum = Sum::default();
+        Costs::of(acts).rows.iter().for_each(|row| sum.cost.merge(&row.cost));
+        sum.without_usage = acts.iter().filter(|act| act.lacks_usage()).count() as u64;
+        sum
+    }
+
+    fn cells(&self, name: &str) -> Vec<String> {
+        let Sum { cost, without_usage } = self;
+        let tokens = |at: usize| match (cost.tokens, without_usage) {
+            ([0, 0], 0) => "-".to_owned(),
+            (tokens, 0) => tokens[at].to_string(),
+            (tokens, _) if tokens[at] == 0 => "unknown".to_owned(),
+            (tokens, _) => format!("{} + unknown", tokens[at]),
+        };
+        let money = cost.money.iter().map(|(currency, amount)| format!("{amount:.6} {currency}"));
+        vec![
+            name.to_owned(),
+            cost.calls.to_string(),
+            cost.failed.to_string(),
+            tokens(0),
+            tokens(1),
+            format!("{:.2} s", cost.took.as_secs_f64()),
+            money.collect::<Vec<_>>().join(" "),
+        ]
+    }
+}
+
+/// A sum for each name, and the sum of all.
+fn sums(acts: &[Act], by: By) -> (BTreeMap<Option<Name>, Sum>, Sum) {
+    let key = |row: &Row| match by {
+        By::Agent => row.agent.clone(),
+        By::Model => Some(row.of.clone()),
+        By::Leader => row.election.clone(),
+    };
+    let (mut sums, mut all) = (BTreeMap::<_, Sum>::new(), Sum::default());
+    for row in &Costs::of(acts).rows {
+        sums.entry(key(row)).or_default().cost.merge(&row.cost);
+        all.cost.merge(&row.cost);
+    }
+    if acts.iter().any(Act::lacks_usage) {
+        for row in &Costs::of_matching(acts, Act::lacks_usage).rows {
+            sums.entry(key(row)).or_default().without_usage += row.cost.calls;
+            all.without_usage += row.cost.calls;
+        }
+    }
+    (sums, all)
 }
 
 fn costs(arguments: &Spent, out: &mut dyn Write) -> io::Result<Verdict> {
@@ -121,58 +208,53 @@ fn costs(arguments: &Spent, out: &mut dyn Write) -> io::Result<Verdict> {
         Ok(acts) => acts,
         Err(reason) => return unusable(out, &reason),
     };
-    let costs = Costs::of(&acts);
-    if costs.rows.is_empty() {
-        return unusable(out, NOTHING);
+    let (sums, all) = sums(&acts, arguments.by);
+    if sums.is_empty() {
+        return unusable(out, &nothing("model or tool calls", &acts));
     }
-    let key = |row: &Row| -> Option<Name> {
-        match arguments.by {
-            By::Agent => row.agent.clone(),
-            By::Model => Some(row.of.clone()),
-            By::Leader => row.election.clone(),
-        }
-    };
-    let mut sums: BTreeMap<Option<Name>, Cost> = BTreeMap::new();
-    for row in &costs.rows {
-        sums.entry(key(row)).or_default().merge(&row.cost);
-    }
-    let heads = ["", "calls", "failed", "asked", "answered", "took", "cost"];
-    let mut rows = vec![heads.map(str::to_owned).to_vec()];
-    let mut all = Cost::default();
-    for (name, cost) in &sums {
-        all.merge(cost);
-        rows.push(cells(name.as_ref().map_or("(not told)", |name| name), cost));
-    }
-    rows.push(cells("all", &all));
-    table(&rows, out)?;
+    let is_unpriced =
+        |act: &&Act| act.kind == Kind::Model && act.error.is_none() && act.cost.is_none();
+    let unpriced = acts.iter().filter(is_unpriced).count() as u64;
     let requests = requests(&acts);
-    let sum =
-        |part: fn(&hustings::trace::agents::Request) -> f64| requests.iter().map(part).sum::<f64>();
-    let lasted = sum(|request| request.lasted.as_secs_f64()).max(f64::MIN_POSITIVE);
-    let share = |seconds: f64| 100.0 * seconds / lasted;
-    let (waited, worked) =
-        (sum(|request| request.waited.as_secs_f64()), sum(|request| request.worked.as_secs_f64()));
+    let (mut lasted, mut worked, mut waited) = (0.0, 0.0, 0.0);
+    for request in &requests {
+        lasted += request.lasted.as_secs_f64();
+        worked += request.worked.as_secs_f64();
+        waited += request.waited.as_secs_f64();
+    }
+    if arguments.json {
+        let rows: Vec<_> = sums.iter().map(|(name, sum)| json::row(name.as_ref(), sum)).collect();
+        let by = arguments.by.to_possible_value();
+        let report = json!({
+            "by": by.as_ref().map(|by| by.get_name()),
+            "rows": rows,
+            "total": json::sum(&all),
+            "calls_without_cost": unpriced,
+            "requests":
+                { "count": requests.len(), "took_s": lasted, "worked_s": worked, "waited_s": waited },
+        });
+        return writeln!(out, "{report}").map(|()| Verdict::Held);
+    }
+    let heads = ["", "calls", "failed", "input tokens", "output tokens", "took", "cost"];
+    let mut rows = vec![heads.map(str::to_owned).to_vec()];
+    rows.extend(sums.iter().map(|(name, sum)| sum.cells(name.as_deref().unwrap_or("(unknown)"))));
+    rows.push(all.cells("all"));
+    table(&rows, out)?;
+    if all.without_usage > 0 {
+        writeln!(out, "No usage is recorded for {}.", counted(all.without_usage, "model call"))?;
+    }
+    if unpriced > 0 && !all.cost.money.is_empty() {
+        writeln!(out, "No cost is recorded for {}.", counted(unpriced, "model call"))?;
+    }
+    let share = |seconds: f64| 100.0 * seconds / lasted.max(f64::MIN_POSITIVE);
     writeln!(
         out,
-        "{} requests took {lasted:.1} s: agents worked {:.0} % of that, nobody went on {:.0} %",
-        requests.len(),
+        "{} took {lasted:.1} s: {:.0} % working, {:.0} % waiting",
+        counted(requests.len() as u64, "request"),
         share(worked),
         share(waited),
     )?;
     Ok(Verdict::Held)
-}
-
-fn cells(name: &str, cost: &Cost) -> Vec<String> {
-    let money = cost.money.iter().map(|(currency, amount)| format!("{amount:.6} {currency}"));
-    vec![
-        name.to_owned(),
-        cost.calls.to_string(),
-        cost.failed.to_string(),
-        cost.tokens[0].to_string(),
-        cost.tokens[1].to_string(),
-        format!("{:.2} s", cost.took.as_secs_f64()),
-        money.collect::<Vec<_>>().join(" "),
-    ]
 }
 
 fn graph(arguments: &Drawn, out: &mut dyn Write) -> io::Result<Verdict> {
@@ -182,7 +264,10 @@ fn graph(arguments: &Drawn, out: &mut dyn Write) -> io::Result<Verdict> {
     };
     let graph = Graph::of(&acts);
     match arguments.format {
-        _ if graph.nodes.is_empty() => return unusable(out, NOTHING),
+        _ if graph.nodes.is_empty() => {
+            return unusable(out, &nothing("agents, models or tools", &acts));
+        }
+        _ if arguments.json => writeln!(out, "{}", json::graph(&graph))?,
         Form::Mermaid => write!(out, "{}", graph.mermaid())?,
         Form::Dot => write!(out, "{}", graph.dot())?,
         Form::Svg => write!(out, "{}", graph.svg())?,
@@ -191,8 +276,13 @@ fn graph(arguments: &Drawn, out: &mut dyn Write) -> io::Result<Verdict> {
                 vec![from.to_string(), "->".to_owned(), to.to_string(), edge.label()]
             });
             table(&rows.collect::<Vec<_>>(), out)?;
-            for (name, node) in graph.nodes.iter().filter(|(_, node)| node.led > 0) {
-                writeln!(out, "{}", node.label(name))?;
+            let ends: BTreeSet<_> = graph.edges.keys().flat_map(|(from, to)| [from, to]).collect();
+            for (name, node) in &graph.nodes {
+                if !ends.contains(name) {
+                    writeln!(out, "{}: no calls from or to it are recorded", node.label(name))?;
+                } else if node.led > 0 {
+                    writeln!(out, "{}", node.label(name))?;
+                }
             }
             graph.findings().iter().try_for_each(|finding| writeln!(out, "{finding}"))?;
         }

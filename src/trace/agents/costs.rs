@@ -1,7 +1,6 @@
 //! Tokens and money, by who spent them.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
 
 use super::{Above, Act, Kind};
@@ -19,7 +18,7 @@ pub struct Costs {
 pub struct Row {
     /// Who asked.
     pub agent: Option<Name>,
-    /// The model, or the tool.
+    /// The model or the tool; or an agent that states usage which no call below it does.
     pub of: Name,
     /// The election of the leader for whom the agent worked: `planner/main/7`.
     pub election: Option<Name>,
@@ -34,7 +33,7 @@ pub struct Cost {
     pub calls: u64,
     /// How many of them failed.
     pub failed: u64,
-    /// The tokens of questions and answers.
+    /// Input and output tokens, as far as they are stated.
     pub tokens: [u64; 2],
     /// How long they took, all together.
     pub took: Duration,
@@ -42,23 +41,22 @@ pub struct Cost {
     pub money: BTreeMap<Name, f64>,
 }
 
-/// `0.000620 EUR`.
-pub(super) struct Money<'a>(pub(super) f64, pub(super) &'a Name);
-
-impl fmt::Display for Money<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:.6} {}", self.0, self.1)
-    }
-}
-
 impl Costs {
     /// Adds up what was read.
     #[must_use]
     pub fn of(acts: &[Act]) -> Costs {
+        Costs::of_matching(acts, |_| true)
+    }
+
+    /// Adds up some of it: the calls that [lack usage](Act::lacks_usage), for example.
+    #[must_use]
+    pub fn of_matching(acts: &[Act], matches: impl Fn(&Act) -> bool) -> Costs {
         let above = Above::of(acts);
         let mut rows: BTreeMap<(Option<Name>, Name, Option<Name>), Cost> = BTreeMap::new();
-        for act in acts.iter().filter(|act| matches!(act.kind, Kind::Model | Kind::Tool)) {
-            let Some(of) = act.about.clone() else { continue };
+        for act in acts.iter().filter(|act| matches(act)) {
+            let is_call = matches!(act.kind, Kind::Model | Kind::Tool);
+            let counts = is_call || act.tokens != [0, 0] || act.cost.is_some();
+            let Some(of) = act.about.clone().filter(|_| counts) else { continue };
             let agent = above.find(act, |act| act.by.clone());
             let election = above.find(act, |act| act.election.clone());
             rows.entry((agent, of, election)).or_default().add(act);
@@ -74,21 +72,22 @@ impl Costs {
         Costs { rows }
     }
 
-    /// The tokens of all questions and answers.
+    /// All input and output tokens that are stated.
     #[must_use]
     pub fn tokens(&self) -> [u64; 2] {
-        let of = |at: usize| self.rows.iter().map(move |row| row.cost.tokens[at]);
-        [0, 1].map(|at| of(at).fold(0, u64::saturating_add))
+        self.sum().tokens
     }
 
     /// All money, by currency.
     #[must_use]
     pub fn total(&self) -> BTreeMap<Name, f64> {
-        let mut total = BTreeMap::new();
-        for (currency, amount) in self.rows.iter().flat_map(|row| &row.cost.money) {
-            *total.entry(currency.clone()).or_default() += amount;
-        }
-        total
+        self.sum().money
+    }
+
+    fn sum(&self) -> Cost {
+        let mut sum = Cost::default();
+        self.rows.iter().for_each(|row| sum.merge(&row.cost));
+        sum
     }
 }
 
@@ -107,14 +106,15 @@ impl Cost {
     }
 
     pub(super) fn add(&mut self, act: &Act) {
-        self.calls += 1;
-        self.failed += u64::from(act.error.is_some());
-        self.took = self.took.saturating_add(act.took());
-        for (sum, tokens) in self.tokens.iter_mut().zip(act.tokens) {
-            *sum = sum.saturating_add(tokens);
-        }
-        if let Some((amount, currency)) = &act.cost {
-            *self.money.entry(currency.clone()).or_default() += amount;
-        }
+        let money = act.cost.clone().map(|(amount, currency)| (currency, amount));
+        let (failed, money) = (u64::from(act.error.is_some()), money.into_iter().collect());
+        self.merge(&Cost { calls: 1, failed, tokens: act.tokens, took: act.took(), money });
+    }
+
+    /// The tokens and the money of these acts.
+    pub(super) fn of(acts: &[Act]) -> Cost {
+        let mut cost = Cost::default();
+        acts.iter().for_each(|act| cost.add(act));
+        cost
     }
 }

@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt::Write as _;
 
 use super::{Above, Act, Cost, Kind};
-use crate::trace::Name;
 use crate::trace::explain::{Spread, spoken};
-use crate::trace::render;
+use crate::trace::{Name, printable, render};
+
+/// Stands for the caller of a model or tool where the trace names none.
+const UNKNOWN: &str = "(unknown)";
 
 /// Agents, models and tools, and what passes between them.
 #[derive(Debug, Clone, Default)]
@@ -54,25 +56,29 @@ impl Graph {
             .filter(|act| act.kind == Kind::Awarded)
             .filter_map(|act| Some((act.election.as_ref()?, act.by.as_ref()?)))
             .collect();
-        let causes = Causes::of(acts);
+        let causes = causes(acts);
         let mut graph = Graph::default();
         let mut seen: BTreeMap<Name, BTreeSet<u128>> = BTreeMap::new();
         for act in acts {
             let Some(to) = act.about.clone() else { continue };
+            let is_asked = matches!(act.kind, Kind::Model | Kind::Tool);
+            let caller = |act| above.find(act, |act| act.by.clone());
             let from = match act.kind {
-                Kind::Model | Kind::Tool => above.find(act, |act| act.by.clone()),
+                Kind::Model | Kind::Tool => caller(act).or_else(|| Some(UNKNOWN.into())),
+                Kind::Asked => caller(act),
                 Kind::Worked => {
-                    act.election.as_ref().and_then(|at| leaders.get(at)).copied().cloned()
-                }
-                Kind::Asked => {
-                    above.find(act, |other| other.by.clone().filter(|_| other.id != act.id))
+                    // A call or a tool of the agent's own name has drawn the edge already.
+                    let parent = above.parent(act).filter(|parent| parent.about != act.about);
+                    let leader = act.election.as_ref().and_then(|at| leaders.get(at));
+                    leader.copied().cloned().or_else(|| caller(parent?))
                 }
                 _ => continue,
             };
             seen.entry(to.clone()).or_default().insert(act.trace);
-            let node = graph.nodes.entry(to.clone()).or_default();
-            node.is_asked |= matches!(act.kind, Kind::Model | Kind::Tool);
-            let triggers = causes.agents(act).map(|from| (from, 1));
+            graph.nodes.entry(to.clone()).or_default().is_asked |= is_asked;
+            let links = act.links.iter().filter(|link| link.relation != "authorized_by");
+            let triggers = links.filter_map(|link| causes.get(&(link.trace, link.id)));
+            let triggers = triggers.map(|from| ((*from).clone(), 1));
             let others: BTreeMap<Name, u64> = triggers.chain(from.map(|from| (from, 0))).collect();
             for (from, triggered) in others.into_iter().filter(|(from, _)| *from != to) {
                 graph.nodes.entry(from.clone()).or_default();
@@ -106,19 +112,20 @@ impl Graph {
     #[must_use]
     pub fn bottleneck(&self) -> Option<(&(Name, Name), f64)> {
         // What a worker does itself is part of its work.
-        let leaf = |(_, to): &(Name, Name)| !self.edges.keys().any(|(from, _)| from == to);
+        let callers: BTreeSet<&Name> = self.edges.keys().map(|(from, _)| from).collect();
+        let leaf = |(_, to): &(Name, Name)| !callers.contains(to);
         // Nobody waits for what is only triggered.
         let is_awaited = |edge: &Edge| edge.triggered < edge.cost.calls;
         let leaves = || self.edges.iter().filter(|(ends, edge)| leaf(ends) && is_awaited(edge));
         let total: f64 = leaves().map(|(_, edge)| edge.cost.took.as_secs_f64()).sum();
         let (ends, edge) = leaves().max_by_key(|(_, edge)| edge.cost.took)?;
-        (total > 0.0).then(|| (ends, edge.cost.took.as_secs_f64() / total))
+        (total > 0.0 && ends.0 != UNKNOWN).then(|| (ends, edge.cost.took.as_secs_f64() / total))
     }
 
     /// What to know before anything breaks, each with its evidence.
     #[must_use]
     pub fn findings(&self) -> Vec<String> {
-        let names: Vec<&str> = self.single_points().map(|name| &**name).collect();
+        let names: Vec<String> = self.single_points().map(Name::to_string).collect();
         let all = self.requests;
         let single = match &names[..] {
             [] => None,
@@ -146,7 +153,11 @@ impl Graph {
         let mut text = String::from("flowchart LR\n");
         let ids: BTreeMap<&Name, usize> = self.nodes.keys().zip(0..).collect();
         for (name, node) in &self.nodes {
-            let label = node.label(name).replace('"', "#quot;");
+            let escape = |c: char| match c {
+                '"' | '#' | '&' | '<' | '>' | '`' | '%' | '$' => format!("#{};", u32::from(c)),
+                c => c.to_string(),
+            };
+            let label: String = node.label(name).chars().map(escape).collect();
             let (open, close) = if node.is_asked { ("([", "])") } else { ("[", "]") };
             let _ = writeln!(text, "  n{}{open}\"{label}\"{close}", ids[name]);
         }
@@ -159,59 +170,35 @@ impl Graph {
     /// For Graphviz.
     #[must_use]
     pub fn dot(&self) -> String {
-        let quoted =
-            |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
+        let quoted = |text: &str| printable(text).replace('\\', "\\\\").replace('"', "\\\"");
         let mut text = String::from("digraph agents {\n  rankdir=LR\n  node [shape=box]\n");
         for (name, node) in &self.nodes {
+            let (id, label) = (quoted(name), quoted(&node.label(name)));
             let shape = if node.is_asked { " shape=ellipse" } else { "" };
-            let _ =
-                writeln!(text, "  {} [label={}{shape}]", quoted(name), quoted(&node.label(name)));
+            let _ = writeln!(text, "  \"{id}\" [label=\"{label}\"{shape}]");
         }
         for ((from, to), edge) in &self.edges {
-            let _ = writeln!(
-                text,
-                "  {} -> {} [label={}]",
-                quoted(from),
-                quoted(to),
-                quoted(&edge.label())
-            );
+            let (from, to) = (quoted(from), quoted(to));
+            let _ = writeln!(text, "  \"{from}\" -> \"{to}\" [label=\"{}\"]", edge.label());
         }
         text + "}\n"
     }
 }
 
 /// Agents that set others off without a call: by what they wrote on a blackboard, or into a queue.
-struct Causes<'a>(HashMap<(u128, u64), &'a Name>);
-
-impl<'a> Causes<'a> {
-    fn of(acts: &'a [Act]) -> Causes<'a> {
-        let works = acts.iter().filter(|act| act.kind == Kind::Worked);
-        // The link may lead to the span around the work: whatever was written, was written there.
-        let spans = |act: &'a Act| {
-            let around = Some(act.parent).filter(|parent| *parent != 0);
-            let name = act.about.as_ref();
-            [Some(act.id), around]
-                .into_iter()
-                .flatten()
-                .filter_map(move |span| Some(((act.trace, span), name?)))
-        };
-        Causes(works.flat_map(spans).collect())
-    }
-
-    fn agents(&self, act: &Act) -> impl Iterator<Item = Name> {
-        let links = act.links.iter().filter(|link| link.relation != "authorized_by");
-        links.filter_map(|link| self.0.get(&(link.trace, link.id)).copied().cloned())
-    }
+fn causes(acts: &[Act]) -> HashMap<(u128, u64), &Name> {
+    let works = acts.iter().filter(|act| act.kind == Kind::Worked);
+    // The link may lead to the span around the work: whatever was written, was written there.
+    let spans = works.flat_map(|act| [(act, act.id), (act, act.parent)]).filter(|(_, id)| *id != 0);
+    spans.filter_map(|(act, id)| Some(((act.trace, id), act.about.as_ref()?))).collect()
 }
 
 impl Node {
     /// `planner-0 (led 2 terms)`.
     #[must_use]
     pub fn label(&self, name: &str) -> String {
-        match self.terms() {
-            None => name.to_owned(),
-            Some(terms) => format!("{name} ({terms})"),
-        }
+        let terms = self.terms().map(|terms| format!(" ({terms})")).unwrap_or_default();
+        format!("{}{terms}", printable(name))
     }
 
     pub(in crate::trace) fn terms(&self) -> Option<String> {

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use super::costs::{Costs, Money};
-use super::{Act, Kind, covered};
-use crate::trace::Name;
+use super::{Act, Cost, Kind, covered};
 use crate::trace::explain::{Moment, spoken};
+use crate::trace::{Name, printable};
 
 /// What became of a request: its [`Display`](fmt::Display) tells it in words.
 #[derive(Debug, Clone)]
@@ -20,7 +19,7 @@ pub struct Request {
     pub from: Moment,
     /// From its first to its last act.
     pub lasted: Duration,
-    /// For how long nobody went on with it.
+    /// For how long it stalled or waited.
     pub waited: Duration,
     /// For how long agents, models or tools worked on it.
     pub worked: Duration,
@@ -61,13 +60,18 @@ impl Request {
             acts,
         })
     }
-}
 
-impl Request {
     /// How it ended: `done`. `None` if nobody tells.
     #[must_use]
     pub fn outcome(&self) -> Option<&Name> {
         self.acts.iter().rev().find(|act| act.kind == Kind::Reported)?.about.as_ref()
+    }
+
+    /// Why a request that is no task failed: the error of the act that ended last.
+    #[must_use]
+    pub fn error(&self) -> Option<&Name> {
+        let last = self.acts.iter().rev().max_by_key(|act| act.end)?;
+        last.error.as_ref().filter(|_| self.task.is_none())
     }
 
     /// How many acts failed.
@@ -89,62 +93,50 @@ impl Request {
         let share = |part: Duration| {
             100.0 * part.as_secs_f64() / self.lasted.as_secs_f64().max(f64::MIN_POSITIVE)
         };
-        let mut text = format!(
-            "Waited {} ({:.0} %), agents worked {} ({:.0} %)",
-            spoken(self.waited),
-            share(self.waited),
-            spoken(self.worked),
-            share(self.worked),
-        );
-        let costs = Costs::of(&self.acts);
-        match costs.tokens().into_iter().fold(0, u64::saturating_add) {
-            0 => {}
-            tokens => text += &format!("; {tokens} tokens"),
-        }
-        for (currency, amount) in &costs.total() {
-            text += &format!(", {}", Money(*amount, currency));
-        }
-        text
+        let part = |part| format!("{} ({:.0} %)", spoken(part), share(part));
+        let spent = spent(&self.acts).replacen(',', ";", 1);
+        format!("Waited {}, agents worked {}{spent}", part(self.waited), part(self.worked))
     }
+}
+
+/// `, 1910 tokens, 0.000880 EUR`; empty for acts that spend nothing.
+fn spent(acts: &[Act]) -> String {
+    let Cost { tokens: [input, output], money, .. } = Cost::of(acts);
+    let tokens = match (input.saturating_add(output), acts.iter().any(Act::lacks_usage)) {
+        (0, false) => String::new(),
+        (0, true) => ", tokens unknown".to_owned(),
+        (tokens, false) => format!(", {tokens} tokens"),
+        (tokens, true) => format!(", at least {tokens} tokens"),
+    };
+    money.iter().fold(tokens, |text, (currency, amount)| format!("{text}, {amount:.6} {currency}"))
 }
 
 impl Act {
     /// `orchestrator-0 gives research to writer, elected in T4`.
     pub(in crate::trace) fn sentence(&self) -> String {
         let name =
-            |name: &Option<Name>| name.as_ref().map_or("somebody".to_owned(), Name::to_string);
+            |name: &Option<Name>| name.as_ref().map_or("(unknown)".to_owned(), Name::to_string);
         let (by, about, took) = (name(&self.by), name(&self.about), spoken(self.took()));
         let detail = self.detail.as_ref().map_or("a step".to_owned(), Name::to_string);
         let mut text = match self.kind {
-            Kind::Announced => "the request is taken down".to_owned(),
+            Kind::Announced => "the task is announced".to_owned(),
             Kind::Awarded => format!("{by} gives {detail} to {about}"),
             Kind::Waited if self.by.is_some() => format!("{by} waits {took} for {about}"),
-            Kind::Waited => format!("nobody goes on for {took}: {about} is missing"),
-            Kind::Resumed => format!("{by} goes on for {detail}"),
+            Kind::Waited => format!("stalled for {took}: no {about}"),
+            Kind::Resumed => format!("{by} takes over from {detail}"),
             Kind::Reported => format!("{by} reports: {about}"),
             Kind::Worked => format!("{about} works for {took}"),
             Kind::Asked => format!("{about} is asked, and takes {took}"),
             Kind::Model => format!("{by} asks the model {about}: {took}"),
             Kind::Tool => format!("{by} calls the tool {about}: {took}"),
         };
-        match self.tokens[0].saturating_add(self.tokens[1]) {
-            0 => {}
-            tokens => text += &format!(", {tokens} tokens"),
-        }
-        if let Some((amount, currency)) = &self.cost {
-            text += &format!(", {}", Money(*amount, currency));
-        }
+        text += &spent(std::slice::from_ref(self));
         if let Some(error) = &self.error {
             text += &format!(", FAILED: {error}");
         }
         let leads = matches!(self.kind, Kind::Awarded | Kind::Resumed | Kind::Reported);
-        match self
-            .election
-            .as_ref()
-            .and_then(|election| election.rsplit('/').next())
-            .filter(|_| leads)
-        {
-            Some(term) => format!("{text} (elected in T{term})"),
+        match self.election.as_ref().filter(|_| leads).and_then(|id| id.rsplit('/').next()) {
+            Some(term) => format!("{text} (elected in T{})", printable(term)),
             None => text,
         }
     }
@@ -154,6 +146,7 @@ impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let task = self.task.as_ref().map_or("a request".to_owned(), Name::to_string);
         write!(f, "{task}, {}: {}", self.from, spoken(self.lasted))?;
+        self.error().map_or(Ok(()), |error| write!(f, ", FAILED: {error}"))?;
         match self.resumed {
             0 => writeln!(f)?,
             1 => writeln!(f, ", and another leader went on with it")?,

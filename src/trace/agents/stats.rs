@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{Act, Costs, Kind, Request};
+use super::{Act, Cost, Kind, Request};
 use crate::trace::Name;
 use crate::trace::explain::{Moment, Spread};
 
 /// The figures of tasks. Where nobody names tasks, each trace is one.
 #[derive(Debug, Clone, Default)]
 pub struct TaskStats {
-    /// How tasks ended, and how many of them.
+    /// How tasks ended, and how many of them. A trace without a task is `done` or `failed`.
     pub outcomes: BTreeMap<Name, u64>,
     /// How many were left open, though their leader lived on for longer than any other task took.
     pub stuck: u64,
@@ -21,11 +21,11 @@ pub struct TaskStats {
     pub untold: u64,
     /// From the beginning of a task to its report.
     pub duration: Spread,
-    /// After a change of leader: for how long nobody went on with a task.
+    /// After a change of leader: for how long a task stalled.
     pub time_to_resume: Spread,
     /// The share of its time in which nobody worked on a task: queues, awards, waiting.
     pub overhead: Spread<f64>,
-    /// The tokens of a task.
+    /// The tokens of a task, where all its model calls state them.
     pub tokens: Spread<u64>,
     /// What a task costs, by currency.
     pub cost: BTreeMap<Name, Spread<f64>>,
@@ -41,8 +41,10 @@ impl TaskStats {
         let mut stats = TaskStats::default();
         let is_over = |task: &&&Request| !are_named || task.outcome().is_some();
         let over: Vec<&Request> = tasks.iter().filter(is_over).copied().collect();
-        for outcome in over.iter().filter_map(|task| task.outcome()) {
-            *stats.outcomes.entry(outcome.clone()).or_default() += 1;
+        for task in &over {
+            let by_status = || Name::from(task.error().map_or("done", |_| "failed"));
+            let outcome = task.outcome().cloned().unwrap_or_else(by_status);
+            *stats.outcomes.entry(outcome).or_default() += 1;
         }
         stats.duration = over.iter().map(|task| task.lasted).collect();
         stats.overhead = over.iter().map(|task| task.overhead()).collect();
@@ -57,9 +59,11 @@ impl TaskStats {
     fn take_costs(&mut self, tasks: &[&Request]) {
         let mut tokens = Vec::new();
         for task in tasks {
-            let costs = Costs::of(&task.acts);
-            tokens.push(costs.tokens().into_iter().fold(0, u64::saturating_add));
-            for (currency, amount) in costs.total() {
+            let cost = Cost::of(&task.acts);
+            if !task.acts.iter().any(Act::lacks_usage) {
+                tokens.push(cost.tokens[0].saturating_add(cost.tokens[1]));
+            }
+            for (currency, amount) in cost.money {
                 self.cost.entry(currency).or_default().add(amount);
             }
         }
@@ -99,9 +103,9 @@ impl TaskStats {
     /// For programs.
     #[must_use]
     pub fn to_json(&self) -> Value {
-        let outcomes = self.outcomes.iter().map(|(name, count)| (name.to_string(), *count));
+        let outcomes = self.outcomes.iter().map(|(name, count)| (&**name, *count));
         let cost = |spread: &Spread<f64>| json!({ "p50": spread.percentile(50), "p99": spread.percentile(99) });
-        let costs = self.cost.iter().map(|(currency, spread)| (currency.to_string(), cost(spread)));
+        let costs = self.cost.iter().map(|(currency, spread)| (&**currency, cost(spread)));
         json!({
             "count": self.count(),
             "outcomes": outcomes.collect::<BTreeMap<_, _>>(),
@@ -123,7 +127,7 @@ impl Request {
         if lasted > 0.0 { (1.0 - self.worked.as_secs_f64() / lasted).max(0.0) } else { 0.0 }
     }
 
-    /// For how long nobody went on with it, each time before another leader did.
+    /// For how long it stalled, each time before another leader resumed it.
     fn resumptions(&self) -> impl Iterator<Item = Duration> {
         let resumed = self.acts.iter().enumerate().filter(|(_, act)| act.kind == Kind::Resumed);
         resumed.map(|(at, act)| {

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 
 use super::picture::MARKS;
 use super::sketch::{Sketch, escape, width};
-use crate::trace::Name;
 use crate::trace::agents::{Edge, Graph};
+use crate::trace::{Name, printable};
 
 mod layout;
 
@@ -33,8 +33,8 @@ pub(in crate::trace) fn network(graph: &Graph) -> String {
         arrows.push(Arrow::new(from, to, width(&edge.label()) + 14.0));
         told.push((edge, ends));
     }
-    let boxes = order.iter().map(|name| width(name).max(width(&below(graph, name))) + 26.0);
-    let layout = Layout::of(&boxes.collect::<Vec<_>>(), arrows);
+    let boxes = order.iter().map(|name| width(&printable(name)).max(width(&below(graph, name))));
+    let layout = Layout::of(&boxes.map(|text| text + 26.0).collect::<Vec<_>>(), arrows);
     let mut picture = Picture {
         graph,
         sketch: Sketch::default(),
@@ -121,7 +121,7 @@ impl Picture<'_> {
             r#"<rect class="{class}" x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{height:.1}" rx="{round}"/>"#
         );
         let (middle, half) = (x + width / 2.0, y + height / 2.0);
-        self.sketch.text("ink name middle", middle, half - 3.0, *width, name);
+        self.sketch.text("ink name middle", middle, half - 3.0, *width, &printable(name));
         self.sketch.text("soft middle", middle, half + 12.0, *width, &below(self.graph, name));
     }
 

@@ -19,7 +19,7 @@ pub(super) struct Tasks {
     pub(super) agents: Vec<Agent>,
     /// Each task, from its beginning to its end.
     pub(super) open: Vec<Band>,
-    /// When nobody went on with one.
+    /// When one stalled.
     pub(super) waits: Vec<Band>,
     /// Those that failed, that were resumed, and that took longest, in this order.
     pub(super) listed: Vec<Request>,

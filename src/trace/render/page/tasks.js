@@ -1,5 +1,5 @@
 // What agents did. Below the lanes of the members: all tasks in hand, and then each agent at work.
-const TASK_MARKS = [['task', 'tasks in hand', 14], ['waits', 'nobody goes on', 14], ['works', 'an agent works', 14], ['asks', 'a model or a tool', 5]];
+const TASK_MARKS = [['task', 'tasks in hand', 14], ['waits', 'stalled', 14], ['works', 'an agent works', 14], ['asks', 'a model or a tool', 5]];
 const TASK_LANE = 30;
 let task = -1;
 const focus = () => group.tasks.list[task] ?? group.elections[election];

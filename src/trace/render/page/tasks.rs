@@ -164,7 +164,7 @@ impl Lanes<'_> {
     }
 
     /// From the last sign of the leader that had the task before: what it did for it, or else the
-    /// beginning of the time in which nobody went on.
+    /// beginning of the stall.
     fn resumption(&self, task: &Request, act: &Act, above: &Above<'_>) -> Option<LinkData> {
         let former = Name::from(act.detail.as_ref()?.split('/').next()?);
         let before = || task.acts.iter().take_while(|other| other.start < act.start);
@@ -212,30 +212,21 @@ fn load(bands: &[Band], since: Since) -> Load {
     if bands().count() <= BANDS_MAX {
         return bands().map(|band| (since.at(band.from), since.at(band.to), 1.0)).collect();
     }
-    // Of each place: for how long it is taken by bands that end there, and how many go through it.
+    // How the average changes from place to place: an edge counts in part where it lies.
     let wide = shown.len().div_ceil(PLACES as u64).max(1);
-    let (mut taken, mut through) = (vec![0_u64; PLACES + 1], vec![0_i64; PLACES + 2]);
-    for band in bands() {
-        let at = |at: u64| at.clamp(shown.from, shown.to) - shown.from;
-        let (from, to) = (at(band.from), at(band.to));
-        let place = |at: u64| usize::try_from(at / wide).unwrap_or(PLACES).min(PLACES);
-        let (first, last) = (place(from), place(to));
-        if first == last {
-            taken[first] += to - from;
-        } else {
-            taken[first] += (first as u64 + 1) * wide - from;
-            taken[last] += to - last as u64 * wide;
-            through[first + 1] += 1;
-            through[last] -= 1;
-        }
+    let mut changes = vec![0.0; PLACES + 2];
+    for (edge, step) in bands().flat_map(|band| [(band.from, 1.0), (band.to, -1.0)]) {
+        let edge = edge.clamp(shown.from, shown.to) - shown.from;
+        let place = usize::try_from(edge / wide).unwrap_or(PLACES).min(PLACES);
+        let before = (edge % wide) as f64 / wide as f64;
+        changes[place] += step * (1.0 - before);
+        changes[place + 1] += step * before;
     }
-    let mut open = 0;
-    let place = |(at, (taken, through)): (usize, (&u64, &i64))| {
-        open += through;
-        let from = shown.from + at as u64 * wide;
-        let count = open as f64 + *taken as f64 / wide as f64;
+    let mut count = 0.0;
+    let place = |(change, at): (f64, u64)| {
+        count += change;
+        let from = shown.from + at * wide;
         (since.at(from), since.at(from + wide), (count * 100.0).round() / 100.0)
     };
-    let all = taken.iter().zip(&through).enumerate().map(place);
-    all.filter(|(_, _, count)| *count > 0.0).collect()
+    changes.into_iter().zip(0..).map(place).filter(|(_, _, count)| *count > 0.0).collect()
 }

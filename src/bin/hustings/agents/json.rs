@@ -1,0 +1,116 @@
+//! The output of `--json`. What a trace does not state is `null`.
+
+use std::collections::BTreeMap;
+
+use hustings::trace::Name;
+use hustings::trace::agents::{Act, Edge, Graph, Kind, Node, Request};
+use serde_json::{Value, json};
+
+use super::Sum;
+
+pub(super) fn row(name: Option<&Name>, of: &Sum) -> Value {
+    let mut row = sum(of);
+    row["name"] = json!(name.map(|name| &**name));
+    row
+}
+
+/// The tokens are a lower bound if there are calls without usage.
+pub(super) fn sum(Sum { cost, without_usage }: &Sum) -> Value {
+    let [input, output] = stated(cost.tokens);
+    let money = cost.money.iter().map(|(currency, amount)| (&**currency, amount));
+    json!({
+        "calls": cost.calls,
+        "failed": cost.failed,
+        "input_tokens": input,
+        "output_tokens": output,
+        "calls_without_usage": without_usage,
+        "took_s": cost.took.as_secs_f64(),
+        "cost": money.collect::<BTreeMap<_, _>>(),
+    })
+}
+
+/// No call has 0 input tokens, but an embedding has 0 output tokens.
+fn stated([input, output]: [u64; 2]) -> [Option<u64>; 2] {
+    [(input > 0).then_some(input), (input > 0 || output > 0).then_some(output)]
+}
+
+pub(super) fn request(request: &Request) -> Value {
+    json!({
+        "trace": format!("{:032x}", request.trace),
+        "task": request.task.as_deref(),
+        "from": request.from.to_string(),
+        "took_s": request.lasted.as_secs_f64(),
+        "waited_s": request.waited.as_secs_f64(),
+        "worked_s": request.worked.as_secs_f64(),
+        "resumed": request.resumed,
+        "outcome": request.outcome().map(|outcome| &**outcome),
+        "error": request.error().map(|error| &**error),
+        "total": sum(&Sum::of(&request.acts)),
+        "acts": request.acts.iter().map(|each| act(each, request.from.0)).collect::<Vec<_>>(),
+    })
+}
+
+fn act(act: &Act, from: u64) -> Value {
+    let kind = match act.kind {
+        Kind::Announced => "announced",
+        Kind::Awarded => "awarded",
+        Kind::Waited => "waited",
+        Kind::Resumed => "resumed",
+        Kind::Reported => "reported",
+        Kind::Worked => "worked",
+        Kind::Asked => "asked",
+        Kind::Model => "model",
+        Kind::Tool => "tool",
+    };
+    let [input, output] = stated(act.tokens);
+    let money = act.cost.iter().map(|(amount, currency)| (&**currency, amount));
+    json!({
+        "kind": kind,
+        "span": format!("{:016x}", act.id),
+        "parent": (act.parent != 0).then(|| format!("{:016x}", act.parent)),
+        "offset_s": act.start.saturating_sub(from) as f64 / 1e9,
+        "took_s": act.took().as_secs_f64(),
+        "by": act.by.as_deref(),
+        "about": act.about.as_deref(),
+        "detail": act.detail.as_deref(),
+        "input_tokens": input,
+        "output_tokens": output,
+        "cost": money.collect::<BTreeMap<_, _>>(),
+        "error": act.error.as_deref(),
+        "election": act.election.as_deref(),
+    })
+}
+
+pub(super) fn graph(graph: &Graph) -> Value {
+    let node = |(name, node): (&Name, &Node)| {
+        json!({
+            "name": &**name,
+            "kind": if node.is_asked { "model_or_tool" } else { "agent" },
+            "requests": node.requests,
+            "terms_led": node.led,
+        })
+    };
+    let edge = |((from, to), edge): (&(Name, Name), &Edge)| {
+        let at = |percent| edge.took.percentile(percent).map(|took| took.as_secs_f64());
+        json!({
+            "from": &**from,
+            "to": &**to,
+            "calls": edge.cost.calls,
+            "failed": edge.cost.failed,
+            "triggered": edge.triggered,
+            "took_s": edge.cost.took.as_secs_f64(),
+            "p50_s": at(50),
+            "p99_s": at(99),
+        })
+    };
+    let bottleneck = graph.bottleneck();
+    json!({
+        "requests": graph.requests,
+        "leader": graph.leader.as_deref(),
+        "nodes": graph.nodes.iter().map(node).collect::<Vec<_>>(),
+        "edges": graph.edges.iter().map(edge).collect::<Vec<_>>(),
+        "single_points": graph.single_points().map(|name| &**name).collect::<Vec<_>>(),
+        "bottleneck": bottleneck
+            .map(|((from, to), share)| json!({ "from": &**from, "to": &**to, "share": share })),
+    })
+}

@@ -1,0 +1,201 @@
+//! Collects acts in any order, connects them, and keeps one act for each real call.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::iter::successors;
+use std::mem::{replace, take};
+
+use super::{Act, DEPTH_MAX, Kind, conventions};
+use crate::trace::name::Names;
+use crate::trace::span::Span;
+use crate::trace::value::Fields;
+
+/// More acts are not kept: about half a gigabyte. Four times as many other spans take 128 MB.
+const ACTS_MAX: usize = 1 << 20;
+
+#[derive(Debug, Default)]
+pub(in crate::trace) struct Collector {
+    acts: Vec<Act>,
+    /// Trace, id and parent of the spans that are no acts: they may lie between two.
+    others: Vec<(u128, u64, u64)>,
+    has_warned: [bool; 2],
+}
+
+impl Collector {
+    /// Returns a warning when it first has no room for a span.
+    pub(in crate::trace) fn add(
+        &mut self,
+        span: &Span<'_>,
+        fields: &Fields<'_>,
+        names: &mut Names,
+    ) -> Option<String> {
+        if span.name.starts_with("raft.") {
+            return None;
+        }
+        match conventions::act(span, fields, names) {
+            Some(act) if self.acts.len() < ACTS_MAX => self.acts.push(act),
+            None if span.parent == 0 => {}
+            None if self.others.len() < 4 * ACTS_MAX => {
+                self.others.push((span.trace, span.id, span.parent));
+            }
+            act if replace(&mut self.has_warned[usize::from(act.is_some())], true) => {}
+            Some(_) => return Some(format!("over {ACTS_MAX} agent spans: the rest is left out")),
+            None => return Some("too many spans: callers may be missing, calls doubled".into()),
+        }
+        None
+    }
+
+    pub(in crate::trace) fn take(&mut self) -> Vec<Act> {
+        let Collector { mut acts, mut others, .. } = take(self);
+        let mut places = HashMap::with_capacity(acts.len());
+        acts.retain(|act| {
+            let next = places.len();
+            *places.entry((act.trace, act.id)).or_insert(next) == next
+        });
+        others.sort_unstable();
+        let parent = |act: &Act| {
+            let above = successors(Some(act.parent).filter(|id| *id != 0), |id| {
+                let at = others.binary_search_by_key(&(act.trace, *id), |span| (span.0, span.1));
+                at.ok().map(|at| others[at].2)
+            });
+            above.take(DEPTH_MAX).find_map(|id| places.get(&(act.trace, id)).copied())
+        };
+        let mut tree = Tree(acts.iter().map(parent).collect());
+        tree.nest_twins(&acts);
+        let repeats = tree.repeats(&acts);
+        tree.count_usage_once(&mut acts, &repeats);
+        let is_merged = tree.merge(&mut acts, &repeats);
+        tree.connect(&mut acts, &is_merged);
+        let mut is_merged = is_merged.into_iter();
+        acts.retain(|_| is_merged.next() == Some(false));
+        acts
+    }
+}
+
+/// For each act, the index of the nearest act above it.
+struct Tree(Vec<Option<usize>>);
+
+impl Tree {
+    fn above(&self, at: usize) -> impl Iterator<Item = usize> {
+        successors(self.0[at], |at| self.0[*at]).take(DEPTH_MAX)
+    }
+
+    /// Each act that has a parent, with it.
+    fn pairs(&self) -> impl Iterator<Item = (usize, usize)> {
+        self.0.iter().enumerate().filter_map(|(inner, outer)| Some((inner, (*outer)?)))
+    }
+
+    /// An instrumentation that does not make its span the current one has the span of the next
+    /// beside it: same model and result, within its time, under another name. Puts it below.
+    fn nest_twins(&mut self, acts: &[Act]) {
+        let key = |at: usize, act: &Act| (act.trace, self.0[at], act.tokens, act.error.is_some());
+        let models = acts.iter().enumerate().filter(|(_, act)| act.kind == Kind::Model);
+        let mut models: Vec<_> =
+            models.map(|(at, act)| (key(at, act), act.start, Reverse(act.end), at)).collect();
+        models.sort_unstable();
+        for pair in models.windows(2).filter(|pair| pair[0].0 == pair[1].0) {
+            let (outer, inner) = (&acts[pair[0].3], &acts[pair[1].3]);
+            if inner.end <= outer.end && inner.about == outer.about && inner.detail != outer.detail
+            {
+                self.0[pair[1].3] = Some(pair[0].3);
+            }
+        }
+    }
+
+    /// Whether each act is the same call as its parent, or one attempt of it. A call of another
+    /// model with other usage is neither: a guardrail, for example.
+    fn repeats(&self, acts: &[Act]) -> Vec<bool> {
+        let (mut sums, mut repeats) = (vec![0_u64; acts.len()], vec![false; acts.len()]);
+        for (inner, outer) in self.pairs().filter(|(inner, _)| acts[*inner].kind == Kind::Model) {
+            sums[outer] = sums[outer].saturating_add(acts[inner].tokens[0]);
+        }
+        for (at, parent) in self.pairs().filter(|(at, up)| acts[*at].kind == acts[*up].kind) {
+            let (inner, outer) = (&acts[at], &acts[parent]);
+            let agrees = [0, inner.tokens[0], sums[parent]].contains(&outer.tokens[0]);
+            repeats[at] = match inner.kind {
+                _ if self.above(at).count() == DEPTH_MAX => false,
+                Kind::Model => inner.about == outer.about || agrees || inner.tokens[0] == 0,
+                Kind::Tool | Kind::Worked | Kind::Asked => inner.about == outer.about,
+                _ => false,
+            };
+        }
+        repeats
+    }
+
+    /// Keeps usage on the innermost span that states it: those above repeat it or add it up. But a
+    /// model's usage is its own, whatever a tool below it spends, and so is the price of a tool.
+    fn count_usage_once(&self, acts: &mut [Act], repeats: &[bool]) {
+        for at in 0..acts.len() {
+            let (tokens, has_cost) = (acts[at].tokens, acts[at].cost.is_some());
+            let mut is_same = repeats[at];
+            for above in self.above(at).take_while(|_| tokens != [0, 0] || has_cost) {
+                let outer = &mut acts[above];
+                let is_sum = is_same || outer.kind != Kind::Model;
+                for (own, _) in outer.tokens.iter_mut().zip(tokens).filter(|(_, n)| *n > 0) {
+                    *own = if is_sum { 0 } else { *own };
+                }
+                outer.cost.take_if(|_| has_cost && is_sum && (is_same || outer.kind != Kind::Tool));
+                is_same &= repeats[above];
+            }
+        }
+    }
+
+    /// Merges the last attempt of each call into the span around it; earlier attempts stay calls of
+    /// their own. Returns which acts were merged.
+    fn merge(&self, acts: &mut [Act], repeats: &[bool]) -> Vec<bool> {
+        for (inner, outer) in self.pairs() {
+            // ADK 1 leaves a model's span open while the tools run that the model asked for.
+            if acts[outer].kind == Kind::Model && acts[inner].kind != Kind::Model {
+                acts[outer].end = acts[outer].end.min(acts[inner].start).max(acts[outer].start);
+            }
+        }
+        let mut pairs: Vec<_> = self.pairs().filter(|(inner, _)| repeats[*inner]).collect();
+        let order = |at: usize| Reverse((self.above(at).count(), acts[at].end, acts[at].id));
+        pairs.sort_by_cached_key(|(inner, _)| order(*inner));
+        let (mut is_merged, mut is_done) = (vec![false; acts.len()], vec![false; acts.len()]);
+        for (at, parent) in pairs {
+            let (inner, outer) = (acts[at].clone(), &mut acts[parent]);
+            // An attempt failed, and the one that succeeded has no span of its own.
+            let went_on = inner.error.is_some() && outer.error.is_none() && outer.tokens[0] > 0;
+            if replace(&mut is_done[parent], true) || went_on {
+                continue;
+            }
+            is_merged[at] = true;
+            if outer.kind == Kind::Model {
+                (outer.about, outer.start, outer.end) = (inner.about, inner.start, inner.end);
+            }
+            outer.tokens = [0, 1].map(|at| outer.tokens[at].max(inner.tokens[at]));
+            outer.cost = inner.cost.or(outer.cost.take());
+            outer.error = inner.error.or(outer.error.take());
+            outer.by = outer.by.take().or(inner.by);
+            outer.election = outer.election.take().or(inner.election);
+            outer.links = [take(&mut outer.links), inner.links].concat().into();
+        }
+        is_merged
+    }
+
+    /// Gives each act the nearest remaining act as its parent, and each call its caller.
+    fn connect(&self, acts: &mut [Act], is_merged: &[bool]) {
+        let mut moved = HashMap::new();
+        for at in 0..acts.len() {
+            let Some(parent) = self.above(at).find(|at| !is_merged[*at]) else { continue };
+            let agent =
+                |act: &Act| if act.kind == Kind::Asked { &act.about } else { &act.by }.clone();
+            let caller = self.above(at).find_map(|at| agent(&acts[at]));
+            let (id, act) = (acts[parent].id, &mut acts[at]);
+            if matches!(act.kind, Kind::Model | Kind::Tool | Kind::Asked) {
+                act.by = act.by.take().or(caller);
+            }
+            // A link may lead to a merged span, or to a span around an agent's work.
+            let around = replace(&mut act.parent, id);
+            if is_merged[at] {
+                moved.insert((act.trace, act.id), id);
+            } else if act.kind == Kind::Worked && around != id {
+                moved.insert((act.trace, around), act.id);
+            }
+        }
+        for link in acts.iter_mut().flat_map(|act| &mut act.links) {
+            link.id = moved.get(&(link.trace, link.id)).copied().unwrap_or(link.id);
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Reads one span as an act: by OpenTelemetry's GenAI conventions, old and new, by OpenLLMetry's and
+//! OpenInference's, or as a span of a task.
+
+use super::{Act, Kind, Link};
+use crate::trace::name::Names;
+use crate::trace::span::{self, Attributes, Span};
+use crate::trace::value::{Fields, Value};
+
+// In each list the first attribute that a span has counts.
+const OPERATION: &[&str] =
+    &["gen_ai.operation.name", "openinference.span.kind", "traceloop.span.kind"];
+const AGENT: &[&str] = &["gen_ai.agent.name", "agent.name", "agent_name", "traceloop.entity.name"];
+const TOOL: &[&str] = &["gen_ai.tool.name", "tool.name", "traceloop.entity.name"];
+const REQUESTED: &[&str] = &["gen_ai.request.model", "llm.request.model", "llm.request.model_name"];
+const ANSWERED: &[&str] = &["gen_ai.response.model", "llm.model_name", "embedding.model_name"];
+const PROVIDER: &[&str] = &["gen_ai.provider.name", "gen_ai.system", "llm.system", "llm.vendor"];
+/// Attributes for input and for output tokens.
+const TOKENS: [[&str; 2]; 5] = [
+    ["gen_ai.usage.input_tokens", "gen_ai.usage.output_tokens"],
+    ["gen_ai.usage.prompt_tokens", "gen_ai.usage.completion_tokens"],
+    ["gen_ai.aggregated_usage.input_tokens", "gen_ai.aggregated_usage.output_tokens"],
+    ["llm.token_count.prompt", "llm.token_count.completion"],
+    ["llm.usage.prompt_tokens", "llm.usage.completion_tokens"],
+];
+const DOLLARS: &[&str] = &["operation.cost", "llm.cost.total", "gen_ai.usage.cost"];
+/// Each relation with the attribute that repeats it on the span.
+const RELATIONS: [(&str, &str); 4] = [
+    ("triggered_by", "agent.link.triggered_by"),
+    ("resumed_from", "agent.link.resumed_from"),
+    ("delegated_by", "agent.link.delegated_by"),
+    ("authorized_by", "raft.link.authorized_by"),
+];
+
+/// `None` for spans of anything else.
+pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Option<Act> {
+    let attributes = &span.attributes;
+    let text = |keys: &[&str]| first(attributes, keys);
+    let (operation, subject) = span.name.split_once(' ').unwrap_or((span.name, span.name));
+    let (kind, subject) = (kind(span, operation)?, subject.trim_matches(['[', ']']));
+    // OpenInference has the requested model only among the parameters.
+    let parameters = text(&["llm.invocation_parameters"]);
+    let parameters = parameters.and_then(|json| serde_json::from_str::<Fields<'_>>(json).ok());
+    let about = match kind {
+        Kind::Announced | Kind::Resumed => text(&["agent.task.id"]),
+        Kind::Awarded => text(&["agent.task.worker"]),
+        Kind::Waited => text(&["agent.wait.for"]),
+        Kind::Reported => text(&["agent.task.outcome"]),
+        Kind::Worked | Kind::Asked => text(AGENT).or(Some(subject)),
+        Kind::Tool => text(TOOL).or(Some(subject)),
+        Kind::Model => {
+            let requested = text(REQUESTED).or_else(|| parameters.as_ref()?.text("model"));
+            requested.or_else(|| text(ANSWERED)).or_else(|| text(PROVIDER)).or(Some(subject))
+        }
+    };
+    let by = match kind {
+        Kind::Worked => about,
+        Kind::Asked => text(&["raft.node.id"]),
+        _ => text(&["gen_ai.agent.name", "raft.node.id"]),
+    };
+    let step = text(&["agent.task.step", "agent.task.resumed_from"]);
+    let tokens = |at: usize| TOKENS.iter().find_map(|keys| attributes.number(keys[at]));
+    let dollars = || DOLLARS.iter().find_map(|key| attributes.float(key)).zip(Some("USD"));
+    let cost = attributes.float("agent.cost.amount").zip(attributes.text("agent.cost.currency"));
+    let mut name = |text: Option<&str>| text.map(|text| names.get(text));
+    Some(Act {
+        kind,
+        task: name(text(&["agent.task.id"])),
+        by: name(by),
+        about: name(about),
+        detail: name(step.or(Some(span.name).filter(|_| kind == Kind::Model))),
+        trace: span.trace,
+        id: span.id,
+        parent: span.parent,
+        start: span.start,
+        end: span.end,
+        tokens: [0, 1].map(|at| tokens(at).unwrap_or_default()),
+        error: name(text(&["error.type", "gen_ai.tool.error.type"]).or(failure(span, fields))),
+        election: name(text(&["raft.election.id"])),
+        cost: cost.or_else(dollars).map(|(amount, currency)| (amount, names.get(currency))),
+        links: span::links(fields).filter_map(|to| link(&to, attributes, names)).collect(),
+    })
+}
+
+fn first<'a>(attributes: &Attributes<'a>, keys: &[&str]) -> Option<&'a str> {
+    keys.iter().find_map(|key| attributes.text(key).filter(|text| !text.is_empty()))
+}
+
+/// `named` is the first word of the span's name.
+fn kind(span: &Span<'_>, named: &str) -> Option<Kind> {
+    let has = |keys: &[&str]| first(&span.attributes, keys).is_some();
+    let has_tokens = || TOKENS.iter().any(|keys| span.attributes.get(keys[0]).is_some());
+    Some(match (named, first(&span.attributes, OPERATION).unwrap_or(named)) {
+        ("task.announce", _) => Kind::Announced,
+        ("task.award", _) => Kind::Awarded,
+        ("task.wait" | "wait", _) if has(&["agent.wait.for"]) => Kind::Waited,
+        ("task.resume", _) => Kind::Resumed,
+        ("task.report", _) => Kind::Reported,
+        // ADK adds a span for the merged results of parallel tool calls.
+        ("execute_tool", _) if span.name.starts_with("execute_tool (merged") => return None,
+        (_, "invoke_agent") if span.is_client => Kind::Asked,
+        (_, "invoke_agent" | "agent_run" | "AGENT") => Kind::Worked,
+        (_, "agent" | "workflow") if has(AGENT) => Kind::Worked,
+        (_, "execute_tool" | "tool_call" | "TOOL") => Kind::Tool,
+        (_, "tool" | "running") if has(TOOL) => Kind::Tool,
+        // These may name a model, and call none.
+        (_, "create_agent" | "invoke_workflow" | "CHAIN") => return None,
+        (_, "LLM" | "EMBEDDING" | "generate_content" | "text_completion") => Kind::Model,
+        (_, "chat" | "embeddings") if has(OPERATION) => Kind::Model,
+        _ if has(REQUESTED) || has(&["llm.request.type"]) || has_tokens() => Kind::Model,
+        _ => return None,
+    })
+}
+
+/// If the span's status is an error: the type of its exception, or else the status message.
+fn failure<'a>(span: &Span<'a>, fields: &'a Fields<'_>) -> Option<&'a str> {
+    let (status, tags) = (fields.get("status").and_then(Value::fields), &span.attributes);
+    let code = status.and_then(|status| status.get("code"));
+    let named = code.and_then(Value::text).or_else(|| tags.text("otel.status_code"));
+    let has_failed = code.and_then(Value::number) == Some(2)
+        || matches!(named, Some("STATUS_CODE_ERROR" | "ERROR"))
+        || tags.flag("error") == Some(true);
+    has_failed.then(|| {
+        let thrown = span.events.iter().rev().find_map(|at| at.attributes.text("exception.type"));
+        let message = || status?.text("message");
+        let message = thrown.or_else(message).or_else(|| tags.text("otel.status_description"));
+        message.and_then(|message| message.lines().next()).unwrap_or("error")
+    })
+}
+
+fn link(to: &span::SpanLink<'_>, attributes: &Attributes<'_>, names: &mut Names) -> Option<Link> {
+    let told = first(&to.attributes, &["agent.link.type", "raft.link.type"]);
+    let (relation, _) = RELATIONS.iter().find(|(relation, mirror)| match told {
+        Some(told) => *relation == told,
+        None => attributes.says(mirror, &format!("{:032x}", to.trace)),
+    })?;
+    Some(Link { relation: names.get(relation), trace: to.trace, id: to.id })
+}
