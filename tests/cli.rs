@@ -5,6 +5,7 @@ mod support;
 mod cli {
     mod agents;
     mod commands;
+    mod files;
     mod members;
     #[cfg(feature = "agent")]
     mod released;
