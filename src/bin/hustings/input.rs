@@ -17,6 +17,7 @@ use hustings::trace::explain::Moment;
 use hustings::trace::{Each, Flaw, Reader, Record, printable};
 use indicatif::{ProgressBar, ProgressStyle};
 
+use super::agents::CONVENTIONS;
 use super::store::{Client, Range, Store, Subject};
 use files::Seen;
 use selection::{Selection, Window};
@@ -166,7 +167,9 @@ impl Input {
         selection.retain(&mut acts);
         let nothing = acts.is_empty().then(|| match trace.filter(|_| had_acts) {
             Some(id) => reading.nothing(&format!("trace {id:032x}"), "it has other traces"),
-            None => reading.nothing("agent spans", NO_AGENTS),
+            None => {
+                format!("{}; {CONVENTIONS}", reading.nothing("agent spans", "it has other events"))
+            }
         });
         reading.conclude(flaws, nothing).map(|()| acts)
     }
@@ -252,8 +255,6 @@ impl Input {
     }
 }
 
-const NO_AGENTS: &str =
-    "it has no spans of hustings::agent or of OpenTelemetry's GenAI conventions";
 const NO_ELECTIONS: &str = "it has no election events; for spans of agents use `hustings costs`";
 
 /// One pass over the input.
