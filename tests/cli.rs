@@ -6,7 +6,9 @@ mod cli {
     mod agents;
     mod commands;
     mod files;
+    mod jaeger;
     mod members;
+    mod output;
     #[cfg(feature = "agent")]
     mod released;
     mod tempo;

@@ -12,6 +12,7 @@ use serde_json::Deserializer;
 
 use super::agents::{Act, Collector};
 use super::journal::Journal;
+use super::lives::Lives;
 use super::name::{Name, Names, printable};
 use super::span::{Found, Spans, Within};
 use super::telling::Teller;
@@ -61,6 +62,7 @@ impl<E: Evidence + ?Sized> Evidence for &E {
 #[derive(Debug, Default)]
 pub struct Reader {
     names: Names,
+    lives: Lives,
     journal: Journal,
     teller: Teller,
     recognised: u64,
@@ -129,7 +131,7 @@ impl Reader {
             Err(error) => Err(error),
         };
         (0..2).for_each(|stream| self.join(&place, stream, b"", true, each));
-        self.journal.end(each);
+        self.lives.end(each);
         if let Err(error) = read {
             each(Err(place.flaw(format!("cannot be read further: {error}"))));
         }
@@ -191,7 +193,7 @@ impl Reader {
             return;
         }
         // Once for the whole line: a good part of the time would go into looking at each text.
-        let text = std::str::from_utf8(json).map_err(|_| place.flaw("is no text".to_owned()));
+        let text = std::str::from_utf8(json).map_err(|_| place.flaw("is no text"));
         let read = text.map(Deserializer::from_str).and_then(|json| {
             self.documents(place, json, &Bounds::default(), each).map_err(|it| place.no_json(&it))
         });
@@ -204,7 +206,8 @@ impl Reader {
     }
 
     fn read_journal(&mut self, place: &Place, line: &[u8], each: Each<'_>) -> Result<(), Flaw> {
-        self.journal.read_line(&mut self.names, place, line, each).map(|()| self.recognised += 1)
+        let known = (&mut self.names, &mut self.lives);
+        self.journal.read_line(known, place, line, each).map(|()| self.recognised += 1)
     }
 
     /// Reads one document, and those that follow it in its last line.
@@ -232,9 +235,10 @@ impl Reader {
     fn take(&mut self, place: &Place, found: Found<'_>, each: Each<'_>) {
         let fields = match found {
             Found::Other(fields) => fields,
+            Found::Resource(resource) => return self.teller.enter(&mut self.names, resource),
             Found::Span(span) => {
                 self.recognised += 1;
-                return self.teller.tell(&mut self.names, place, span, each);
+                return self.teller.tell((&mut self.names, &mut self.lives), place, span, each);
             }
         };
         let text = |name: &str| serde_json::from_str::<String>(fields.get(name)?.get()).ok();
@@ -344,21 +348,21 @@ impl Place {
         Source { file: self.file.clone(), line: self.line, span }
     }
 
-    pub(super) fn flaw(&self, reason: String) -> Flaw {
-        let reason = printable(&reason).into_owned();
+    pub(super) fn flaw(&self, reason: impl AsRef<str>) -> Flaw {
+        let reason = printable(reason.as_ref()).into_owned();
         Flaw { file: self.file.clone(), line: self.line, reason, torn: false }
     }
 
     pub(super) fn no_json(&self, error: &serde_json::Error) -> Flaw {
         if error.is_eof() {
             let reason = "breaks off: it was being written when its writer died, or was cut";
-            return Flaw { torn: true, ..self.flaw(reason.to_owned()) };
+            return Flaw { torn: true, ..self.flaw(reason) };
         }
         self.flaw(format!("is no JSON that can be used: {error}"))
     }
 
     pub(super) fn unknown(&self) -> Flaw {
-        self.flaw("is neither of a journal nor OTLP, nor an answer of Jaeger or Tempo".to_owned())
+        self.flaw("is neither of a journal nor OTLP, nor an answer of Jaeger or Tempo")
     }
 }
 

@@ -160,7 +160,7 @@ fn numbers_may_be_text_and_text_may_be_numbers() {
         };
         let as_number = |_: &str, value: &mut Value| {
             let number = value.as_str().and_then(|text| text.parse::<u64>().ok());
-            if let Some(number) = number.filter(|number| *value == number.to_string()) {
+            if let Some(number) = number.filter(|it| value.as_str() == Some(&it.to_string())) {
                 *value = number.into();
             }
         };
