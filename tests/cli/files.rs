@@ -71,7 +71,13 @@ fn protobuf(line: &str) -> Vec<u8> {
 #[test]
 fn every_container_and_encoding_gives_the_same_events() {
     let text = plain("otlp.jsonl.gz");
-    let merged = |bytes: &[u8]| on(&["merge", "--strict"], &[("file", bytes)]);
+    // Events of one moment stand in the order of their lines, and protobuf has a line for each span.
+    let merged = |bytes: &[u8]| {
+        let (status, out, err) = on(&["merge", "--strict"], &[("file", bytes)]);
+        let mut events: Vec<&str> = out.lines().collect();
+        events.sort_unstable();
+        (status, events.join("\n"), err)
+    };
     let expected = merged(text.as_bytes());
     assert!(expected.0 == 0 && expected.1.lines().count() > 100, "{expected:?}");
     let wide = |mark: &str, bytes: fn(u16) -> [u8; 2]| -> Vec<u8> {
