@@ -9,7 +9,7 @@ use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
 use super::commands::ask;
-use super::tempo::RECORDED;
+use super::tempo::{RECORDED, list};
 use crate::support::samples;
 
 const SAMPLE: &str = "otlp.jsonl.gz";
@@ -42,7 +42,6 @@ async fn a_trace_is_found_by_its_id_and_its_link_has_no_credentials() {
 
 /// Each span of the sample, with its service.
 fn spans() -> Vec<(String, Value)> {
-    let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
     let mut spans = Vec::new();
     for line in samples::plain(SAMPLE).lines() {
         for batch in list(&serde_json::from_str::<Value>(line).expect("JSON")["resourceSpans"]) {

@@ -44,6 +44,32 @@ fn check_and_who_print_json() {
 }
 
 #[test]
+fn simulations_print_the_same_figures_as_json() {
+    let json = |command: &[&str]| {
+        let (status, out, _) = run(&[command, &["--json"]].concat());
+        (status, serde_json::from_str::<Value>(&out).expect("JSON"))
+    };
+    let hunt = ["sim", "hunt", "--seeds", "0..3"];
+    let ((status, report), text) = (json(&hunt), run(&hunt).1);
+    assert!(status == 0 && report["verdict"] == "holds" && report["seeds"] == 3, "{report}");
+    assert!(text.contains(&format!(" {}  elections", report["elections"])), "{report}{text}");
+
+    let (status, report) = json(&["sim", "graph", "--nodes", "3"]);
+    assert!(status == 0 && report["cases"] == 96 && report["quorum_connected"] == 84, "{report}");
+    let (_, report) = json(&["sim", "graph", "--nodes", "3", "--directed", "--case", "518"]);
+    assert_eq!(report["case"], "a->b a->c b-c, a led, stale: c, seed 518");
+
+    let story = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&story, "nodes a b c\nstart a\nrun 1s\nexpect leader a\n").expect("written");
+    let (status, report) = json(&["sim", "run", story.path().to_str().expect("UTF-8")]);
+    let failure = json!([{ "line": 4, "text": "expected leader a, seen: leader none" }]);
+    assert!(
+        status == 1 && report["verdict"] == "failed" && report["failures"] == failure,
+        "{report}"
+    );
+}
+
+#[test]
 fn names_from_files_and_arguments_stay_text() {
     let name = format!("b{HOSTILE}");
     let journals: String = samples::JOURNALS.iter().copied().map(samples::plain).collect();
@@ -72,7 +98,7 @@ fn names_from_files_and_arguments_stay_text() {
     assert_eq!(serde_json::from_str::<Value>(&out).expect("JSON")["elected"], json!([name]));
 }
 
-pub(super) fn assert_is_text(output: &str) {
+fn assert_is_text(output: &str) {
     assert!(
         !output.contains(|c: char| c.is_control() && c != '\n' || c == '\u{202e}'),
         "{output:?}"

@@ -19,6 +19,8 @@ const TENANT: [&str; 2] = ["--header", "X-Scope-OrgID: agents"];
 /// The route for one trace, and the sample with its answers. An older Tempo has no v2.
 const V1: (&str, &str) = ("/api/traces/", "tempo-v1.jsonl.gz");
 const V2: (&str, &str) = ("/api/v2/traces/", "tempo-v2.jsonl.gz");
+/// The conditions of the search for all but signs of life and plain heartbeats.
+const OTHERS: &str = r#"name != "raft.alive" && name != "raft.heartbeat.request" && (name != "raft.heartbeat" || span.raft.heartbeat.gap != nil) }"#;
 
 #[tokio::test]
 async fn tempo_gives_the_same_answers_as_its_recorded_traces() {
@@ -58,6 +60,36 @@ async fn tempo_is_asked_for_the_given_trace_cluster_time_and_tenant() {
     }
 }
 
+#[tokio::test]
+async fn a_sign_of_life_from_a_search_reads_like_its_span() {
+    let text = |key: &str, value: &str| json!({ "key": key, "value": { "stringValue": value } });
+    let of = |key: &str, kind: &str, value: Value| json!({ "key": key, "value": { kind: value } });
+    let span = json!({
+        "traceId": "AAAAAAAAAAAAAAAAAAAABw==", "spanId": "AAAAAAAAAAg=", "name": "raft.alive",
+        "startTimeUnixNano": "1797765300000000000", "endTimeUnixNano": "1797765300000000001",
+        "attributes": [
+            text("raft.cluster.id", "demo"), text("raft.group.id", "main"), text("raft.node.id", "b"),
+            text("raft.role", "leader"), text("raft.leader.id", "b"), text("raft.peers", "a=silent"),
+            of("raft.node.incarnation", "intValue", json!("1")), of("raft.term", "intValue", json!("3")),
+            of("raft.alive.interval", "doubleValue", json!(5)), of("raft.driver.lag", "doubleValue", json!(0)),
+            of("raft.timeout.min", "doubleValue", json!(0.15)),
+            of("raft.alive.exclusive", "boolValue", json!(true)),
+            of("raft.work.running", "boolValue", json!(false)),
+        ],
+    });
+    let line = json!({ "batches": [{ "scopeSpans": [{ "spans": [span] }] }] }).to_string();
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, &line).expect("it is written");
+    // No trace can be asked for by its id.
+    let url = Stub { route: "/nowhere/", traces: vec![Trace::parse(&line)] }.listen().await;
+    let answer = ask(&[&["merge", "--tempo", &url][..], &RECORDED, &TENANT].concat()).await;
+    assert!(answer.0 == 0 && answer.1.contains("b#1"), "{answer:?}");
+    assert_eq!(answer, ask(&["merge", file.path().to_str().expect("UTF-8")]).await);
+
+    let (_, _, err) = ask(&[&["merge", "--tempo", &url][..], &TENANT].concat()).await;
+    assert!(err.contains("Tempo 3 hides the last 30 s"), "{err}");
+}
+
 struct Stub {
     route: &'static str,
     traces: Vec<Trace>,
@@ -67,13 +99,18 @@ struct Trace {
     id: u128,
     unix_seconds: u64,
     body: String,
+    spans: Vec<Value>,
 }
 
 impl Stub {
     /// Serves until the test ends, and returns the URL.
     async fn serve((route, sample): (&'static str, &str)) -> String {
         let traces = samples::plain(sample).lines().map(Trace::parse).collect();
-        let stub = Arc::new(Stub { route, traces });
+        Stub { route, traces }.listen().await
+    }
+
+    async fn listen(self) -> String {
+        let stub = Arc::new(self);
         let routes = Router::new()
             .fallback(async move |uri: Uri, headers: HeaderMap| stub.answer(&uri, &headers));
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
@@ -103,17 +140,16 @@ impl Stub {
         let range = seconds("start")?..=seconds("end")?;
         let limit = query.get("limit").unwrap_or(&"20").parse().ok()?;
         let traceql = percent_decode_str(query.get("q")?).decode_utf8().ok()?;
-        let matches = match traceql.strip_prefix("{ span.raft.cluster.id ")?.strip_suffix(" }")? {
-            "!= nil" => true,
-            condition => condition.strip_prefix("= ")? == r#""demo""#,
-        };
-        let found =
-            self.traces.iter().filter(|trace| matches && range.contains(&trace.unix_seconds));
-        // Tempo leaves out the leading zeros of an id.
-        let found: Value = found
-            .take(limit)
-            .map(|trace| json!({ "traceID": format!("{:x}", trace.id) }))
-            .collect();
+        let (cluster, rest) =
+            traceql.strip_prefix("{ span.raft.cluster.id ")?.split_once(" && ")?;
+        let is_cluster = cluster == "!= nil" || cluster.strip_prefix("= ")? == r#""demo""#;
+        let selected = rest.strip_prefix(r#"name = "raft.alive" } | select("#);
+        let selected = selected.and_then(|selected| selected.strip_suffix(')'));
+        if selected.is_none() && rest != OTHERS {
+            return None;
+        }
+        let found = self.traces.iter().filter(|it| is_cluster && range.contains(&it.unix_seconds));
+        let found: Value = found.filter_map(|trace| trace.found(selected)).take(limit).collect();
         Some(json!({ "traces": found, "metrics": {} }).to_string())
     }
 }
@@ -127,10 +163,38 @@ impl Trace {
         let digits = field("traceId").chars().filter_map(|digit| BASE64.find(digit));
         let bits = digits.map(|digit| format!("{digit:06b}")).collect::<Vec<_>>().concat();
         let nanos: u64 = field("startTimeUnixNano").parse().expect("a number");
+        let scopes = list(batches).into_iter().flat_map(|batch| list(&batch["scopeSpans"]));
         Trace {
             id: u128::from_str_radix(&bits[..128], 2).expect("16 bytes"),
             unix_seconds: nanos / 1_000_000_000,
             body: body.to_owned(),
+            spans: scopes.flat_map(|scope| list(&scope["spans"])).collect(),
         }
     }
+
+    /// As a search lists it: for signs of life with the selected attributes, or else by [`OTHERS`].
+    fn found(&self, selected: Option<&str>) -> Option<Value> {
+        // Tempo leaves out the leading zeros of an id.
+        let id = format!("{:x}", self.id);
+        let Some(selected) = selected else {
+            let is_other = |span: &Value| match span["name"].as_str() {
+                Some("raft.alive" | "raft.heartbeat.request") => false,
+                Some("raft.heartbeat") => span.to_string().contains("raft.heartbeat.gap"),
+                _ => true,
+            };
+            return self.spans.iter().any(is_other).then(|| json!({ "traceID": id }));
+        };
+        let span = self.spans.iter().find(|span| span["name"] == "raft.alive")?;
+        let mut attributes = list(&span["attributes"]);
+        let keys: Vec<&str> =
+            selected.split(", ").filter_map(|it| it.strip_prefix("span.")).collect();
+        attributes.retain(|it| keys.iter().any(|key| it["key"] == *key));
+        let start = &span["startTimeUnixNano"];
+        let span = json!({ "spanID": "8", "startTimeUnixNano": start, "attributes": attributes });
+        Some(json!({ "traceID": id, "spanSets": [{ "spans": [span], "matched": 1 }] }))
+    }
+}
+
+pub(super) fn list(value: &Value) -> Vec<Value> {
+    value.as_array().cloned().unwrap_or_default()
 }

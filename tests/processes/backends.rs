@@ -10,6 +10,7 @@ mod dashboard;
 mod night;
 mod queries;
 mod read;
+mod replay;
 mod tool;
 
 use std::collections::BTreeSet;

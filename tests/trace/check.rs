@@ -1,9 +1,11 @@
 //! The checker against the run that the samples are of, and against what was made of it on purpose.
 
-use hustings::trace::{Checker, Format, Judgement, Outcome, Overall, Reader, Report, Verdict};
+use hustings::trace::{
+    Checker, Fact, Format, Judgement, Outcome, Overall, Reader, Record, Report, Verdict, Who,
+};
 use serde_json::{Value, json};
 
-use crate::support::samples::{JOURNALS, SPANS, path, plain};
+use crate::support::samples::{JOURNALS, SPANS, path, plain, read};
 
 /// The lines of the three journals.
 type Journals = Vec<Vec<Value>>;
@@ -357,4 +359,93 @@ fn repeated_lines_fill_exactly_the_gap_that_they_count() {
             assert_eq!(verdict, Overall::Unprovable, "{pair:?} {counts:?}");
         }
     }
+}
+
+fn text_of(journals: &Journals) -> String {
+    journals.iter().flatten().map(|line| format!("{line}\n")).collect()
+}
+
+fn outcome(texts: &[&str]) -> Outcome {
+    let mut reader = Reader::new();
+    Outcome::of(|each| texts.iter().for_each(|text| reader.read("-", text.as_bytes(), each)))
+}
+
+/// The sample's spans with the disk and the start of each life, as its journal has them. `change` gets
+/// both numbers.
+fn spans_with_disks(change: impl Fn(u128, u64) -> (u128, u64)) -> String {
+    let pair = |key: &str, value: Value| format!(r#"{{"key":"raft.node.{key}","value":{value}}},"#);
+    let text = |text: &str| json!({ "stringValue": text });
+    let mut spans = plain("otlp.jsonl.gz");
+    for line in journals().iter().flatten().filter(|line| line["event"]["sequence"] == 1) {
+        let who = &line["event"]["who"];
+        let life = pair("id", json!({ "stringValue": who["node"] }))
+            + &pair("incarnation", json!({ "intValue": who["incarnation"].to_string() }));
+        let disk = u128::from_str_radix(who["disk"].as_str().expect("a disk"), 16).expect("hex");
+        let (disk, start) = change(disk, who["start_id"].as_u64().expect("a start"));
+        let named =
+            pair("disk", text(&format!("{disk:x}"))) + &pair("start", text(&format!("{start:x}")));
+        assert!(spans.contains(&life), "{life}");
+        spans = spans.replace(&life, &format!("{life}{named}"));
+    }
+    spans
+}
+
+#[test]
+fn spans_that_name_their_disks_hold_alone_and_in_any_mixture() {
+    let (journals, old) = (text_of(&journals()), plain("otlp.jsonl.gz"));
+    let new = spans_with_disks(|disk, start| (disk, start));
+    // As if the journals had gone through `jq`.
+    let rounded = spans_with_disks(|disk, start| (disk, start as f64 as u64));
+    for texts in [
+        &[&*new][..],
+        &[&new, &old],
+        &[&journals, &new],
+        &[&new, &journals, &old, &new],
+        &[&journals, &rounded],
+    ] {
+        let outcome = outcome(texts);
+        assert_eq!(outcome.overall(false), Overall::Holds, "{outcome}");
+        assert_eq!(judgement(&outcome.reports[0], "D1").proven, 4, "{outcome}");
+    }
+}
+
+#[test]
+fn one_incarnation_is_a_copy_on_the_same_disk_and_another_life_on_another() {
+    let (journals, new) = (text_of(&journals()), spans_with_disks(|disk, start| (disk, start)));
+    for first in [&journals, &new] {
+        let copied = outcome(&[first, &spans_with_disks(|disk, start| (disk, !start))]);
+        assert_eq!(violated(&copied.reports[0]), ["D1"], "{copied}");
+        let replaced = outcome(&[first, &spans_with_disks(|disk, start| (!disk, !start))]);
+        assert_eq!(replaced.overall(false), Overall::Holds, "{replaced}");
+        assert_eq!(judgement(&replaced.reports[0], "D1").proven, 8, "{replaced}");
+    }
+}
+
+#[test]
+fn spans_do_not_hide_a_vote_that_a_restart_forgot() {
+    let mut journals = journals();
+    let events = journals.iter_mut().flatten().filter_map(|line| line.get_mut("event"));
+    let mut starts = events.filter(|event| event["kind"]["event"] == "started");
+    starts.find(|event| event["who"]["incarnation"] == 2).expect("a restart")["voted_for"] =
+        Value::Null;
+    let (journals, spans) = (text_of(&journals), spans_with_disks(|disk, start| (disk, start)));
+    for texts in [&[&*journals][..], &[&spans, &journals], &[&journals, &spans]] {
+        let outcome = outcome(texts);
+        assert_eq!(violated(&outcome.reports[0]), ["S3"], "{outcome}");
+    }
+}
+
+#[test]
+fn what_members_say_of_their_health_changes_no_verdict() {
+    let (records, _) = read(JOURNALS);
+    let (mut plain, mut with_reports) = (Checker::new(), Checker::new());
+    for record in &records {
+        plain.add(record);
+        with_reports.add(record);
+        // Of a start of which nothing else is known.
+        let who = Who { incarnation: 9, ..Who::clone(&record.who) }.into();
+        let fact = Fact::PeerRegained { peer: "a".into() };
+        with_reports.add(&Record { who, sequence: None, fact, ..record.clone() });
+    }
+    assert_eq!(with_reports.finish()[0].to_string(), plain.finish()[0].to_string());
 }

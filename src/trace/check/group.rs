@@ -245,7 +245,7 @@ impl Group {
             None => casts.push(cast),
             // A grant outweighs a refusal.
             Some(known) if (!cast.granted, at.time) < (!known.granted, known.at.time) => {
-                *known = cast
+                *known = cast;
             }
             Some(_) => {}
         }
@@ -436,11 +436,13 @@ impl Group {
                 findings.prove("S5");
             }
             // Storage that is empty after each start counts none.
-            let (Some(disk), Some(_)) = (disk.filter(|disk| *disk != 0), start) else { continue };
+            let (Some(disk), Some(start)) = (disk.filter(|disk| *disk != 0), start) else {
+                continue;
+            };
             match starts.insert((node, disk, *incarnation), life) {
                 None => findings.prove("D1"),
-                // One process, in its journal and in its spans.
-                Some(same) if same.who.start == *start => {}
+                // One process, in its journal and in its spans. `jq` rounds the number in a journal.
+                Some(same) if same.who.start.map(|it| it as f64) == Some(*start as f64) => {}
                 Some(twin) => {
                     let says = format!(
                         "two processes ran as {}: the disk was copied, or an older image of it was restored",

@@ -5,7 +5,7 @@ use std::process::{Command, Output};
 use super::{Span, root};
 use crate::processes::member::wait_for;
 
-fn run(arguments: &[&str]) -> Output {
+pub(super) fn run(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_hustings")).args(arguments).output().expect("the tool runs")
 }
 
@@ -33,5 +33,5 @@ pub(crate) fn assert_explains(backend: [&str; 2], first: &[Span], second: &[Span
 
     let nowhere = run(&[&["why"][..], &backend, &["--cluster", "nowhere"]].concat());
     let text = String::from_utf8_lossy(&nowhere.stderr);
-    assert!(nowhere.status.code() == Some(2) && text.contains("no election"), "{text}");
+    assert!(nowhere.status.code() == Some(2) && text.contains("`nowhere`"), "{text}");
 }

@@ -10,6 +10,8 @@ pub(crate) fn jaeger() -> (Program, String, [String; 2]) {
     let [page, query, grpc, http] = addresses();
     let mut jaeger = Program::start("jaeger", &program, |command, _| {
         command.arg("--config").arg(config("jaeger.yaml"));
+        // Jaeger would export traces of its own queries to port 4317, whoever listens there.
+        command.env("OTEL_TRACES_SAMPLER", "always_off");
         let all = [
             ("JAEGER_PAGE", &page),
             ("JAEGER_QUERY_GRPC", &query),

@@ -1,12 +1,15 @@
 //! `hustings sim graph`.
 
 use std::io::{self, Write};
+use std::time::Duration;
 
 use clap::Args;
 use hustings::sim::graph::{Case, Graph, HORIZON, Outcome, Rules, Survey, WINDOW, cases, outcomes};
+use serde_json::{Value, json};
 
 use super::progress::{Progress, number, rate};
 use super::{Verdict, jobs_default, parse_jobs};
+use crate::output::stderr;
 
 const EXAMPLES: &str = "\
 Each case starts with a healthy cluster. Then all links change at once to those
@@ -45,6 +48,9 @@ pub(crate) struct Arguments {
     /// Run only the case with this number, and print its events.
     #[arg(long, value_name = "NUMBER", conflicts_with = "sample")]
     case: Option<u64>,
+    /// Print one JSON object. Times are in election timeouts.
+    #[arg(long)]
+    json: bool,
 }
 
 /// More graphs than this are run by class.
@@ -83,7 +89,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
     if arguments.is_too_large() {
         let (nodes, most) = (arguments.nodes, 5);
         let _ = writeln!(
-            io::stderr(),
+            stderr(),
             "error: --nodes {nodes} with --directed: there are too many such graphs, {most} nodes are the limit"
         );
         return Ok(Verdict::Unreadable);
@@ -91,19 +97,17 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
     let graphs = arguments.graphs();
     let all = cases(&graphs);
     if let Some(wanted) = arguments.case {
-        return tell(&all, wanted, out);
+        return tell(&all, wanted, arguments.json, out);
     }
     let chosen = sample(&all, arguments.sample);
     let kind = if arguments.directed { "directed" } else { "undirected" };
     let classes = if arguments.by_class() { " up to renaming" } else { "" };
-    writeln!(
-        out,
-        "{} {kind} graphs of {} nodes{classes}, {} cases",
-        number(graphs.len() as u64),
-        arguments.nodes,
-        number(chosen.len() as u64)
-    )?;
-    out.flush()?;
+    if !arguments.json {
+        let [graphs, cases] = [graphs.len(), chosen.len()].map(|count| number(count as u64));
+        let nodes = arguments.nodes;
+        writeln!(out, "{graphs} {kind} graphs of {nodes} nodes{classes}, {cases} cases")?;
+        out.flush()?;
+    }
     let progress = Progress::begin();
     let total = chosen.len() as u64;
     let results =
@@ -121,13 +125,13 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         });
     progress.end();
     let survey = Survey::of(&chosen, &results);
-    report(&survey, total, out)?;
-    writeln!(
-        out,
-        "took {:.1?}, {} cases a second",
-        progress.elapsed(),
-        rate(survey.cases as u64, progress.elapsed())
-    )?;
+    let took = progress.elapsed();
+    if arguments.json {
+        writeln!(out, "{}", report_json(arguments, graphs.len(), &survey, total, took))?;
+    } else {
+        report(&survey, total, out)?;
+        writeln!(out, "took {took:.1?}, {} cases a second", rate(survey.cases as u64, took))?;
+    }
     Ok(if survey.failed == 0 { Verdict::Held } else { Verdict::Failed })
 }
 
@@ -185,18 +189,64 @@ fn report(survey: &Survey, wanted: u64, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "{verdict} (outcomes {:016x})", survey.fingerprint)
 }
 
-fn tell(all: &[Case], wanted: u64, out: &mut dyn Write) -> io::Result<Verdict> {
+fn report_json(
+    arguments: &Arguments,
+    graphs: usize,
+    survey: &Survey,
+    wanted: u64,
+    took: Duration,
+) -> Value {
+    let failures = survey.failures.iter();
+    let failures = failures.map(|it| json!({ "case": it.case.to_string(), "text": it.text }));
+    let spread = survey.spread;
+    json!({
+        "verdict": if survey.failed == 0 { "holds" } else { "failed" },
+        "nodes": arguments.nodes,
+        "directed": arguments.directed,
+        "by_class": arguments.by_class(),
+        "graphs": graphs,
+        "cases": survey.cases,
+        "interrupted": (survey.cases as u64) < wanted,
+        "quorum_connected": survey.connected,
+        "recovered": survey.recovered,
+        "kept": survey.kept,
+        "contested": survey.contested,
+        "time_to_leader": { "p50": spread.p50, "p99": spread.p99, "max": spread.max },
+        "slowest": survey.slowest.map(|case| case.to_string()),
+        "failed": survey.failed,
+        "failures": failures.collect::<Value>(),
+        "outcomes": format!("{:016x}", survey.fingerprint),
+        "took_seconds": took.as_secs_f64(),
+    })
+}
+
+fn tell(all: &[Case], wanted: u64, as_json: bool, out: &mut dyn Write) -> io::Result<Verdict> {
     let Some(case) = usize::try_from(wanted).ok().and_then(|at| all.get(at)) else {
         let last = all.len().saturating_sub(1);
-        let _ = writeln!(io::stderr(), "error: --case {wanted}: there are the cases 0 to {last}");
+        let _ = writeln!(stderr(), "error: --case {wanted}: there are the cases 0 to {last}");
         return Ok(Verdict::Unreadable);
     };
     let (outcome, log) = case.tell(&Rules::default());
+    let failed = Survey::of(&[*case], std::slice::from_ref(&outcome)).failed > 0;
+    let verdict = if failed { Verdict::Failed } else { Verdict::Held };
+    let Outcome { settled, changes, replaced, growth, broken } = &outcome;
+    if as_json {
+        let report = json!({
+            "verdict": if failed { "failed" } else { "holds" },
+            "case": case.to_string(),
+            "events": log,
+            "time_to_leader": settled,
+            "elected": changes,
+            "lost_again": replaced,
+            "term_growth": growth,
+            "violation": broken,
+        });
+        return writeln!(out, "{report}").map(|()| verdict);
+    }
     writeln!(out, "{case}")?;
     for line in log {
         writeln!(out, "{line}")?;
     }
-    let Outcome { settled, changes, replaced, growth, broken } = &outcome;
     match settled {
         Some(took) => {
             writeln!(out, "a leader after {took:.2} election timeouts that stayed for {WINDOW}")?;
@@ -207,6 +257,5 @@ fn tell(all: &[Case], wanted: u64, out: &mut dyn Write) -> io::Result<Verdict> {
     if let Some(broken) = broken {
         writeln!(out, "failed: {broken}")?;
     }
-    let failed = Survey::of(&[*case], &[outcome]).failed > 0;
-    Ok(if failed { Verdict::Failed } else { Verdict::Held })
+    Ok(verdict)
 }

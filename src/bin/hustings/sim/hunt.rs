@@ -3,13 +3,13 @@
 use std::fmt::Write as _;
 use std::io::{self, Write};
 use std::ops::Range;
-use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use hustings::sim::adversary::{self, Chains};
 use hustings::sim::stack::{self, Actions};
 use hustings::sim::swarm::{self, Bias, Report};
 use hustings::sim::{Detail, Violation, run_parallel, shrink};
+use serde_json::{Value, json};
 
 use super::progress::{Progress, number, rate};
 use super::{Verdict, jobs_default, parse_jobs};
@@ -48,6 +48,9 @@ pub(crate) struct Arguments {
     /// Continue after a seed that failed.
     #[arg(long)]
     keep_going: bool,
+    /// Print one JSON object. Times are in election timeouts.
+    #[arg(long)]
+    json: bool,
 }
 
 /// Which faults to draw.
@@ -163,6 +166,48 @@ impl Totals {
         }
     }
 
+    /// From the end of the faults to an exclusive leader: p50, p99 and the maximum.
+    fn time_to_leader(&mut self) -> Option<[f64; 3]> {
+        self.settled.sort_unstable_by(f64::total_cmp);
+        let at = |share: f64| {
+            let index = (self.settled.len() as f64 * share).ceil() as usize;
+            self.settled.get(index.saturating_sub(1)).copied()
+        };
+        Some([at(0.5)?, at(0.99)?, at(1.0)?])
+    }
+
+    fn json(&mut self, net: Net) -> Value {
+        let spread = |[p50, p99, max]: [f64; 3]| json!({ "p50": p50, "p99": p99, "max": max });
+        let time_to_leader = self.time_to_leader().map(spread);
+        // Runs of the whole stack count neither records nor disks.
+        let counted = |count: u64| (!matches!(net, Net::Stack | Net::Operator)).then_some(count);
+        let counts = self.counts.chains.all().into_iter().chain(self.counts.actions.all());
+        let failure = |(at, (seed, violation)): (usize, &(u64, Violation))| {
+            let story = (at < STORIES_MAX).then(|| story_of(net, *seed, violation));
+            let saved = story.as_ref().map(|story| save(*seed, violation, story));
+            json!({
+                "seed": seed,
+                "property": violation.property,
+                "text": violation.text,
+                "script": story,
+                "file": saved.as_ref().and_then(|saved| saved.as_ref().ok()),
+                "file_error": saved.as_ref().and_then(|saved| saved.as_ref().err()),
+            })
+        };
+        json!({
+            "verdict": if self.failures.is_empty() { "holds" } else { "failed" },
+            "seeds": self.seeds,
+            "steps": self.steps,
+            "elections": self.elections,
+            "exclusive_terms": self.exclusive,
+            "committed_records": counted(self.commits),
+            "lost_disks": counted(self.wipes),
+            "counts": counts.filter(|(_, count)| *count > 0).collect::<Value>(),
+            "time_to_leader": time_to_leader,
+            "failures": self.failures.iter().enumerate().map(failure).collect::<Value>(),
+        })
+    }
+
     fn summary(&mut self) -> String {
         let mut text = String::new();
         let Totals { seeds, steps, elections, exclusive, commits, wipes, .. } = *self;
@@ -183,15 +228,7 @@ impl Totals {
         for (what, count) in counts.filter(|(_, count)| *count > 0) {
             let _ = writeln!(text, "{:>15}  {what}", number(count));
         }
-        self.settled.sort_unstable_by(f64::total_cmp);
-        let at = |share: f64| {
-            let index = (self.settled.len() as f64 * share).ceil() as usize;
-            self.settled.get(index.saturating_sub(1)).copied().unwrap_or_default()
-        };
-        let (p50, p99, max) = (at(0.5), at(0.99), at(1.0));
-        if self.settled.is_empty() {
-            return text;
-        }
+        let Some([p50, p99, max]) = self.time_to_leader() else { return text };
         let _ = writeln!(
             text,
             "from the end of the faults to an exclusive leader: p50 {p50:.2}, p99 {p99:.2}, max {max:.2} election timeouts"
@@ -215,23 +252,24 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
     );
     progress.end();
     let (elapsed, wanted) = (progress.elapsed(), arguments.seeds.end - arguments.seeds.start);
+    let is_interrupted = progress.is_interrupted() && totals.seeds < wanted;
+    let verdict = if totals.failures.is_empty() { Verdict::Held } else { Verdict::Failed };
+    if arguments.json {
+        let mut report = totals.json(net);
+        report["interrupted"] = json!(is_interrupted);
+        report["took_seconds"] = json!(elapsed.as_secs_f64());
+        return writeln!(out, "{report}").map(|()| verdict);
+    }
     for (at, (seed, violation)) in totals.failures.iter().enumerate() {
         writeln!(out, "seed {seed}: {violation}")?;
         if at < STORIES_MAX {
             let story = story_of(net, *seed, violation);
-            let file = PathBuf::from(format!("seed_{seed}_{}.txt", violation.property));
             if at == 0 {
                 writeln!(out, "{story}")?;
             }
-            match std::fs::write(&file, &story) {
-                Ok(()) => writeln!(out, "a script that reproduces it: {}", file.display())?,
-                Err(error) => {
-                    writeln!(
-                        out,
-                        "the script that reproduces it could not be written to {}: {error}",
-                        file.display()
-                    )?;
-                }
+            match save(*seed, violation, &story) {
+                Ok(file) => writeln!(out, "a script that reproduces it: {file}")?,
+                Err(error) => writeln!(out, "the script that reproduces it {error}")?,
             }
         }
     }
@@ -242,7 +280,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         rate(totals.seeds, elapsed),
         rate(totals.steps, elapsed)
     )?;
-    if progress.is_interrupted() && totals.seeds < wanted {
+    if is_interrupted {
         writeln!(
             out,
             "interrupted: {} of {} seeds were run",
@@ -254,7 +292,16 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         0 => writeln!(out, "verdict: holds")?,
         failed => writeln!(out, "verdict: {failed} of these seeds failed")?,
     }
-    Ok(if totals.failures.is_empty() { Verdict::Held } else { Verdict::Failed })
+    Ok(verdict)
+}
+
+/// Writes the script of a failing seed, and returns the name of its file.
+fn save(seed: u64, violation: &Violation, story: &str) -> Result<String, String> {
+    let file = format!("seed_{seed}_{}.txt", violation.property);
+    match std::fs::write(&file, story) {
+        Ok(()) => Ok(file),
+        Err(error) => Err(format!("could not be written to {file}: {error}")),
+    }
 }
 
 fn hunt(

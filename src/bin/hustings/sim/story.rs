@@ -6,8 +6,10 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use hustings::sim::story::{ParseError, Story};
+use serde_json::{Value, json};
 
 use super::Verdict;
+use crate::output::stderr;
 
 const EXAMPLES: &str = "\
 A story is a script for a simulated cluster, one command a line:
@@ -42,6 +44,9 @@ pub(crate) struct Arguments {
     /// Print only what is not as expected.
     #[arg(long, short)]
     quiet: bool,
+    /// Print a line of JSON for each story.
+    #[arg(long)]
+    json: bool,
 }
 
 pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verdict> {
@@ -63,37 +68,48 @@ fn tell(file: &Path, arguments: &Arguments, out: &mut dyn Write) -> io::Result<V
         Ok(story) => story.tell(),
         Err(error) => return refuse(&pointed_out(&error, &text)),
     };
-    if !arguments.quiet {
+    if !arguments.quiet && !arguments.json {
         if arguments.stories.len() > 1 {
             writeln!(out, "==> {shown}")?;
         }
         write!(out, "{}", told.text)?;
         out.flush()?;
     }
-    let mut said: Vec<String> =
-        told.failures.iter().map(|failure| format!("{shown}: {failure}")).collect();
     let has_output = text.lines().any(|line| line.starts_with('|'));
-    if arguments.rewrite {
-        if told.text != text
-            && let Err(error) = fs::write(file, &told.text)
-        {
-            return refuse(&format!("{shown}: {error}"));
+    let differs = !arguments.rewrite && has_output && told.text != text;
+    let difference = if differs { told.difference(&text) } else { Vec::new() };
+    if arguments.rewrite
+        && told.text != text
+        && let Err(error) = fs::write(file, &told.text)
+    {
+        return refuse(&format!("{shown}: {error}"));
+    }
+    let holds = told.failures.is_empty() && !differs;
+    if !arguments.json {
+        told.failures.iter().try_for_each(|failure| writeln!(stderr(), "{shown}: {failure}"))?;
+        if differs {
+            let legend = "- in the file, + now; --rewrite updates the file";
+            writeln!(stderr(), "{shown}: the output differs ({legend}):")?;
         }
-    } else if has_output && told.text != text {
-        said.push(format!(
-            "{shown}: the output differs (- in the file, + now; --rewrite updates the file):"
-        ));
-        said.extend(told.difference(&text));
+        difference.iter().try_for_each(|line| writeln!(stderr(), "{line}"))?;
+    } else if !(arguments.quiet && holds) {
+        let failures = told.failures.iter().map(|it| json!({ "line": it.line, "text": it.text }));
+        let report = json!({
+            "file": shown,
+            "verdict": if holds { "holds" } else { "failed" },
+            "output": told.text,
+            "failures": failures.collect::<Value>(),
+            "difference": difference,
+        });
+        writeln!(out, "{report}")?;
+        out.flush()?;
     }
-    for line in &said {
-        writeln!(io::stderr(), "{line}")?;
-    }
-    Ok(if said.is_empty() { Verdict::Held } else { Verdict::Failed })
+    Ok(if holds { Verdict::Held } else { Verdict::Failed })
 }
 
 /// Standard output was flushed before: the two streams stay in order.
 fn refuse(text: &str) -> io::Result<Verdict> {
-    writeln!(io::stderr(), "{text}")?;
+    writeln!(stderr(), "{text}")?;
     Ok(Verdict::Unreadable)
 }
 

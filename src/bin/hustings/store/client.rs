@@ -88,9 +88,11 @@ impl Backend<'_> {
 
     fn ask_once(self, path: &str, attempts: u32) -> Result<Answer, String> {
         let Backend { client, address } = self;
-        let url = format!("{}{path}", address.url);
+        // Errors leave out the query: it is long, and not the user's.
+        let url = format!("{}{}", address.url, path.split('?').next().unwrap_or_default());
         let failed = |error: &dyn Display| printable(&format!("{url}: {error}")).into_owned();
-        let mut request = client.agent.get(&url).header("accept", "application/json");
+        let request = client.agent.get(format!("{}{path}", address.url));
+        let mut request = request.header("accept", "application/json");
         for (name, value) in &client.headers {
             request = request.header(name, value);
         }

@@ -19,7 +19,7 @@ const LEAST: Duration = Duration::from_millis(1);
 pub(super) const TOO_DEEP: &str = "search depth";
 
 /// Spans that always have a parent on the same member. A search for the parent finds their trace.
-const CHILDREN: [&str; 5] = [
+pub(super) const CHILDREN: [&str; 5] = [
     "raft.pre_vote.request",
     "raft.vote.request",
     "raft.heartbeat.request",

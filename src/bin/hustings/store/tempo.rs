@@ -21,8 +21,26 @@ const RANGE_MAX: Duration = Duration::from_secs(168 * 3600 - 2);
 /// The default of `query_end_cutoff` from Tempo 3 on.
 const CUTOFF: Duration = Duration::from_secs(30);
 
-/// The attributes of a sign of life.
-pub(super) const SELECTED: &[&str] = &["raft.cluster.id"];
+/// The attributes of a sign of life that are read. A test compares them with the registry.
+pub(super) const SELECTED: [&str; 17] = [
+    "raft.cluster.id",
+    "raft.cluster.hash",
+    "raft.group.id",
+    "raft.node.id",
+    "raft.node.incarnation",
+    "raft.node.disk",
+    "raft.node.start",
+    "raft.term",
+    "raft.role",
+    "raft.leader.id",
+    "raft.alive.interval",
+    "raft.alive.exclusive",
+    "raft.work.running",
+    "raft.peers",
+    "raft.timeout.min",
+    "raft.driver.lag",
+    "raft.conditions",
+];
 
 const AGENTS: &str = "{ span.gen_ai.operation.name != nil || span.agent.task.id != nil \
     || span.gen_ai.system != nil || span.traceloop.span.kind != nil \

@@ -298,6 +298,25 @@ fn tempo_gives_signs_of_life_in_its_searches() {
     assert!(server.requests().len() <= 30, "{}", server.requests().len());
 }
 
+#[cfg(feature = "telemetry")]
+#[test]
+fn the_names_in_queries_are_those_of_the_registry() {
+    use hustings::telemetry::registry::{SPAN_ATTRIBUTES, SPANS};
+    let named = |name: &'static str| SPANS.iter().filter(move |span| span.name == name);
+    let sign = named(SIGN_OF_LIFE).next().expect("a span");
+    let mut attributes: BTreeSet<_> = SPAN_ATTRIBUTES.iter().chain(sign.attributes).collect();
+    attributes.retain(|name| !["raft.election.id", "raft.event.sequence"].contains(name));
+    assert_eq!(attributes, tempo::SELECTED.iter().collect());
+    assert!(named(HEARTBEAT).any(|span| span.attributes.contains(&"raft.heartbeat.gap")));
+    for child in jaeger::CHILDREN {
+        let parents: Vec<&str> = named(child).map(|span| span.parent).collect();
+        assert!(
+            matches!(parents[..], [parent] if named(parent).count() > 0),
+            "{child}: {parents:?}"
+        );
+    }
+}
+
 #[test]
 fn a_busy_backend_is_asked_again_for_a_bounded_time() {
     let ask = |refusals: &[&'static str]| {
