@@ -37,7 +37,9 @@ fn jaeger_gives_every_span_once_and_with_its_own_clock() {
     let lines = |source: &[&str]| {
         let output = run(&[&["merge"], source].concat());
         let text = String::from_utf8(output.stdout).expect("UTF-8");
-        let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+        // `merge` does not ask for heartbeats.
+        let lines = text.lines().filter(|line| !line.contains("no heartbeat for"));
+        let mut lines: Vec<String> = lines.map(str::to_owned).collect();
         lines.sort();
         lines
     };
