@@ -64,7 +64,7 @@ impl Journal {
         each: Each<'_>,
     ) -> Result<(), Flaw> {
         // Once for the whole line: a good part of the time would go into looking at each name.
-        let text = std::str::from_utf8(text).map_err(|_| place.flaw("is no text".to_owned()))?;
+        let text = std::str::from_utf8(text).map_err(|_| place.flaw("is no text"))?;
         let mut reading = Reading { offsets: &mut self.offsets, names, lives, place, each };
         let read = if let Some((who, event, kind)) =
             scan::event(text, reading.lives.written.as_deref())
@@ -79,7 +79,7 @@ impl Journal {
             }
             reading.line(&line)
         };
-        read.ok_or_else(|| place.flaw(UNKNOWN.to_owned()))
+        read.ok_or_else(|| place.flaw(UNKNOWN))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::agents::Act;
+use super::agents::Collector;
 use super::fact::{Ballot, Fact, Timeout};
 use super::input::{Each, Place};
 use super::lives::{Lives, Resource};
@@ -11,17 +11,12 @@ use super::span::{Attributes, Span};
 use super::value::Fields;
 use super::{Record, Who, happening, report};
 
-/// More acts of agents than these are not kept: about half a gigabyte.
-const ACTS_MAX: usize = 1 << 20;
-
 /// What is remembered from one span to the next.
 #[derive(Debug, Default)]
 pub(super) struct Teller {
     resource: Resource,
     /// What agents did, if somebody asks for it.
-    pub(super) acts: Option<Vec<Act>>,
-    /// Whether there were more, and somebody was told so.
-    is_full: bool,
+    pub(super) acts: Option<Collector>,
 }
 
 impl Teller {
@@ -45,7 +40,9 @@ impl Teller {
         each: Each<'_>,
     ) {
         let Some(span) = Span::of(fields) else { return };
-        self.take_act(names, place, &span, fields, each);
+        if let Some(warning) = self.acts.as_mut().and_then(|acts| acts.add(&span, fields, names)) {
+            each(Err(place.flaw(warning)));
+        }
         let Some((who, hash)) = who(names, &span) else { return };
         lives.select(who, hash, self.resource.clone(), each);
         let source = place.source(Some((span.trace, span.id)));
@@ -84,25 +81,6 @@ impl Teller {
             );
             let own = span.attributes.number(TERM).filter(|_| is_in_term);
             give(span.end, sequence, term.or(own), closing);
-        }
-    }
-
-    fn take_act(
-        &mut self,
-        names: &mut Names,
-        place: &Place,
-        span: &Span<'_>,
-        fields: &Fields<'_>,
-        each: Each<'_>,
-    ) {
-        let Some(acts) = &mut self.acts else { return };
-        if acts.len() < ACTS_MAX {
-            acts.extend(Act::of(span, fields, names));
-        } else if !std::mem::replace(&mut self.is_full, true) {
-            let reason = format!(
-                "agents did more than {ACTS_MAX} things: what comes after them is left out"
-            );
-            each(Err(place.flaw(reason)));
         }
     }
 }

@@ -131,7 +131,7 @@ fn foreign_lines_anywhere_are_one_flaw() {
             assert!(records == read(&clean).0);
             let [flaw] = &flaws[..] else { panic!("{flaws:?}") };
             let last = text.lines().count() - write(all.last().expect("a line")).lines().count();
-            let more = format!("{} more, up to line {last}", 4 * all.len() - 1);
+            let more = format!("{} more up to line {last}", 4 * all.len() - 1);
             assert!(flaw.is_foreign() && flaw.line == 1 && flaw.reason.ends_with(&more), "{flaw}");
         }
     }
@@ -160,7 +160,7 @@ fn numbers_may_be_text_and_text_may_be_numbers() {
         };
         let as_number = |_: &str, value: &mut Value| {
             let number = value.as_str().and_then(|text| text.parse::<u64>().ok());
-            if let Some(number) = number.filter(|number| *value == number.to_string()) {
+            if let Some(number) = number.filter(|it| value.as_str() == Some(&it.to_string())) {
                 *value = number.into();
             }
         };
