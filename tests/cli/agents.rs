@@ -69,5 +69,6 @@ fn nothing_usable_is_an_error_that_names_the_conventions() {
         let foreign = [("openinference.", "other."), ("llm.", "other.")];
         let (status, out, err) = on("openinference", &foreign, &[command]);
         assert!(status == 2 && out.is_empty() && err.contains("OpenLLMetry"), "{out}{err}");
+        assert!(err.contains("6 other spans"), "{err}");
     }
 }

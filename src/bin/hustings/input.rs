@@ -168,7 +168,8 @@ impl Input {
         let nothing = acts.is_empty().then(|| match trace.filter(|_| had_acts) {
             Some(id) => reading.nothing(&format!("trace {id:032x}"), "it has other traces"),
             None => {
-                format!("{}; {CONVENTIONS}", reading.nothing("agent spans", "it has other events"))
+                let others = format!("{} other spans or events", reading.reader.recognised());
+                format!("{}; {CONVENTIONS}", reading.nothing("agent spans", &others))
             }
         });
         reading.conclude(flaws, nothing).map(|()| acts)

@@ -179,13 +179,15 @@ impl Tree {
         let mut moved = HashMap::new();
         for at in 0..acts.len() {
             let Some(parent) = self.above(at).find(|at| !is_merged[*at]) else { continue };
-            let agent =
-                |act: &Act| if act.kind == Kind::Asked { &act.about } else { &act.by }.clone();
-            let caller = self.above(at).find_map(|at| agent(&acts[at]));
-            let (id, act) = (acts[parent].id, &mut acts[at]);
-            if matches!(act.kind, Kind::Model | Kind::Tool | Kind::Asked) {
-                act.by = act.by.take().or(caller);
+            if acts[at].by.is_none()
+                && matches!(acts[at].kind, Kind::Model | Kind::Tool | Kind::Asked)
+            {
+                acts[at].by = self.above(at).map(|at| &acts[at]).find_map(|act| match act.kind {
+                    Kind::Asked => act.about.clone(),
+                    _ => act.by.clone(),
+                });
             }
+            let (id, act) = (acts[parent].id, &mut acts[at]);
             // A link may lead to a merged span, or to a span around an agent's work.
             let around = replace(&mut act.parent, id);
             if is_merged[at] {

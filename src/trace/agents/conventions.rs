@@ -38,7 +38,7 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
     let (operation, subject) = span.name.split_once(' ').unwrap_or((span.name, span.name));
     let (kind, subject) = (kind(span, operation)?, subject.trim_matches(['[', ']']));
     // OpenInference has the requested model only among the parameters.
-    let parameters = text(&["llm.invocation_parameters"]);
+    let parameters = (kind == Kind::Model).then(|| text(&["llm.invocation_parameters"])).flatten();
     let parameters = parameters.and_then(|json| serde_json::from_str::<Fields<'_>>(json).ok());
     let about = match kind {
         Kind::Announced | Kind::Resumed => text(&["agent.task.id"]),
@@ -58,9 +58,12 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
         _ => text(&["gen_ai.agent.name", "raft.node.id"]),
     };
     let step = text(&["agent.task.step", "agent.task.resumed_from"]);
-    let tokens = |at: usize| TOKENS.iter().find_map(|keys| attributes.number(keys[at]));
-    let dollars = || DOLLARS.iter().find_map(|key| attributes.float(key)).zip(Some("USD"));
-    let cost = attributes.float("agent.cost.amount").zip(attributes.text("agent.cost.currency"));
+    // Only hustings writes the spans of tasks: looking for other names there is a waste of time.
+    let is_task = !matches!(kind, Kind::Worked | Kind::Asked | Kind::Model | Kind::Tool);
+    let (counts, prices) = if is_task { (&TOKENS[..1], &[][..]) } else { (&TOKENS[..], DOLLARS) };
+    let dollars = || prices.iter().find_map(|key| attributes.float(key)).zip(Some("USD"));
+    let own =
+        || Some((attributes.float("agent.cost.amount")?, attributes.text("agent.cost.currency")?));
     let mut name = |text: Option<&str>| text.map(|text| names.get(text));
     Some(Act {
         kind,
@@ -73,10 +76,10 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
         parent: span.parent,
         start: span.start,
         end: span.end,
-        tokens: [0, 1].map(|at| tokens(at).unwrap_or_default()),
+        tokens: tokens(attributes, counts).unwrap_or_default(),
         error: name(text(&["error.type", "gen_ai.tool.error.type"]).or(failure(span, fields))),
         election: name(text(&["raft.election.id"])),
-        cost: cost.or_else(dollars).map(|(amount, currency)| (amount, names.get(currency))),
+        cost: own().or_else(dollars).map(|(amount, currency)| (amount, names.get(currency))),
         links: span::links(fields).filter_map(|to| link(&to, attributes, names)).collect(),
     })
 }
@@ -85,10 +88,15 @@ fn first<'a>(attributes: &Attributes<'a>, keys: &[&str]) -> Option<&'a str> {
     keys.iter().find_map(|key| attributes.text(key).filter(|text| !text.is_empty()))
 }
 
+fn tokens(attributes: &Attributes<'_>, keys: &[[&str; 2]]) -> Option<[u64; 2]> {
+    keys.iter().find_map(|[input, output]| {
+        Some([attributes.number(input)?, attributes.number(output).unwrap_or_default()])
+    })
+}
+
 /// `named` is the first word of the span's name.
 fn kind(span: &Span<'_>, named: &str) -> Option<Kind> {
     let has = |keys: &[&str]| first(&span.attributes, keys).is_some();
-    let has_tokens = || TOKENS.iter().any(|keys| span.attributes.get(keys[0]).is_some());
     Some(match (named, first(&span.attributes, OPERATION).unwrap_or(named)) {
         ("task.announce", _) => Kind::Announced,
         ("task.award", _) => Kind::Awarded,
@@ -106,8 +114,8 @@ fn kind(span: &Span<'_>, named: &str) -> Option<Kind> {
         (_, "create_agent" | "invoke_workflow" | "CHAIN") => return None,
         (_, "LLM" | "EMBEDDING" | "generate_content" | "text_completion") => Kind::Model,
         (_, "chat" | "embeddings") if has(OPERATION) => Kind::Model,
-        _ if has(REQUESTED) || has(&["llm.request.type"]) || has_tokens() => Kind::Model,
-        _ => return None,
+        _ if has(REQUESTED) || has(&["llm.request.type"]) => Kind::Model,
+        _ => tokens(&span.attributes, &TOKENS).map(|_| Kind::Model)?,
     })
 }
 

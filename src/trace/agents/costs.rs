@@ -97,18 +97,18 @@ impl Cost {
         self.calls += other.calls;
         self.failed += other.failed;
         self.took = self.took.saturating_add(other.took);
-        for (sum, tokens) in self.tokens.iter_mut().zip(other.tokens) {
-            *sum = sum.saturating_add(tokens);
-        }
+        self.tokens = [0, 1].map(|at| self.tokens[at].saturating_add(other.tokens[at]));
         for (currency, amount) in &other.money {
             *self.money.entry(currency.clone()).or_default() += amount;
         }
     }
 
     pub(super) fn add(&mut self, act: &Act) {
-        let money = act.cost.clone().map(|(amount, currency)| (currency, amount));
-        let (failed, money) = (u64::from(act.error.is_some()), money.into_iter().collect());
+        let (failed, money) = (u64::from(act.error.is_some()), BTreeMap::new());
         self.merge(&Cost { calls: 1, failed, tokens: act.tokens, took: act.took(), money });
+        if let Some((amount, currency)) = &act.cost {
+            *self.money.entry(currency.clone()).or_default() += amount;
+        }
     }
 
     /// The tokens and the money of these acts.

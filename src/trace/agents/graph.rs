@@ -1,6 +1,6 @@
 //! Who talks to whom.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt::Write as _;
 
 use super::{Above, Act, Cost, Kind};
@@ -58,10 +58,9 @@ impl Graph {
             .collect();
         let causes = causes(acts);
         let mut graph = Graph::default();
-        let mut seen: BTreeMap<Name, BTreeSet<u128>> = BTreeMap::new();
+        let mut seen = HashSet::new();
         for act in acts {
             let Some(to) = act.about.clone() else { continue };
-            let is_asked = matches!(act.kind, Kind::Model | Kind::Tool);
             let caller = |act| above.find(act, |act| act.by.clone());
             let from = match act.kind {
                 Kind::Model | Kind::Tool => caller(act).or_else(|| Some(UNKNOWN.into())),
@@ -74,8 +73,9 @@ impl Graph {
                 }
                 _ => continue,
             };
-            seen.entry(to.clone()).or_default().insert(act.trace);
-            graph.nodes.entry(to.clone()).or_default().is_asked |= is_asked;
+            let node = graph.nodes.entry(to.clone()).or_default();
+            node.is_asked |= matches!(act.kind, Kind::Model | Kind::Tool);
+            node.requests += usize::from(seen.insert((&act.about, act.trace)));
             let links = act.links.iter().filter(|link| link.relation != "authorized_by");
             let triggers = links.filter_map(|link| causes.get(&(link.trace, link.id)));
             let triggers = triggers.map(|from| ((*from).clone(), 1));
@@ -93,9 +93,6 @@ impl Graph {
         graph.leader = awards.max_by_key(|act| act.start).and_then(|act| act.by.clone());
         for leader in leaders.values() {
             graph.nodes.entry((*leader).clone()).or_default().led += 1;
-        }
-        for (name, requests) in seen {
-            graph.nodes.entry(name).or_default().requests = requests.len();
         }
         graph.requests = acts.iter().map(|act| act.trace).collect::<BTreeSet<_>>().len();
         graph
@@ -127,14 +124,10 @@ impl Graph {
     pub fn findings(&self) -> Vec<String> {
         let names: Vec<String> = self.single_points().map(Name::to_string).collect();
         let all = self.requests;
-        let single = match &names[..] {
-            [] => None,
-            [one] => Some(format!("single point of failure: {one} was part of all {all} requests")),
-            _ => Some(format!(
-                "single points of failure: {} were part of all {all} requests",
-                names.join(", ")
-            )),
-        };
+        let (points, were) = if names.len() == 1 { ("point", "was") } else { ("points", "were") };
+        let single = Some(names.join(", ")).filter(|_| !names.is_empty()).map(|names| {
+            format!("single {points} of failure: {names} {were} part of all {all} requests")
+        });
         let bottleneck = self.bottleneck().map(|((from, to), share)| {
             format!("bottleneck: {to}, asked by {from}, has {:.0} % of the time", share * 100.0)
         });
@@ -222,13 +215,8 @@ impl Edge {
             (1, false) => "triggered once".to_owned(),
             (_, false) => format!("triggered {calls} times"),
         };
-        let mut label = match calls {
-            1 => format!("{what}, {}", at(50)),
-            _ => format!("{what}, {}, 99 % within {}", at(50), at(99)),
-        };
-        if failed > 0 {
-            label += &format!(", {failed} failed");
-        }
-        label
+        let slowest = if calls > 1 { format!(", 99 % within {}", at(99)) } else { String::new() };
+        let failed = if failed > 0 { format!(", {failed} failed") } else { String::new() };
+        format!("{what}, {}{slowest}{failed}", at(50))
     }
 }

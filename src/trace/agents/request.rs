@@ -33,8 +33,8 @@ pub struct Request {
 #[must_use]
 pub fn requests(acts: &[Act]) -> Vec<Request> {
     let mut by_trace: BTreeMap<u128, Vec<Act>> = BTreeMap::new();
-    for act in acts {
-        by_trace.entry(act.trace).or_default().push(act.clone());
+    for run in acts.chunk_by(|one, next| one.trace == next.trace) {
+        by_trace.entry(run[0].trace).or_default().extend_from_slice(run);
     }
     let mut requests: Vec<Request> = by_trace.into_values().filter_map(Request::of).collect();
     requests.sort_by_key(|request| request.from);

@@ -25,12 +25,10 @@ pub(in crate::trace) fn network(graph: &Graph) -> String {
     let left_out = order.len().saturating_sub(NODES_MAX);
     order.truncate(NODES_MAX);
     let numbers: BTreeMap<&Name, usize> = order.iter().copied().zip(0..).collect();
-    let edges = graph.edges.iter().filter_map(|((from, to), edge)| {
-        Some((*numbers.get(from)?, *numbers.get(to)?, edge, (from, to)))
-    });
     let (mut arrows, mut told) = (Vec::new(), Vec::new());
-    for (from, to, edge, ends) in edges {
-        arrows.push(Arrow::new(from, to, width(&edge.label()) + 14.0));
+    for (ends, edge) in &graph.edges {
+        let Some((from, to)) = numbers.get(&ends.0).zip(numbers.get(&ends.1)) else { continue };
+        arrows.push(Arrow::new(*from, *to, width(&edge.label()) + 14.0));
         told.push((edge, ends));
     }
     let boxes = order.iter().map(|name| width(&printable(name)).max(width(&below(graph, name))));
@@ -42,7 +40,7 @@ pub(in crate::trace) fn network(graph: &Graph) -> String {
         longest: graph.edges.values().map(|edge| edge.cost.took.as_secs_f64()).fold(0.0, f64::max),
     };
     for (arrow, (edge, ends)) in layout.arrows.iter().zip(&told) {
-        picture.arrow(arrow, edge, *ends);
+        picture.arrow(arrow, edge, ends);
     }
     for (place, name) in layout.places.iter().zip(&order) {
         picture.place(place, name);
@@ -59,17 +57,12 @@ pub(in crate::trace) fn network(graph: &Graph) -> String {
 /// The second line of a box.
 fn below(graph: &Graph, name: &Name) -> String {
     let Some(node) = graph.nodes.get(name) else { return String::new() };
-    let requests = || match node.requests {
-        1 => "1 request".to_owned(),
-        requests => format!("{requests} requests"),
-    };
-    match node.terms() {
-        Some(_) if graph.leader.as_ref() == Some(name) => match node.led {
-            1 => "leads, one term so far".to_owned(),
-            terms => format!("leads, {terms} terms so far"),
-        },
-        Some(terms) => terms,
-        None => requests(),
+    match (node.led, node.requests, graph.leader.as_ref() == Some(name)) {
+        (0, 1, _) => "1 request".to_owned(),
+        (0, requests, _) => format!("{requests} requests"),
+        (1, _, true) => "leads, one term so far".to_owned(),
+        (terms, _, true) => format!("leads, {terms} terms so far"),
+        _ => node.terms().unwrap_or_default(),
     }
 }
 
@@ -83,8 +76,8 @@ struct Picture<'g> {
 }
 
 impl Picture<'_> {
-    fn arrow(&mut self, arrow: &Arrow, edge: &Edge, ends: (&Name, &Name)) {
-        let is_slowest = self.graph.bottleneck().is_some_and(|((from, to), _)| (from, to) == ends);
+    fn arrow(&mut self, arrow: &Arrow, edge: &Edge, ends: &(Name, Name)) {
+        let is_slowest = self.graph.bottleneck().is_some_and(|(slowest, _)| slowest == ends);
         let class = match () {
             () if is_slowest => "way slowest",
             () if edge.cost.failed > 0 => "way wrong",
@@ -106,19 +99,17 @@ impl Picture<'_> {
 
     fn place(&mut self, place: &Place, name: &Name) {
         let Some(node) = self.graph.nodes.get(name) else { return };
-        let mut class = match () {
-            () if self.graph.leader.as_ref() == Some(name) => "box leads".to_owned(),
-            () if node.led > 0 => "box led".to_owned(),
-            () => "box".to_owned(),
+        let class = match () {
+            () if self.graph.leader.as_ref() == Some(name) => "box leads",
+            () if node.led > 0 => "box led",
+            () => "box",
         };
-        if self.single.contains(name) {
-            class += " single";
-        }
+        let single = if self.single.contains(name) { " single" } else { "" };
         let round = if node.is_asked { 18 } else { 4 };
         let Place { x, y, width, height, .. } = place;
         let _ = writeln!(
             self.sketch.0,
-            r#"<rect class="{class}" x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{height:.1}" rx="{round}"/>"#
+            r#"<rect class="{class}{single}" x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{height:.1}" rx="{round}"/>"#
         );
         let (middle, half) = (x + width / 2.0, y + height / 2.0);
         self.sketch.text("ink name middle", middle, half - 3.0, *width, &printable(name));

@@ -33,7 +33,7 @@ pub(super) struct Place {
     before: Vec<usize>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Arrow {
     from: usize,
     to: usize,
@@ -51,8 +51,7 @@ pub(super) struct Arrow {
 impl Arrow {
     /// An arrow between two boxes, by their numbers.
     pub(super) fn new(from: usize, to: usize, room: f64) -> Arrow {
-        let (is_back, over, path) = (false, Vec::new(), String::new());
-        Arrow { from, to, room, is_back, over, path, end: (0.0, 0.0), label: (0.0, 0.0) }
+        Arrow { from, to, room, ..Arrow::default() }
     }
 }
 
