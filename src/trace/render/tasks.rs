@@ -63,8 +63,8 @@ impl Tasks {
                 let band = Band::new(act.start, act.end);
                 match (act.kind, &act.about) {
                     (Kind::Waited, _) if act.by.is_none() => waits.push(band),
-                    (Kind::Worked, Some(name)) => {
-                        worked.entry(name.clone()).or_default().push(band)
+                    (Kind::Worked, Some(agent)) => {
+                        worked.entry(agent.clone()).or_default().push(band);
                     }
                     _ => {}
                 }
