@@ -8,8 +8,8 @@ use super::libraries::{edges, rows};
 
 /// Starts at `id` seconds, and ends before its parent if that has a lower id.
 fn span(id: u64, parent: u64, name: &str, attributes: Value) -> Value {
-    let pairs = attributes.as_object().expect("attributes").iter();
-    let pairs = pairs.map(|(key, value)| json!({ "key": key, "value": { "value": value } }));
+    let Value::Object(pairs) = attributes else { panic!("attributes are an object") };
+    let pairs = pairs.iter().map(|(key, value)| json!({ "key": key, "value": { "value": value } }));
     json!({ "traceId": "ab", "spanId": format!("{id:x}"), "parentSpanId": format!("{parent:x}"),
         "name": name, "attributes": pairs.collect::<Vec<_>>(),
         "startTimeUnixNano": id * 1_000_000_000, "endTimeUnixNano": (1000 - id) * 1_000_000_000 })
