@@ -79,13 +79,15 @@ struct GroupData {
     outages: [Vec<(u64, u64)>; 2],
     elections: Vec<Value>,
     tasks: TasksData,
-    /// From, to, sent, arrived, class, note.
-    messages: Vec<(usize, usize, u64, Option<u64>, &'static str, usize)>,
+    messages: Vec<MessageData>,
     /// Time, node, text, file, line, trace.
     events: Vec<(u64, usize, usize, usize, u64, Option<String>)>,
     texts: Vec<String>,
     files: Vec<String>,
 }
+
+/// From, to, sent, arrived, class, note.
+type MessageData = (usize, usize, u64, Option<u64>, &'static str, usize);
 
 /// Counts from the beginning of what is shown.
 #[derive(Clone, Copy)]
