@@ -3,9 +3,9 @@
 
 mod figures;
 
-use hustings::trace::Reader;
 use hustings::trace::agents::Act;
 use hustings::trace::render::{Chart, Nothing, Part, Timeline, When};
+use hustings::trace::{Reader, Record};
 
 use crate::support::browser;
 use crate::support::samples;
@@ -317,8 +317,7 @@ fn the_picture_of_the_guide_is_what_is_drawn() {
 #[test]
 fn nothing_is_said_to_be_nothing() {
     assert_eq!(Timeline::new(Part::All).finish().expect_err("nothing"), Nothing::Empty);
-    let rest = samples::plain("a.journal.gz").lines().nth(1).expect("a line").to_owned();
     let mut timeline = Timeline::new(Part::All);
-    Reader::new().read("a", rest.as_bytes(), &mut |read| timeline.add(read.expect("a record")));
+    timeline.add(Record { wall: None, ..samples::read(JOURNALS).0.remove(0) });
     assert_eq!(timeline.finish().expect_err("no time"), Nothing::Untimed);
 }

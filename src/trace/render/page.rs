@@ -23,9 +23,9 @@ const TEMPLATE: &str = include_str!("page.html");
 const TASKS: &str = include_str!("page/tasks.js");
 /// So many events are listed one by one. Of a longer trace, only those of the elections that matter
 /// most: a page must open at once.
-const EVENTS_MAX: usize = 60_000;
+const EVENTS_MAX: usize = 40_000;
 /// So many incidents have their cause in the page: the newest, and those that lasted longest.
-const REVIEWS_MAX: usize = 100;
+const REVIEWS_MAX: usize = 50;
 
 pub(super) fn page(chart: &Chart) -> String {
     let groups: Vec<GroupData> = chart.stories.iter().map(GroupData::of).collect();
@@ -268,7 +268,7 @@ fn reviewed(story: &Story, election: &Election) -> Option<Value> {
     let explanation = review.explanation.as_ref()?;
     let mut lines = vec![("Cause", explanation.cause.summary())];
     lines.extend(explanation.trigger.iter().map(|trigger| ("Trigger", trigger.summary())));
-    let also = |also: &Finding| format!("at {}: {}", also.at.clock(), also.diagnosis.summary());
+    let also = |also: &Finding| format!("at {}: {}", also.at.clock(), also.diagnosis.headline());
     lines.extend(review.also.iter().map(|finding| ("Also", also(finding))));
     lines.extend([("Duration", review.duration()?), ("Do", review.advice())]);
     lines.extend(explanation.notes.iter().map(|note| ("Note", note.clone())));
