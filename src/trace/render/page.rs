@@ -23,9 +23,9 @@ const TEMPLATE: &str = include_str!("page.html");
 const TASKS: &str = include_str!("page/tasks.js");
 /// So many events are listed one by one. Of a longer trace, only those of the elections that matter
 /// most: a page must open at once.
-const EVENTS_MAX: usize = 60_000;
+const EVENTS_MAX: usize = 40_000;
 /// So many incidents have their cause in the page: the newest, and those that lasted longest.
-const REVIEWS_MAX: usize = 100;
+const REVIEWS_MAX: usize = 50;
 
 pub(super) fn page(chart: &Chart) -> String {
     let groups: Vec<GroupData> = chart.stories.iter().map(GroupData::of).collect();
@@ -79,13 +79,15 @@ struct GroupData {
     outages: [Vec<(u64, u64)>; 2],
     elections: Vec<Value>,
     tasks: TasksData,
-    /// From, to, sent, arrived, class, note.
-    messages: Vec<(usize, usize, u64, Option<u64>, &'static str, usize)>,
+    messages: Vec<MessageData>,
     /// Time, node, text, file, line, trace.
     events: Vec<(u64, usize, usize, usize, u64, Option<String>)>,
     texts: Vec<String>,
     files: Vec<String>,
 }
+
+/// From, to, sent, arrived, class, note.
+type MessageData = (usize, usize, u64, Option<u64>, &'static str, usize);
 
 /// Counts from the beginning of what is shown.
 #[derive(Clone, Copy)]
@@ -266,7 +268,7 @@ fn reviewed(story: &Story, election: &Election) -> Option<Value> {
     let explanation = review.explanation.as_ref()?;
     let mut lines = vec![("Cause", explanation.cause.summary())];
     lines.extend(explanation.trigger.iter().map(|trigger| ("Trigger", trigger.summary())));
-    let also = |also: &Finding| format!("at {}: {}", also.at.clock(), also.diagnosis.summary());
+    let also = |also: &Finding| format!("at {}: {}", also.at.clock(), also.diagnosis.headline());
     lines.extend(review.also.iter().map(|finding| ("Also", also(finding))));
     lines.extend([("Duration", review.duration()?), ("Do", review.advice())]);
     lines.extend(explanation.notes.iter().map(|note| ("Note", note.clone())));
