@@ -131,13 +131,14 @@ impl HeartbeatSampler {
         reply: &Reply,
     ) -> Option<ClockOffset> {
         let ReplyBody::Append { clock: shown, .. } = reply.body else { return None };
-        let mut clock_offset = None;
-        if let Some(sent) = self.unpick(reply.id) {
+        let (mut clock_offset, mut error) = (None, Duration::ZERO);
+if let Some(sent) = self.unpick(reply.id) {
             let round_trip = now.since(sent);
             let way_back = round_trip.saturating_sub(reply.processing_time) / 2;
             clock_offset =
                 shown.map(|shown| ClockOffset::between(clock.since_epoch(), shown + way_back));
-            let kind = SampleKind::Answered {
+            error = way_back;
+let kind = SampleKind::Answered {
                 id: reply.id,
                 from: reply.from.node.clone(),
                 verdict: reply.verdict.clone(),
@@ -148,7 +149,8 @@ impl HeartbeatSampler {
             self.report(now, node, kind);
         }
         self.hear(now, node, &reply.from.node, clock_offset);
-        clock_offset
+        // A packet that was sent again delays one direction only, which looks like an offset.
+        clock_offset.filter(|offset| offset.size() > 2 * error)
     }
 
     fn hear(&mut self, now: Time, node: &Node, from: &NodeId, clock_offset: Option<ClockOffset>) {

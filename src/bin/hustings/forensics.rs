@@ -14,7 +14,7 @@ use hustings::trace::explain::{
 use serde_json::Value;
 
 use super::input::Input;
-pub(crate) use super::table::table;
+use super::table::table;
 use super::{Verdict, unusable};
 
 const OBJECTIVES_MAX: u64 = 1_000_000;
@@ -180,7 +180,7 @@ fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Resu
     explained.sort_by_key(|review| review.explanation.as_ref().map(|explanation| explanation.from));
     let input = &arguments.asked.input;
     for (at, review) in explained.iter_mut().enumerate() {
-        review.observed_until(Moment(std::time::UNIX_EPOCH.elapsed().unwrap().as_nanos() as u64));
+        review.observed_until(input.observed_until());
         if arguments.asked.json {
             writeln!(out, "{}", review.to_json())?;
             continue;

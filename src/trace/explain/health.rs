@@ -108,7 +108,8 @@ impl History {
             if era.is_some_and(|era| era.since > *when) {
                 continue;
             }
-            let holds = |code: &&Name| ended.get(&(*node, *code)).is_none_or(|ended| ended < when);
+            // A member measures long round trips also on a link that has just healed.
+let holds = |code: &&Name| ended.get(&(*node, *code)).is_none_or(|ended| ended < when) && (era.is_none() || **code != "too_far");
             sign.conditions
                 .iter()
                 .filter(holds)
