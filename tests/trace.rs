@@ -10,6 +10,7 @@ mod trace {
     mod clocks;
     mod explain;
     mod impasse;
+    mod incidents;
     mod lives;
     mod readers;
     mod render;

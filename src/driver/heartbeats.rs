@@ -132,13 +132,13 @@ impl HeartbeatSampler {
     ) -> Option<ClockOffset> {
         let ReplyBody::Append { clock: shown, .. } = reply.body else { return None };
         let (mut clock_offset, mut error) = (None, Duration::ZERO);
-if let Some(sent) = self.unpick(reply.id) {
+        if let Some(sent) = self.unpick(reply.id) {
             let round_trip = now.since(sent);
             let way_back = round_trip.saturating_sub(reply.processing_time) / 2;
             clock_offset =
                 shown.map(|shown| ClockOffset::between(clock.since_epoch(), shown + way_back));
             error = way_back;
-let kind = SampleKind::Answered {
+            let kind = SampleKind::Answered {
                 id: reply.id,
                 from: reply.from.node.clone(),
                 verdict: reply.verdict.clone(),

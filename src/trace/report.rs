@@ -20,7 +20,7 @@ pub(super) fn state(line: &Fields<'_>, node: &Name, names: &mut Names) -> Option
 
 /// The report in a journal's line.
 pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Option<Fact> {
-    let millis = |key| line.number(key).map(Duration::from_millis);
+    let millis = |key| line.number(key).map(|ms| Duration::from_millis(ms.min(1 << 42)));
     let mut name = |key| Some(names.get(line.text(key)?));
     if let Some(peer) = name("peer_lost") {
         return Some(Fact::PeerLost {
@@ -42,7 +42,7 @@ pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Op
         peers.insert(0, Peer { node, votes: true, in_contact, cause: None, round_trip: None });
     }
     Some(Fact::Alive(Box::new(SignOfLife {
-        interval: Duration::from_secs(line.number("interval_s").unwrap_or(5)),
+        interval: Duration::from_secs(line.number("interval_s").unwrap_or(5).min(1 << 32)),
         role: state.role,
         leader: state.leader.clone(),
         is_exclusive: line.flag("exclusive").unwrap_or(leads),

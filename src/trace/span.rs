@@ -292,7 +292,7 @@ impl<'a> Attributes<'a> {
     }
 
     pub(super) fn seconds(&self, key: &str) -> Option<Duration> {
-        Duration::try_from_secs_f64(self.float(key)?).ok()
+        Some(super::value::DURATION_MAX.min(Duration::try_from_secs_f64(self.float(key)?).ok()?))
     }
 
     /// The log entry whose term and index have that prefix.

@@ -9,6 +9,9 @@ use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 
 use super::LogId;
 
+/// Longer durations are cut to this, so that no sum of them overflows.
+pub(super) const DURATION_MAX: Duration = Duration::from_secs(1 << 32);
+
 /// Any value.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Value<'a> {
@@ -105,11 +108,14 @@ impl Fields<'_> {
 
     pub(super) fn duration(&self, name: &str) -> Option<Duration> {
         let fields = match self.get(name)? {
-            Value::Duration(duration) => return Some(*duration),
+            Value::Duration(duration) => return Some(DURATION_MAX.min(*duration)),
             other => other.fields()?,
         };
         let nanos = u32::try_from(fields.number("nanos")?).ok()?;
-        Duration::from_secs(fields.number("secs")?).checked_add(Duration::from_nanos(nanos.into()))
+        Some(
+            DURATION_MAX.min(Duration::from_secs(fields.number("secs")?))
+                + Duration::from_nanos(nanos.into()),
+        )
     }
 
     pub(super) fn entry(&self, name: &str) -> Option<LogId> {

@@ -329,8 +329,13 @@ impl Explanation {
     pub(super) fn duration(&self, outage: Option<Outage>) -> String {
         let is_partial = self.phases.iter().any(|(phase, _)| *phase == "unobserved");
         let mut text = match (outage, self.lasted()) {
-            (Some(Outage { at_least, at_most, unobserved, is_over }), _) => {
-                let rest = if is_over { "" } else { " by the end of the evidence" };
+            (Some(Outage { at_least, at_most, unobserved, has_beginning, is_over }), _) => {
+                let rest = match (has_beginning, is_over) {
+                    (true, true) => "",
+                    (true, false) => " by the end of the evidence",
+                    (false, true) => " from the beginning of the evidence",
+                    (false, false) => ", the whole of the evidence",
+                };
                 match unobserved.is_zero() {
                     true => format!("No leader for {}{rest}", spoken(at_most)),
                     false => format!(

@@ -248,8 +248,7 @@ impl Diagnosis {
         match (self.cause, &*self.about) {
             (Cause::OneWayCut, [from, to]) => format!("ONE-WAY CUT from {from} to {to}"),
             (Cause::Cut, [one]) => format!("{one} CUT OFF"),
-            (Cause::Cut, [_, _, ..]) => format!("CUT between {who}"),
-            (Cause::FlappingLink, [_, _, ..]) => format!("FLAPPING LINK between {who}"),
+            (Cause::Cut, [_, _, ..]) => format!("NETWORK CUT affecting {who}"),
             (Cause::Paused, _) => format!("PAUSED PROCESS of {who}"),
             (Cause::Planned, [_, ..]) => format!("PLANNED, by {who}"),
             (Cause::Misconfigured, [_, ..]) => format!("MISCONFIGURATION of {who}"),

@@ -126,7 +126,8 @@ impl Scene<'_> {
             let ends = [Cause::Crash, Cause::RestartLoop, Cause::Planned];
             let has_finding =
                 found.iter().any(|f| ends.contains(&f.cause()) && f.members.contains(node));
-            has_finding || self.roster.life(node, self.from).0.is_none()
+            // A member that left no record refuses connections also if its address is wrong.
+            has_finding || self.before.is_none() && self.roster.life(node, self.from).0.is_none()
         };
         // The moments at which somebody found a voter gone.
         let mut refusals =

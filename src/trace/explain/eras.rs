@@ -306,6 +306,10 @@ impl Draft<'_> {
         let last_heard = heard.values().copied().max().unwrap_or_default();
         let seen = own.max(last_heard).max(era.since);
         let timeout = roster.timeout(seen);
+        // A leader whose first entry is not committed within an election timeout steps down.
+        if era.is_told && era.end.is_none() && seen.since(era.since) > 2 * timeout {
+            era.established = era.established.or(Some(era.since));
+        }
         era.last_contact = lost.keys().filter_map(|node| heard.get(node)).copied().max();
         era.is_gone = lost.values().any(|(at, refused)| *refused && seen <= at.after(timeout));
         let (life, next_life) = roster.life(&era.leader, own);

@@ -7,7 +7,7 @@ use super::cause::{Cause, Finding};
 use super::eras::words;
 use super::moment::spoken;
 use super::roster::Life;
-use super::scene::{Miss, REFUSED, Scene};
+use super::scene::{REFUSED, Scene};
 use super::{Fact, Name};
 
 /// So many crashes are a loop, and so many stalls are starvation.
@@ -94,7 +94,7 @@ impl<'h> Scene<'h> {
             return Some(Finding::new(Cause::LostDisk, &[node], at, text));
         }
         if !has_ended {
-            let text = format!("{node} runs on a new disk, which has no vote yet");
+            let text = format!("{node} started at {} without its state", life.first.clock());
             let is_news = life.first >= self.from
                 || self.alarms().any(|(_, alarm, _)| alarm == "disk_admission_impossible");
             return (life.has_lost_disk && is_news)
@@ -112,13 +112,9 @@ impl<'h> Scene<'h> {
             ));
         }
         // The record of a stop may be among those that are missing.
-        let is_incomplete = match self.is_lost_leader(node) {
-            true => self.has_resigned(),
-            false => self.misses_of(node).next().is_some_and(|miss| {
-                self.was_in_contact(miss) && life.is_overdue(miss.at.before(2 * self.timeout))
-            }),
-        };
-        if is_incomplete {
+        let may_have_stopped =
+            if self.is_lost_leader(node) { self.has_resigned() } else { life.is_incomplete };
+        if may_have_stopped {
             let text = format!(
                 "{node} ended{back}, and its records stop earlier, at {}",
                 life.last.clock()
@@ -146,12 +142,6 @@ impl<'h> Scene<'h> {
             }
             _ => false,
         })
-    }
-
-    /// Whether a leader that had been in contact with the peer missed it, and so knows when it went.
-    fn was_in_contact(&self, miss: &Miss<'_>) -> bool {
-        let mut events = self.history.during(miss.at, miss.at).iter();
-        events.any(|event| matches!(&event.record.fact, Fact::PeerLost { peer, silent_for: Some(silent), .. } if peer == miss.peer && *silent < 2 * self.timeout))
     }
 
     fn restart_loop(&self, node: &Name) -> Option<Finding> {
@@ -242,10 +232,8 @@ impl<'h> Scene<'h> {
         };
         let decides = "the state of the process and its host decides, or a current journal";
         let candidates: &[Cause] = match life {
-            Some(_) => &[Cause::Crash, Cause::Paused, Cause::Cut],
-            None => {
-                &[Cause::Crash, Cause::Planned, Cause::Paused, Cause::Cut, Cause::Misconfigured]
-            }
+            Some(life) if !life.is_incomplete => &[Cause::Crash, Cause::Paused, Cause::Cut],
+            _ => &[Cause::Crash, Cause::Planned, Cause::Paused, Cause::Cut, Cause::Misconfigured],
         };
         is_silent.then(|| {
             Finding::new(Cause::Unknown, &[node], self.from, text).one_of(candidates, decides)

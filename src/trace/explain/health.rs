@@ -109,7 +109,10 @@ impl History {
                 continue;
             }
             // A member measures long round trips also on a link that has just healed.
-let holds = |code: &&Name| ended.get(&(*node, *code)).is_none_or(|ended| ended < when) && (era.is_none() || **code != "too_far");
+            let holds = |code: &&Name| {
+                ended.get(&(*node, *code)).is_none_or(|ended| ended < when)
+                    && (era.is_none() || **code != "too_far")
+            };
             sign.conditions
                 .iter()
                 .filter(holds)

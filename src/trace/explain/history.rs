@@ -315,7 +315,7 @@ fn order(event: &Event) -> (Moment, &Name, u64, Option<u64>) {
 
 /// Orders the records of one moment that have no sequence: a request precedes its answer, and that
 /// the end of the round.
-fn read(event: &Event) -> (u8, u64, Option<(u128, u64)>) {
+fn read(event: &Event) -> (u8, Option<(u128, u64)>, u64) {
     let stage = match event.record.fact {
         Fact::ElectionStarted { .. } => 0,
         Fact::RoundStarted { .. } => 1,
@@ -325,7 +325,7 @@ fn read(event: &Event) -> (u8, u64, Option<(u128, u64)>) {
         Fact::ElectionEnded { .. } => 6,
         _ => 3,
     };
-    (stage, event.record.source.line, event.record.source.span)
+    (stage, event.record.source.span, event.record.source.line)
 }
 
 /// Where a process has a journal, its spans add little.

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::Fact;
 use super::eras::iso;
-use super::history::History;
+use super::history::{Event, History};
 use super::incident::{Incident, IncidentKind};
 use super::moment::Moment;
-use super::roster::CLOCK_ERROR;
+use super::roster::{CLOCK_ERROR, Life};
 
 /// A stretch of the timeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,6 +46,8 @@ pub struct Outage {
     pub at_most: Duration,
     /// The part of that which is unobserved.
     pub unobserved: Duration,
+    /// Whether its beginning is in the evidence. If not, it may have begun long before.
+    pub has_beginning: bool,
     /// Whether a leader followed.
     pub is_over: bool,
 }
@@ -90,10 +93,20 @@ impl History {
             let gone = events.find(|event| event.record.fact.finds_gone(&era.leader));
             gone.map_or(expiry, |event| event.at).since(incident.from)
         });
-        let is_observed =
-            self.intervals().get(first).is_none_or(|i| i.kind != IntervalKind::Unobserved);
-        let at_least = at_most.saturating_sub(unobserved + lease * u32::from(is_observed));
-        Some(Outage { at_least, at_most, unobserved, is_over: incident.until.is_some() })
+        let opening = self.intervals().get(first).filter(|i| i.kind == IntervalKind::Unobserved);
+        let lease = lease.saturating_sub(opening.map_or(Duration::ZERO, Interval::lasted));
+        let at_least = at_most.saturating_sub(unobserved + lease);
+        let is_first_start = |life: &Life| life.has_start && life.incarnation == 1;
+        let first_life =
+            self.events.first().and_then(|event| self.roster.lives(event.node()).first());
+        let has_beginning = before.is_some() || first_life.is_some_and(is_first_start);
+        Some(Outage {
+            at_least,
+            at_most,
+            unobserved,
+            has_beginning,
+            is_over: incident.until.is_some(),
+        })
     }
 }
 
@@ -141,7 +154,12 @@ fn leaderless(history: &History, incident: &Incident, until: Moment) -> Vec<(Mom
     let (roster, from) = (&history.roster, incident.from);
     // No term lies between the two, and the end of the first is known.
     let has_ended = era(before).is_none_or(|era| era.end.is_some() || era.is_gone);
+    let is_witnessed = |event: &Event| {
+        matches!(event.record.fact, Fact::Established { .. } | Fact::LeaderKnown { .. })
+    };
+    let is_witnessed = history.during(until, until).iter().any(is_witnessed);
     if has_ended
+        && is_witnessed
         && era(after).map(|era| era.term) == Some(era(before).map_or(0, |era| era.term) + 1)
     {
         return vec![(from, until)];

@@ -1,7 +1,6 @@
 //! What happened between the members. The network is blamed only where both ends ran.
 
 use std::collections::{BTreeMap, BTreeSet};
-
 use std::time::Duration;
 
 use super::cause::{Cause, Finding, list};
@@ -61,7 +60,7 @@ impl<'h> Scene<'h> {
                 peers if peers.is_empty() => format!("{by} reports: {}", words(what)),
                 peers => format!("{by} reports of {peers}: {}", words(what)),
             });
-        let about: Vec<&Name> = certain.union(&ends(&links)).copied().collect();
+        let about: Vec<&Name> = certain.union(&ends(&links, None)).copied().collect();
         let finding = Finding::new(Cause::Misconfigured, &about, self.from, lines.next()?);
         let text = self.events.iter().find_map(|event| match &event.record.fact {
             Fact::Condition { condition, holds: true, text, .. }
@@ -129,17 +128,13 @@ impl<'h> Scene<'h> {
         let mut first: BTreeMap<Link<'h>, Miss<'h>> = BTreeMap::new();
         for miss in &broken {
             let first = first.entry(miss.link()).or_insert(*miss);
-            let is_leaders = !self.is_change()
-                || self
-                    .before
-                    .into_iter()
-                    .chain(self.after)
-                    .any(|era| era.leader == *miss.by || era.leader == *miss.peer);
-            let is_lasting = miss.at.since(first.at) >= self.timeout || miss.by != first.by;
-            lasting.extend(
-                (is_lasting || is_leaders && matches!(miss.cause, "silent" | "unheard" | REFUSED))
-                    .then_some(miss.link()),
-            );
+            let mut leaders = self.before.iter().chain(&self.after).map(|era| &era.leader);
+            let is_leaders =
+                !self.is_change() || leaders.any(|node| [miss.by, miss.peer].contains(&node));
+            let is_loss = is_leaders && matches!(miss.cause, "silent" | "unheard" | REFUSED);
+            if is_loss || miss.at.since(first.at) >= self.timeout || miss.by != first.by {
+                lasting.insert(miss.link());
+            }
         }
         broken.retain(|miss| lasting.contains(&miss.link()));
         broken
@@ -188,7 +183,7 @@ impl<'h> Scene<'h> {
     /// The members that are cut off; of a single link both ends, unless a dead member tells them
     /// apart: its host refuses whoever reaches it.
     fn isolated(&self, links: &BTreeSet<Link<'h>>) -> Vec<&'h Name> {
-        let side: Vec<&Name> = ends(links).into_iter().collect();
+        let side: Vec<&Name> = ends(links, self.after.map(|era| &era.leader)).into_iter().collect();
         let dead: Vec<&Name> = self.voters().iter().filter(|node| self.is_refusing(node)).collect();
         let lacks_refusal = |node: &&Name| {
             let first =
@@ -239,7 +234,10 @@ impl<'h> Scene<'h> {
             return (true, true);
         }
         // A link that heals lets the stale messages of one direction through first.
-        let healed = answered.or(self.incident.until.filter(|_| !self.is_change()));
+        let healed = answered.or(self
+            .incident
+            .until
+            .filter(|until| !self.is_change() || until.since(first) > 4 * self.timeout));
         let limit =
             healed.map(|at| first.after(at.since(first) / 2).min(at.before(self.timeout * 2 / 3)));
         let early = passed
@@ -289,8 +287,8 @@ impl<'h> Scene<'h> {
     }
 }
 
-/// The fewest members that explain all these links; of a single link, both ends.
-fn ends<'h>(links: &BTreeSet<Link<'h>>) -> BTreeSet<&'h Name> {
+/// The fewest members that explain all these links, rather not the leader; of a single link, both ends.
+fn ends<'h>(links: &BTreeSet<Link<'h>>, leader: Option<&Name>) -> BTreeSet<&'h Name> {
     let (mut links, mut ends) = (links.clone(), BTreeSet::new());
     loop {
         let mut degrees: BTreeMap<&Name, usize> = BTreeMap::new();
@@ -298,7 +296,7 @@ fn ends<'h>(links: &BTreeSet<Link<'h>>) -> BTreeSet<&'h Name> {
             .iter()
             .flat_map(|(one, other)| [one, other])
             .for_each(|node| *degrees.entry(node).or_default() += 1);
-        match degrees.iter().max_by_key(|(_, degree)| **degree) {
+        match degrees.iter().max_by_key(|(node, degree)| (**degree, Some(**node) != leader)) {
             Some((node, 2..)) => {
                 links.retain(|(one, other)| one != node && other != node);
                 ends.insert(*node);

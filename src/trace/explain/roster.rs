@@ -35,6 +35,8 @@ pub(in crate::trace) struct Life {
     pub(super) observed: Vec<(Moment, Moment)>,
     /// When a peer first found nothing listening at its address, after its last record.
     pub(super) refused_at: Option<Moment>,
+    /// Its records end well before a leader last heard it.
+    pub(super) is_incomplete: bool,
     /// The peers from which it has received anything.
     pub(super) reached: BTreeSet<Name>,
     start: Option<u64>,
@@ -70,8 +72,33 @@ impl Roster {
             roster.take(event);
         }
         roster.named.extend(roster.lives.keys().cloned());
+        events.iter().for_each(|event| roster.take_contact(event));
         roster.take_refusals(events);
         roster
+    }
+
+    fn take_contact(&mut self, event: &Event) {
+        let mut heard = |peer: &Name, at: Moment, within: Duration| {
+            if let Some(life) = self.life_mut(peer, at) {
+                life.is_incomplete |= life.is_overdue(at.before(within));
+            }
+        };
+        match &event.record.fact {
+            Fact::PeerLost { peer, silent_for: Some(silent), .. } => {
+                heard(peer, event.at.before(*silent), Duration::ZERO)
+            }
+            Fact::Alive(sign) => {
+                let peers = sign.peers.iter().filter(|peer| peer.round_trip.is_some());
+                peers.for_each(|peer| heard(&peer.node, event.at, sign.interval));
+            }
+            _ => {}
+        }
+    }
+
+    fn life_mut(&mut self, node: &Name, at: Moment) -> Option<&mut Life> {
+        let lives = self.lives.get_mut(node)?;
+        let begun = lives.partition_point(|life| life.first <= at);
+        lives[..begun].last_mut()
     }
 
     /// A refused connection shows that a process is gone, unless the same peer was also refused
@@ -81,15 +108,16 @@ impl Roster {
         for event in events {
             let (by, at, timeout) = (event.node(), event.at, self.timeout(event.at));
             event.record.fact.misses(|peer, cause| {
-                let Some(lives) = self.lives.get_mut(peer).filter(|_| cause == REFUSED) else {
+                let Some(life) = self.life_mut(peer, at).filter(|_| cause == REFUSED) else {
                     return;
                 };
-                let begun = lives.partition_point(|life| life.first <= at);
-                let Some(life) = lives[..begun].last_mut() else { return };
-                let was_misled = misled.get(&(by, peer)).filter(|when| **when > life.first);
+                let was_misled = misled.get(&(by, peer)).filter(|when| **when >= life.first);
                 if at.after(CLOCK_ERROR) < life.last {
-                    misled.extend((at > life.first.after(2 * timeout)).then_some(((by, peer), at)));
-                } else if was_misled.is_none_or(|when| life.last.since(*when) > SILENCE_MAX) {
+                    let listens = !life.has_start || at > life.first.after(2 * timeout);
+                    misled.extend(listens.then_some(((by, peer), at)));
+                } else if !life.is_incomplete
+                    && was_misled.is_none_or(|when| life.last.since(*when) > SILENCE_MAX)
+                {
                     life.refused_at.get_or_insert(at);
                 }
             });
@@ -219,6 +247,7 @@ impl Life {
             interval: None,
             observed: Vec::new(),
             refused_at: None,
+            is_incomplete: false,
             reached: BTreeSet::new(),
             start: who.start,
         }

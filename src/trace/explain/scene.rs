@@ -8,7 +8,7 @@ use super::history::{Event, History};
 use super::incident::{Incident, IncidentKind};
 use super::moment::Moment;
 use super::roster::Roster;
-use super::{Fact, Name};
+use super::{Ballot, Fact, Name};
 
 /// How long after an incident its traces may come in.
 const MARGIN: Duration = Duration::from_millis(100);
@@ -78,6 +78,35 @@ impl Fact {
     }
 }
 
+/// The requests for votes that wait for their answers, and when each was sent.
+pub(super) type Sent<'h> = BTreeMap<(&'h Name, &'h Name, Ballot, Option<u64>), Moment>;
+
+impl Event {
+    /// Calls `each` with every round trip that this completes or reports, less the peer's own time.
+    pub(super) fn round_trips<'h>(
+        &'h self,
+        sent: &mut Sent<'h>,
+        mut each: impl FnMut(&'h Name, Duration),
+    ) {
+        match &self.record.fact {
+            Fact::VoteRequested { ballot, voter, request, .. } => {
+                sent.insert((self.node(), voter, *ballot, *request), self.at);
+            }
+            Fact::VoteCounted { ballot, voter, request, peer_took, .. } => {
+                if let Some(sent) = sent.remove(&(self.node(), voter, *ballot, *request)) {
+                    each(voter, self.at.since(sent).saturating_sub(peer_took.unwrap_or_default()));
+                }
+            }
+            Fact::Alive(sign) => {
+                let measured =
+                    sign.peers.iter().filter_map(|peer| Some((&peer.node, peer.round_trip?)));
+                measured.for_each(|(peer, took)| each(peer, took));
+            }
+            _ => {}
+        }
+    }
+}
+
 impl<'h> Scene<'h> {
     pub(super) fn new(history: &'h History, incident: &'h Incident) -> Scene<'h> {
         let (roster, end) = (&history.roster, history.span().1);
@@ -125,44 +154,15 @@ impl<'h> Scene<'h> {
         self.before.is_some_and(|era| era.leader == *node && era.end.is_none())
     }
 
-    /// The shortest time that a message took from one member to another, if at least two links tell
-    /// it.
+    /// Half of the shortest round trip, if at least two links were measured.
     pub(super) fn quickest(&self) -> Option<Duration> {
-        let (mut sent, mut by_number) = (BTreeMap::new(), BTreeMap::new());
+        let mut sent = BTreeMap::new();
         let mut took: BTreeMap<(&Name, &Name), Duration> = BTreeMap::new();
-        let mut add = |from, to, new: Duration| {
-            let known = took.entry((from, to)).or_insert(new);
-            *known = new.min(*known);
-        };
         for event in self.events {
-            let me = event.node();
-            match &event.record.fact {
-                Fact::VoteRequested { ballot, voter, term, request } => {
-                    sent.entry((me, voter, *ballot, *term)).or_insert(Some(event.at));
-                    by_number.insert((me, voter, *request), event.at);
-                }
-                Fact::VoteCast { ballot, candidate, term, took: worked, .. } => {
-                    let arrived = event.at.before(worked.unwrap_or_default());
-                    // The first answer is to the first request, and of the others nobody knows.
-                    let first = sent.get_mut(&(candidate, me, *ballot, *term));
-                    if let Some(sent) = first.and_then(Option::take) {
-                        add(candidate, me, arrived.since(sent));
-                    }
-                }
-                Fact::Alive(sign) => {
-                    for peer in &sign.peers {
-                        peer.round_trip.into_iter().for_each(|both| add(me, &peer.node, both / 2));
-                    }
-                }
-                Fact::VoteCounted { voter, request: request @ Some(_), peer_took, .. } => {
-                    if let Some(sent) = by_number.get(&(me, voter, *request)) {
-                        let both =
-                            event.at.since(*sent).saturating_sub(peer_took.unwrap_or_default());
-                        add(me, voter, both / 2);
-                    }
-                }
-                _ => {}
-            }
+            event.round_trips(&mut sent, |peer, both| {
+                let known = took.entry((event.node(), peer)).or_insert(both / 2);
+                *known = (both / 2).min(*known);
+            });
         }
         (took.len() >= 2).then(|| took.into_values().min()).flatten()
     }

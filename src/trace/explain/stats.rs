@@ -11,6 +11,7 @@ use super::history::{Event, History};
 use super::incident::IncidentKind;
 use super::intervals::{Interval, IntervalKind};
 use super::moment::{Moment, spoken};
+use super::scene::Sent;
 use super::spread::{Doubt, Spread};
 use super::{Ballot, Fact, Name};
 use crate::trace::agents::TaskStats;
@@ -98,11 +99,12 @@ pub fn stats(history: &History) -> Stats {
     stats
 }
 
-type Asked<'h> = (&'h Name, &'h Name, Ballot, Option<u64>);
-
 impl Stats {
-    fn take<'h>(&mut self, event: &'h Event, sent: &mut BTreeMap<Asked<'h>, Moment>) {
+    fn take<'h>(&mut self, event: &'h Event, sent: &mut Sent<'h>) {
         let me = event.node();
+        event.round_trips(sent, |peer, took| {
+            self.latency.entry((me.clone(), peer.clone())).or_default().add(took)
+        });
         match &event.record.fact {
             Fact::ElectionStarted { timeout: Some(timeout), .. } => {
                 self.timeout =
@@ -121,15 +123,6 @@ impl Stats {
                 time_to_election.iter().for_each(|took| self.time_to_election.add(*took));
                 time_to_leadership.iter().for_each(|took| self.time_to_leadership.add(*took));
             }
-            Fact::VoteRequested { ballot, voter, request, .. } => {
-                sent.insert((me, voter, *ballot, *request), event.at);
-            }
-            Fact::VoteCounted { ballot, voter, request, peer_took, .. } => {
-                if let Some(sent) = sent.remove(&(me, voter, *ballot, *request)) {
-                    let took = event.at.since(sent).saturating_sub(peer_took.unwrap_or_default());
-                    self.latency.entry((me.clone(), voter.clone())).or_default().add(took);
-                }
-            }
             Fact::VoteCast { ballot: Ballot::Vote, reason, .. } => {
                 *self.votes.entry(reason.clone()).or_default() += 1;
             }
@@ -138,11 +131,6 @@ impl Stats {
             }
             Fact::Alive(sign) => {
                 self.timeout = self.timeout.into_iter().chain([sign.election_timeout]).min();
-                for (peer, took) in
-                    sign.peers.iter().filter_map(|peer| Some((peer, peer.round_trip?)))
-                {
-                    self.latency.entry((me.clone(), peer.node.clone())).or_default().add(took);
-                }
             }
             Fact::HeartbeatGap { gap, .. } => self.gaps.add(*gap),
             Fact::LeaderLost { leader, contact_age, cause, .. }
