@@ -131,7 +131,7 @@ impl Diagnosis {
                 }
             }
             Input::CallFailed { to, error, .. } => {
-                self.record_attempt(now, to, PeerCause::of(error))
+                self.record_attempt(now, to, PeerCause::of(error));
             }
             Input::PeerLost { peer, refused: true } => {
                 self.record_attempt(now, peer, PeerCause::Refused);
