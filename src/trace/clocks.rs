@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use super::render::nanos;
-use super::{Ballot, Fact, Name, Record};
+use super::{Ballot, Fact, LogId, Name, Record};
 
 /// How many exchanges of two nodes are kept: those of the newest terms.
 const EXCHANGES_MAX: usize = 1024;
@@ -35,7 +35,7 @@ pub struct Clocks {
     /// By who asks and who is asked.
     pairs: BTreeMap<(Name, Name), BTreeMap<Question, Exchange>>,
     /// When each leader of a term sent its first entry.
-    led: BTreeMap<(u64, Name), u64>,
+    led: BTreeMap<(u64, Name), (u64, LogId)>,
     /// What the exchanges show of each pair, in the order of time. The first question works it out.
     bounds: OnceLock<BTreeMap<(Name, Name), Vec<Bounds>>>,
 }
@@ -54,6 +54,8 @@ struct Exchange {
     /// When it was received and when it was answered.
     asked: Option<(u64, u64)>,
     returned: Option<u64>,
+    /// The oldest entry that was acknowledged. In a slice of the records it may not be the first.
+    entry: Option<LogId>,
 }
 
 /// Between which values the difference of two clocks lies, and when that was seen.
@@ -100,20 +102,21 @@ impl Clocks {
                 let received = wall.saturating_sub(nanos(took.unwrap_or_default()));
                 self.exchange(candidate, me, *term, Some(*ballot)).answered(received, wall);
             }
-            Fact::Appended { entry, .. } => {
+            Fact::Appended { entry, cause, .. } if *cause == "no_op" => {
                 while self.led.len() >= EXCHANGES_MAX {
                     self.led.pop_first();
                 }
-                let sent = self.led.entry((entry.term, me.clone())).or_insert(wall);
-                *sent = wall.min(*sent);
+                self.led.entry((entry.term, me.clone())).or_insert((wall, *entry));
             }
             Fact::AcknowledgementReceived { follower, .. } => {
                 let Some(term) = record.term else { return };
                 first(&mut self.exchange(me, follower, term, None).returned);
             }
-            Fact::Acknowledged { leader, .. } => {
+            Fact::Acknowledged { leader, last, .. } => {
                 let Some(term) = record.term else { return };
-                self.exchange(leader, me, term, None).answered(wall, wall);
+                let exchange = self.exchange(leader, me, term, None);
+                exchange.answered(wall, wall);
+                exchange.entry = exchange.entry.into_iter().chain(*last).min();
             }
             _ => {}
         }
@@ -146,7 +149,10 @@ impl Clocks {
         for ((asker, asked), exchanges) in &self.pairs {
             for (question, exchange) in exchanges {
                 let led = self.led.get(&(question.term, asker.clone())).copied();
-                let sent = exchange.sent.or(led.filter(|_| question.ballot.is_none()));
+                let led = led.filter(|(_, first)| {
+                    question.ballot.is_none() && exchange.entry <= Some(*first)
+                });
+                let sent = exchange.sent.or(led.map(|(sent, _)| sent));
                 if let Some(seen) = exchange.bounds(sent) {
                     bounds.entry((asker.clone(), asked.clone())).or_default().push(seen);
                     bounds.entry((asked.clone(), asker.clone())).or_default().push(seen.turned());

@@ -18,7 +18,9 @@ const SAMPLE: &str = "otlp.jsonl.gz";
 async fn jaeger_without_the_old_routes_gives_the_same_answers_as_the_file() {
     let url = format!("http://me:secret@{}", serve().await);
     let file = samples::path(SAMPLE).display().to_string();
-    for (command, expected) in [("terms", "demo/main"), ("check", "  holds       S1")] {
+    for (command, expected) in
+        [("terms", "demo/main"), ("check", "  holds       S1"), ("stats", "473")]
+    {
         let answer = ask(&[&[command, "--jaeger", &url][..], &RECORDED].concat()).await;
         assert!(answer.1.contains(expected), "{command}: {answer:?}");
         assert_eq!(answer, ask(&[command, &file]).await);
@@ -94,7 +96,6 @@ fn answer(spans: &[(String, Value)], uri: &Uri) -> Option<Value> {
         "traces" => {
             assert_eq!(query["query.raw_traces"], "true");
             let operation = &*query["query.operation_name"];
-            assert!(!operation.starts_with("raft.heartbeat"));
             let found = of("query.service_name").filter(|span| span["name"] == operation);
             found.filter_map(|span| span["traceId"].as_str()).collect()
         }

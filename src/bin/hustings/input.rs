@@ -7,7 +7,7 @@ mod selection;
 mod stream;
 
 use std::cell::OnceCell;
-use std::io::{self, Write};
+use std::io::Write;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -18,6 +18,7 @@ use hustings::trace::{Each, Flaw, Reader, Record, printable};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::agents::CONVENTIONS;
+use super::output::stderr;
 use super::store::{Client, Range, Store, Subject};
 use files::Seen;
 use selection::{Selection, Window};
@@ -93,7 +94,7 @@ impl Input {
             if let Some(reason) = reading.selection.why_nothing() {
                 return Err(reason);
             }
-            let _ = writeln!(io::stderr(), "error: {}", reading.no_events());
+            let _ = writeln!(stderr(), "error: {}", reading.no_events());
         }
         reading.end(each);
         Ok(())
@@ -125,6 +126,7 @@ impl Input {
         take: &mut dyn FnMut(Record),
     ) -> Result<Vec<Act>, String> {
         let mut reading = Reading::new(self, Reader::new().with_acts())?;
+        reading.subjects.push(Subject::HeartbeatGaps(self.cluster.as_deref()));
         let mut flaws = Flaws::default();
         reading.records(None, &mut |read| read.map_or_else(|flaw| flaws.note(flaw), &mut *take))?;
         let nothing = (reading.taken == 0).then(|| reading.no_events());
@@ -263,6 +265,8 @@ struct Reading<'r> {
     input: &'r Input,
     reader: Reader,
     selection: Selection<'r>,
+    /// What backends are asked for.
+    subjects: Vec<Subject<'r>>,
     seen: Vec<Seen>,
     taken: u64,
     has_unopened: bool,
@@ -278,11 +282,22 @@ impl<'r> Reading<'r> {
         let selection =
             Selection::new(input.window()?, input.cluster.as_deref(), input.group.as_deref());
         let (seen, foreign) = Default::default();
-        Ok(Reading { input, reader, selection, seen, taken: 0, has_unopened: false, foreign })
+        let subjects = vec![Subject::Elections(input.cluster.as_deref())];
+        Ok(Reading {
+            input,
+            reader,
+            selection,
+            subjects,
+            seen,
+            taken: 0,
+            has_unopened: false,
+            foreign,
+        })
     }
 
     fn records(&mut self, around: Option<u128>, each: Each<'_>) -> Result<(), String> {
-        let Reading { input, reader, selection, seen, taken, has_unopened, foreign } = self;
+        let Reading { input, reader, selection, subjects, seen, taken, has_unopened, foreign } =
+            self;
         let style = ProgressStyle::with_template("{human_pos} events").expect("a valid template");
         let (progress, mut events) = (ProgressBar::no_length().with_style(style), 0_u64);
         let mut take = |selection: &mut Selection<'_>, read: Result<Record, Flaw>| {
@@ -304,9 +319,10 @@ impl<'r> Reading<'r> {
         // A backend that is asked for a time selects whole traces by itself.
         let window = selection.window;
         selection.window = around.map_or_else(Window::default, |_| window);
-        let subject = Subject::Elections(input.cluster.as_deref());
-        let asked = input.stores.read(subject, input.range()?, around, &mut |store, answer| {
-            reader.read(store, answer, &mut |read| take(selection, read));
+        let asked = subjects.iter().try_for_each(|subject| {
+            input.stores.read(*subject, input.range()?, around, &mut |store, answer| {
+                reader.read(store, answer, &mut |read| take(selection, read));
+            })
         });
         selection.window = window;
         progress.finish_and_clear();
@@ -447,7 +463,7 @@ fn warn_of(flaws: &[Flaw], count: usize) {
 }
 
 fn warn(text: &str) {
-    let _ = writeln!(io::stderr(), "warning: {text}");
+    let _ = writeln!(stderr(), "warning: {text}");
 }
 
 fn now() -> Moment {

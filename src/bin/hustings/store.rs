@@ -33,7 +33,6 @@ pub(crate) enum Subject<'a> {
     Elections(Option<&'a str>),
     /// The heartbeats that ended a gap, where `Elections` lacks them: Jaeger cannot search for them,
     /// so this costs all heartbeats.
-    #[cfg_attr(not(test), expect(dead_code, reason = "`stats` has to ask for it"))]
     HeartbeatGaps(Option<&'a str>),
     /// Those of what agents did.
     Agents,

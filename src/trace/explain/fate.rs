@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::cause::{Cause, Finding};
 use super::eras::words;
 use super::moment::spoken;
-use super::roster::Life;
+use super::roster::{CLOCK_ERROR, Life};
 use super::scene::{REFUSED, Scene};
 use super::{Fact, Name};
 
@@ -87,7 +87,8 @@ impl<'h> Scene<'h> {
         let was_missed =
             self.is_lost_leader(node) || self.misses_of(node).any(|miss| miss.at >= life.last);
         let was_replaced = next.is_some_and(|next| next.first <= horizon || was_missed);
-        let has_ended = life.last <= horizon && (life.is_stopped || is_refusing || was_replaced);
+        let has_ended = life.last <= self.until.after(CLOCK_ERROR)
+            && (life.is_stopped || is_refusing || was_replaced);
         let at = life.last.max(self.from);
         if let Some(new) = next.filter(|next| has_ended && next.has_lost_disk) {
             let text = format!("{node} restarted at {} without its state", new.first.clock());

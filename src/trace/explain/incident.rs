@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::eras::Era;
 use super::history::History;
 use super::moment::Moment;
+use super::roster::CLOCK_ERROR;
 use super::{Fact, Name, Role};
 
 /// What matters more is preferred to what came later by less than this.
@@ -118,7 +119,7 @@ pub(super) fn find(history: &History) -> (Vec<Incident>, Vec<(Name, Moment)>) {
     let lead = history.roster.interval().unwrap_or_default();
     let is_separate = |trouble: &Incident| {
         let timeout = history.roster.timeout(trouble.from);
-        let change = found.partition_point(|change| change.end().after(timeout) < trouble.from);
+        let change = found.partition_point(|change| change.end().after(CLOCK_ERROR) < trouble.from);
         found.get(change).is_none_or(|change| {
             trouble.from.after(lead + 2 * timeout) < change.from
                 || trouble.end().after(timeout) < change.from

@@ -183,7 +183,8 @@ impl<'h> Scene<'h> {
     /// The members that are cut off; of a single link both ends, unless a dead member tells them
     /// apart: its host refuses whoever reaches it.
     fn isolated(&self, links: &BTreeSet<Link<'h>>) -> Vec<&'h Name> {
-        let side: Vec<&Name> = ends(links, self.after.map(|era| &era.leader)).into_iter().collect();
+        let side: Vec<&Name> =
+            ends(links, self.before.map(|era| &era.leader)).into_iter().collect();
         let dead: Vec<&Name> = self.voters().iter().filter(|node| self.is_refusing(node)).collect();
         let lacks_refusal = |node: &&Name| {
             let first =
@@ -287,8 +288,8 @@ impl<'h> Scene<'h> {
     }
 }
 
-/// The fewest members that explain all these links, rather not the leader; of a single link, both ends.
-fn ends<'h>(links: &BTreeSet<Link<'h>>, leader: Option<&Name>) -> BTreeSet<&'h Name> {
+/// The fewest members that explain all these links, `suspect` first among equals; of a single link, both ends.
+fn ends<'h>(links: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTreeSet<&'h Name> {
     let (mut links, mut ends) = (links.clone(), BTreeSet::new());
     loop {
         let mut degrees: BTreeMap<&Name, usize> = BTreeMap::new();
@@ -296,7 +297,7 @@ fn ends<'h>(links: &BTreeSet<Link<'h>>, leader: Option<&Name>) -> BTreeSet<&'h N
             .iter()
             .flat_map(|(one, other)| [one, other])
             .for_each(|node| *degrees.entry(node).or_default() += 1);
-        match degrees.iter().max_by_key(|(node, degree)| (**degree, Some(**node) != leader)) {
+        match degrees.iter().max_by_key(|(node, degree)| (**degree, Some(**node) == suspect)) {
             Some((node, 2..)) => {
                 links.retain(|(one, other)| one != node && other != node);
                 ends.insert(*node);

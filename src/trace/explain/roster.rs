@@ -88,8 +88,11 @@ impl Roster {
                 heard(peer, event.at.before(*silent), Duration::ZERO)
             }
             Fact::Alive(sign) => {
-                let peers = sign.peers.iter().filter(|peer| peer.round_trip.is_some());
-                peers.for_each(|peer| heard(&peer.node, event.at, sign.interval));
+                let peers = sign
+                    .peers
+                    .iter()
+                    .filter(|peer| peer.round_trip.is_some() && peer.in_contact == Some(true));
+                peers.for_each(|peer| heard(&peer.node, event.at, sign.election_timeout));
             }
             _ => {}
         }
