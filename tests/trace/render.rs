@@ -292,7 +292,7 @@ fn nothing_is_said_to_be_nothing() {
     let rest = samples::plain("a.journal.gz").lines().nth(1).expect("a line").to_owned();
     let mut timeline = Timeline::new(Part::All);
     Reader::new().read("a", rest.as_bytes(), &mut |read| {
-        read.into_iter().for_each(|record| timeline.add(record))
+        read.into_iter().for_each(|record| timeline.add(record));
     });
     assert_eq!(timeline.finish().expect_err("no time"), Nothing::Untimed);
 }
