@@ -33,7 +33,7 @@ processors:
         ottl_condition:
           error_mode: ignore
           span:
-            - IsMatch(span.name, "^raft[.](election|pre_vote|vote|leaderless|leadership|transfer)")
+            - IsMatch(span.name, "^raft[.](election|pre_vote|vote|leaderless|leadership|transfer|transition|alive|peer|condition|lease_wait)")
       # Every request of an application that met a change of leader.
       - name: interrupted-tasks
         type: ottl_condition

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use hustings::trace::agents::{Act, Kind, TaskStats, requests};
 use hustings::trace::explain::{
-    Cause, Histories, History, Moment, Objective, Stats, Wanted, eras, explain, spoken, states,
-    stats,
+    Cause, Histories, History, Moment, Objective, Stats, Wanted, eras, explain, review, spoken,
+    states, stats,
 };
 use hustings::trace::{Reader, Role};
 
@@ -43,7 +43,8 @@ fn every_format_tells_the_same_causes() {
         assert_eq!(planned.cause.cause, Cause::Planned, "{files:?}\n{planned}");
         if files == JOURNALS {
             let guide = include_str!("../../src/guide/forensics.md");
-            assert!(guide.contains(&crash.brief()), "the guide says otherwise:\n{}", crash.brief());
+            let why = review(&history, Wanted::Newest).expect("a review").brief();
+            assert!(guide.contains(&why), "the guide says otherwise:\n{why}");
         }
         assert_eq!(explained(Wanted::Term(1)).cause.cause, Cause::ColdStart, "{files:?}");
         assert!(explain(&history, Wanted::Term(99)).is_err());
@@ -192,6 +193,9 @@ fn a_task_is_stuck_only_if_its_leader_lived_on() {
 #[test]
 fn a_wrong_objective_is_named_with_its_line() {
     let error = |text: &str| Objective::parse(text).expect_err("wrong");
+    assert!(
+        error("[a]\nleaderless = '1s'\nleaderless = '9s'").starts_with("line 3: expected TOML")
+    );
     assert!(error("[a]\nleaderless = 3").starts_with("line 2: expected a duration"));
     assert!(error("[a]\nlatency = \"3s\"").starts_with("line 2: expected leaderless"));
     assert!(error("[a]\nleaderless = \"3 parsecs\"").starts_with("line 2: expected a duration"));

@@ -81,6 +81,7 @@ impl MemberState {
             .eras()
             .iter()
             .rfind(|era| Some(era.term) == self.term && era.leader == self.node);
+        let leads = era.is_some_and(|era| at <= era.led_until());
         let is_deposed = self.role == Some(Role::Leader)
             && era.and_then(|era| era.until).is_some_and(|until| until < at);
         if self.role == Some(Role::Stopped) {
@@ -88,7 +89,7 @@ impl MemberState {
         }
         if life.refused_at.is_some_and(|refused| refused <= at) {
             (self.is_gone, self.is_working) = (true, false);
-        } else if is_unobserved || is_deposed {
+        } else if is_unobserved && !leads || is_deposed {
             (self.role, self.leader, self.is_working) = (None, None, false);
         }
     }
