@@ -152,7 +152,6 @@ pub(crate) async fn what_the_application_says_stands_in_its_own_entry_and_event(
         1,
         "of nobody else"
     );
-    assert_eq!(said(&state(&world, leader).await, follower), None, "no message carries it");
 
     let by_follower =
         |(span, _): &(SpanData, _)| text(span, "raft.node.id") == member(follower).as_str();

@@ -353,7 +353,10 @@ impl Explanation {
                 )
             }
             (None, Some(lasted)) => format!("It lasted {}, and the leader stayed", spoken(lasted)),
-            (None, None) => "It is not over".to_owned(),
+            (None, None) => {
+                let end = self.story.last().map_or(self.from, |(at, _)| *at);
+                format!("It is not over after {}", spoken(end.since(self.from)))
+            }
         };
         // The wait for it comes after there is a leader.
         let (lease, led): (Vec<_>, Vec<_>) =

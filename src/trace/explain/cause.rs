@@ -90,9 +90,7 @@ impl Cause {
             Cause::StarvedCpu => {
                 "give {} more CPU, or move its neighbours away: look at throttling and steal time."
             }
-            Cause::OneWayCut => {
-                "look at firewalls, security groups and routes between {}, in that direction."
-            }
+            Cause::OneWayCut => "look at firewalls, security groups and routes {}.",
             Cause::Cut => "look at the network of {}: interface, switch, firewall, route.",
             Cause::FlappingLink => {
                 "look for what comes and goes on the network of {}: cable, interface, overloaded proxy. \
@@ -111,7 +109,7 @@ impl Cause {
                 "nothing, if it is rare. If not: give members ranks (`priority`), and leave \
                  `succession_slot` above a round trip and a write."
             }
-            Cause::NoQuorum => "bring {} back: any majority elects a leader at once.",
+            Cause::NoQuorum => "bring {} back: an election follows at once.",
             Cause::Unknown => {
                 "check whether {} can be reached (`hustings status`), and ask again with the journals \
                  of all members."
@@ -264,7 +262,11 @@ impl Diagnosis {
     /// What to do.
     #[must_use]
     pub fn advice(&self) -> String {
-        let who = if self.about.is_empty() { "the members".to_owned() } else { list(&self.about) };
+        let who = match (self.cause, &*self.about) {
+            (_, []) => "the members".to_owned(),
+            (Cause::OneWayCut, [from, to]) => format!("from {from} to {to}"),
+            (_, about) => list(about),
+        };
         self.cause.advice().replace("{}", &who)
     }
 }

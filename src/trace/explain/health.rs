@@ -191,14 +191,21 @@ impl Health {
     }
 }
 
-/// `DEGRADED: a leads T2; c is missing.`
+/// `DEGRADED: a leads T2; missing: c.`
 impl fmt::Display for Health {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some((silent, interval)) = self.silent_for.zip(self.interval) {
+            let (silent, interval) = (spoken(silent), spoken(interval));
+            write!(
+                f,
+                "NO SIGN OF LIFE in the {silent} since; running members record one every {interval}. Until then "
+            )?;
+        }
         write!(f, "{}: ", self.status.code().to_uppercase())?;
         match (&self.leader, self.status) {
             (_, Status::Stopped) => return f.write_str("every member stopped in order."),
             (Some((leader, term)), Status::Healthy) => {
-                write!(f, "{leader} leads T{term}, and all voters are in contact")?
+                write!(f, "{leader} leads T{term}, and all voters are in contact")?;
             }
             (Some((leader, term)), Status::Degraded) => write!(f, "{leader} leads T{term}")?,
             (Some((leader, term)), _) => write!(
@@ -214,13 +221,7 @@ impl fmt::Display for Health {
         for (code, nodes) in self.conditions.iter().filter(|(code, _)| **code != "no_leader") {
             write!(f, "; {} on {}", words(code), list(nodes))?;
         }
-        if let Some((silent, interval)) = self.silent_for.zip(self.interval) {
-            let (silent, interval) = (spoken(silent), spoken(interval));
-            write!(
-                f,
-                ". No record in the {silent} since, though running members write one every {interval}"
-            )?;
-        }
+
         f.write_str(".")
     }
 }

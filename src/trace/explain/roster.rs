@@ -101,7 +101,8 @@ impl Roster {
     fn life_mut(&mut self, node: &Name, at: Moment) -> Option<&mut Life> {
         let lives = self.lives.get_mut(node)?;
         let begun = lives.partition_point(|life| life.first <= at);
-        lives[..begun].last_mut()
+        // A process whose start is not in the evidence may have run long before its first record.
+        lives[..begun.max(1)].last_mut().filter(|life| begun > 0 || !life.has_start)
     }
 
     /// A refused connection shows that a process is gone, unless the same peer was also refused
@@ -114,7 +115,8 @@ impl Roster {
                 let Some(life) = self.life_mut(peer, at).filter(|_| cause == REFUSED) else {
                     return;
                 };
-                let was_misled = misled.get(&(by, peer)).filter(|when| **when >= life.first);
+                let was_misled =
+                    misled.get(&(by, peer)).filter(|when| **when >= life.first || !life.has_start);
                 if at.after(CLOCK_ERROR) < life.last {
                     let listens = !life.has_start || at > life.first.after(2 * timeout);
                     misled.extend(listens.then_some(((by, peer), at)));

@@ -6,7 +6,7 @@ use Step::{
     Wipe,
 };
 
-/// A set of members, one bit each. `L` leads when the first step begins, and `F1` to `F4` follow it.
+/// A set of members, one bit each. `L` leads when the first step begins, and the others follow it.
 /// Before a first start they are a, b, c, d and e.
 pub type Roles = u8;
 
