@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hustings::trace::Record;
 use hustings::trace::explain::{
     Histories, History, IntervalKind, Objective, ObjectiveVerdict, Review, Status, Wanted, review,
     states, stats,
 };
+use hustings::trace::{Fact, Record};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::Value;
@@ -15,7 +15,7 @@ use serde_json::Value;
 use crate::support::samples;
 
 /// The sample, what `why` must name, the state at the end, and the seconds without a leader.
-const INCIDENTS: [(&str, &[&str], Status, Option<f64>); 14] = [
+const INCIDENTS: [(&str, &[&str], Status, Option<f64>); 15] = [
     ("healthy.journal", &["cold_start"], Status::Healthy, None),
     ("kill_follower.journal", &["crash b"], Status::Degraded, None),
     ("kill_follower.spans", &["crash b"], Status::Degraded, None),
@@ -27,6 +27,7 @@ const INCIDENTS: [(&str, &[&str], Status, Option<f64>); 14] = [
     ("cut_leader.journal", &["cut a"], Status::Healthy, Some(0.1)),
     ("cut_leader.spans", &["cut a"], Status::Healthy, Some(0.1)),
     ("leader_cannot_send.journal", &["one_way_cut a b and c"], Status::Healthy, Some(0.15)),
+    ("leaders_disk_hangs.journal", &["slow_disk a"], Status::Healthy, Some(0.3)),
     ("pause_all.journal", &["paused a b c"], Status::Healthy, Some(5.4)),
     ("followers_still_frozen.journal", &["unknown b c"], Status::Unknown, None),
     (
@@ -141,6 +142,26 @@ fn objectives_pass_only_on_evidence() {
     }
 }
 
+/// Three members record more signs of life in that time than a history keeps.
+#[test]
+fn eleven_idle_days_lose_no_time_and_no_election() {
+    const SIGNS: u64 = 190_000;
+    let all = records("healthy.journal");
+    let last_sign = |node: &str| {
+        all.iter().rfind(|record| record.who.node == node && matches!(record.fact, Fact::Alive(_)))
+    };
+    let signs = ["a", "b", "c"].map(|node| last_sign(node).expect("a sign of life"));
+    let later = (1..=SIGNS).flat_map(|count| {
+        let shifted = move |sign: &Record| sign.wall.map(|wall| wall + count * 5_000_000_000);
+        signs.map(|sign| Record { wall: shifted(sign), ..sign.clone() })
+    });
+    let history = history(all.iter().cloned().chain(later)).expect("a group");
+    let stats = stats(&history);
+    assert!(history.events.len() < 200_000 && history.left_out == 0, "{}", history.events.len());
+    assert!(stats.led.as_secs() > SIGNS * 5 && stats.unobserved().is_zero(), "{:?}", stats.led);
+    assert_eq!(findings(&review(&history, Wanted::Newest).expect("a review")), ["cold_start"]);
+}
+
 /// One way to lose evidence: a member's records, or the beginning or the end of one or all.
 fn reduced(records: &[Record], random: &mut StdRng) -> Vec<Record> {
     let times = || records.iter().filter_map(|record| record.wall);
@@ -206,6 +227,9 @@ fn less_evidence_only_widens_a_range_or_gives_unknown() {
                     .map(|(_, m)| ("no_quorum", *m)),
             );
             assert!(parts(&named).is_subset(&allowed), "{context}");
+            let offset =
+                part.offsets(part.span().1).largest().map(|(_, offset)| offset.ahead.abs());
+            assert!(offset < Some(50_000_000), "all ran on one host: {context}");
             fewer += usize::from(parts(&named) != parts(&known));
             for kind in [IntervalKind::Led, IntervalKind::Leaderless] {
                 assert!(time(&part, kind) <= time(&whole, kind) + slack, "{kind:?}: {context}");

@@ -192,11 +192,11 @@ impl Finding {
     /// Adds the same finding about other members.
     pub(super) fn join(&mut self, other: Finding) {
         fn union<T: PartialEq>(all: &mut Vec<T>, more: Vec<T>) {
-            more.into_iter().for_each(|one| {
+            for one in more {
                 if !all.contains(&one) {
-                    all.push(one)
+                    all.push(one);
                 }
-            });
+            }
         }
         let is_general = self.advice == self.diagnosis.advice();
         union(&mut self.members, other.members);

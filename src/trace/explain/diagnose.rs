@@ -122,17 +122,19 @@ impl Scene<'_> {
 
     /// Too few voters ran, while at least one did.
     fn no_quorum(&self, found: &[Finding]) -> Option<Finding> {
+        let outage = self.history.outage(self.incident)?;
+        let is_first_start = self.before.is_none() && outage.has_beginning;
         let has_ended = |node: &Name| {
             let ends = [Cause::Crash, Cause::RestartLoop, Cause::Planned];
             let has_finding =
                 found.iter().any(|f| ends.contains(&f.cause()) && f.members.contains(node));
             // A member that left no record refuses connections also if its address is wrong.
-            has_finding || self.before.is_none() && self.roster.life(node, self.from).0.is_none()
+            has_finding || is_first_start && self.roster.life(node, self.from).0.is_none()
         };
         // The moments at which somebody found a voter gone.
         let mut refusals =
             self.misses.iter().filter(|miss| miss.at <= self.until && miss.cause == REFUSED);
-        let is_bootstrap = self.before.is_none() && self.after.is_none();
+        let is_bootstrap = is_first_start && !outage.is_over;
         let gone: Vec<&Name> = refusals.find_map(|miss| {
             let is_down = |node: &&Name| {
                 let life = self.roster.life(node, miss.at).0;
@@ -157,9 +159,8 @@ impl Scene<'_> {
             format!("{} are needed", voters / 2 + 1)
         };
         let text = format!("{} of {voters} voters ran, and {needed}", voters - gone.len());
-        let is_brief =
-            self.incident.until.is_some() && self.until.since(self.incident.from) < self.timeout;
-        (self.is_change() && !is_brief && !self.history.is_stopped())
+        let is_brief = outage.is_over && outage.at_most < self.timeout;
+        (!is_brief && !self.history.is_stopped())
             .then(|| Finding::new(Cause::NoQuorum, &gone, self.from, text))
     }
 

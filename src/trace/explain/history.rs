@@ -228,9 +228,18 @@ impl History {
         let roster = Roster::of(&events);
         let eras = eras::reconstruct(&events, &roster);
         let (intervals, incidents, absent) = Default::default();
-        #[rustfmt::skip]
         let mut history = History {
-            cluster, group, events, left_out, clocks, traces, roster, eras, intervals, incidents, absent,
+            cluster,
+            group,
+            events,
+            left_out,
+            clocks,
+            traces,
+            roster,
+            eras,
+            intervals,
+            incidents,
+            absent,
         };
         (history.incidents, history.absent) = incident::find(&history);
         history.intervals = intervals::divide(&history);

@@ -205,7 +205,7 @@ impl<'h> Troubles<'h> {
                 self.close((me, false), at);
             }
             Fact::PersistStalled { outstanding } => {
-                self.open((me, true), at.before(*outstanding), false)
+                self.open((me, true), at.before(*outstanding), false);
             }
             Fact::PersistEnded { error: Some(_), .. } => self.open((me, true), at, false),
             Fact::PersistEnded { .. } => self.close((me, true), at),

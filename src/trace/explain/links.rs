@@ -92,7 +92,7 @@ impl<'h> Scene<'h> {
         Some(Finding::new(Cause::ShortTimeouts, &[], self.from, text).and(timeout))
     }
 
-    /// Whether a member provably ran, with a working disk, while a call that failed was under way.
+    /// Whether a member provably ran while a call that failed was under way.
     fn ran(&self, node: &Name, at: Moment, since: Moment) -> bool {
         let Some(life) = self.roster.life(node, since).0 else { return false };
         // Under a leader, a recording without signs of life has nothing of members that are well.
@@ -114,10 +114,11 @@ impl<'h> Scene<'h> {
             let had_ended = self.before.is_some_and(|era| {
                 era.leader == *miss.peer && era.missing.is_empty() && era.end.is_some()
             });
-            !(miss.cause == "unheard" && had_ended)
+            let is_explained = faulty.contains(&miss.peer)
+                || faulty.contains(&miss.by)
+                || miss.cause == "unheard" && had_ended;
+            !is_explained
                 && miss.cause != "untried"
-                && !faulty.contains(&miss.peer)
-                && !faulty.contains(&miss.by)
                 && self.voters().contains(miss.peer)
                 && self.ran(miss.by, miss.at, miss.at)
                 && self.ran(miss.peer, miss.at, miss.at.before(2 * self.timeout))

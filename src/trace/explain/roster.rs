@@ -85,7 +85,7 @@ impl Roster {
         };
         match &event.record.fact {
             Fact::PeerLost { peer, silent_for: Some(silent), .. } => {
-                heard(peer, event.at.before(*silent), Duration::ZERO)
+                heard(peer, event.at.before(*silent), Duration::ZERO);
             }
             Fact::Alive(sign) => {
                 let peers = sign
@@ -115,12 +115,15 @@ impl Roster {
                 let Some(life) = self.life_mut(peer, at).filter(|_| cause == REFUSED) else {
                     return;
                 };
+                // A sign of life repeats the outcome of an earlier attempt.
+                let is_new = !matches!(event.record.fact, Fact::Alive(_)) || life.is_overdue(at);
                 let was_misled =
                     misled.get(&(by, peer)).filter(|when| **when >= life.first || !life.has_start);
                 if at.after(CLOCK_ERROR) < life.last {
                     let listens = !life.has_start || at > life.first.after(2 * timeout);
                     misled.extend(listens.then_some(((by, peer), at)));
-                } else if !life.is_incomplete
+                } else if is_new
+                    && !life.is_incomplete
                     && was_misled.is_none_or(|when| life.last.since(*when) > SILENCE_MAX)
                 {
                     life.refused_at.get_or_insert(at);

@@ -51,10 +51,10 @@ impl Fact {
             Fact::CallFailed { to, error, .. } if *error != "unanswered" => each(to, error),
             Fact::PeerLost { peer, cause, .. } => each(peer, cause),
             Fact::LeaderLost { leader, cause, .. } if *cause == "connection_lost" => {
-                each(leader, REFUSED)
+                each(leader, REFUSED);
             }
             Fact::LeaderLost { leader, cause, .. } if *cause == "timeout" => {
-                each(leader, "unheard")
+                each(leader, "unheard");
             }
             Fact::LeadershipEnded { cause, missing, .. }
                 if *cause == "lease_lapsed" || *cause == "quorum_lost" =>

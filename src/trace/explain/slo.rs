@@ -121,7 +121,7 @@ impl Objective {
                 match &**key.get_ref() {
                     "share" => {
                         share = fraction(value)
-                            .ok_or_else(|| wrong("a share from 0 to 1, or \"99.9%\""))?
+                            .ok_or_else(|| wrong("a share from 0 to 1, or \"99.9%\""))?;
                     }
                     key => measures.push((key, Measure::parse(key, value).map_err(wrong)?)),
                 }

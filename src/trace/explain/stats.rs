@@ -103,7 +103,7 @@ impl Stats {
     fn take<'h>(&mut self, event: &'h Event, sent: &mut Sent<'h>) {
         let me = event.node();
         event.round_trips(sent, |peer, took| {
-            self.latency.entry((me.clone(), peer.clone())).or_default().add(took)
+            self.latency.entry((me.clone(), peer.clone())).or_default().add(took);
         });
         match &event.record.fact {
             Fact::ElectionStarted { timeout: Some(timeout), .. } => {
