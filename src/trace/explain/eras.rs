@@ -187,7 +187,11 @@ impl<'h> Drafts<'h> {
             _ => None,
         };
         if let (Some(leader), Some(term)) = (leader, event.record.term) {
-            self.draft(term, leader, at).lost.remove(me);
+            // What a process reports as it wakes from a stall held when the stall began.
+            let stalls = self.roster.stalls(me, at.before(self.roster.timeout(at)), at).iter();
+            let stall =
+                stalls.filter(|_| matches!(fact, Fact::Alive(_))).find(|stall| stall.is_exact);
+            self.draft(term, leader, stall.map_or(at, |stall| stall.from)).lost.remove(me);
             self.present.insert(me, (term, life));
             self.led.extend((leader == me).then_some((me, term)));
         }

@@ -195,15 +195,16 @@ impl<'h> Scene<'h> {
         let stalls = self.roster.stalls(node, self.from, self.until.after(self.timeout));
         let is_involved = self.misses_of(node).next().is_some()
             || self.before.is_some_and(|era| era.leader == *node);
-        let mut stalls = stalls.iter().filter(|stall| stall.is_exact || is_involved);
-        let stall = stalls.next()?;
+        let stalls = stalls.iter().filter(|stall| stall.is_exact || is_involved);
+        let stall = stalls.max_by_key(|stall| stall.lag)?;
         let near = self.roster.stalls(
             node,
             self.from.before(STALLS_WITHIN),
             self.until.after(STALLS_WITHIN),
         );
         let longest = spoken(near.iter().map(|stall| stall.lag).max()?);
-        let (cause, text) = match near.len() {
+        // Brief stalls of a busy host do not turn one long pause into starvation.
+        let (cause, text) = match near.iter().filter(|other| other.lag * 4 >= stall.lag).count() {
             count @ REPEATED.. => {
                 (Cause::StarvedCpu, format!("{node} stalled {count} times, for up to {longest}"))
             }

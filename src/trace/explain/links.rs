@@ -181,19 +181,24 @@ impl<'h> Scene<'h> {
         Some(finding)
     }
 
-    /// The members that are cut off; of a single link both ends, unless a dead member tells them
-    /// apart: its host refuses whoever reaches it.
+    /// The members that are cut off. Of a single link both ends, unless one of them also fails to
+    /// reach a third member that runs, or whose host refuses the connections of others.
     fn isolated(&self, links: &BTreeSet<Link<'h>>) -> Vec<&'h Name> {
-        let side: Vec<&Name> =
-            ends(links, self.before.map(|era| &era.leader)).into_iter().collect();
-        let dead: Vec<&Name> = self.voters().iter().filter(|node| self.is_refusing(node)).collect();
-        let lacks_refusal = |node: &&Name| {
-            let first =
-                self.misses.iter().find(|miss| miss.by == *node && dead.contains(&miss.peer));
-            first.is_some_and(|miss| miss.cause != REFUSED)
-        };
-        let cut_off: Vec<&Name> = side.iter().copied().filter(lacks_refusal).collect();
-        if links.len() == 1 && cut_off.len() == 1 { cut_off } else { side }
+        let side = Vec::from_iter(ends(links, self.before.map(|era| &era.leader)));
+        let mut first: BTreeMap<Link<'h>, bool> = BTreeMap::new();
+        for event in self.history.during(self.from, self.until.after(6 * self.timeout)) {
+            event.record.fact.misses(|third, cause| {
+                let answers = || self.is_refusing(third) || self.ran(third, event.at, self.from);
+                if side.contains(&event.node()) && !side.contains(&third) {
+                    first
+                        .entry((event.node(), third))
+                        .or_insert_with(|| cause != REFUSED && answers());
+                }
+            });
+        }
+        let cut_off: BTreeSet<&Name> =
+            first.into_iter().filter_map(|((by, _), is_cut)| is_cut.then_some(by)).collect();
+        if links.len() == 1 && cut_off.len() == 1 { Vec::from_iter(cut_off) } else { side }
     }
 
     /// Running members refuse each other, and have never been in contact.

@@ -143,8 +143,12 @@ impl Review {
         let mut known: Vec<Finding> = Vec::new();
         for finding in std::mem::take(&mut self.also) {
             let repeats = |other: &Finding| {
-                (other.cause() == finding.cause()
-                    || finding.cause() == Cause::Unknown && !finding.members.is_empty())
+                let says_less = match finding.cause() {
+                    Cause::Unknown => !finding.members.is_empty(),
+                    Cause::Cut => is_cut(other),
+                    _ => false,
+                };
+                (other.cause() == finding.cause() || says_less)
                     && finding.members.iter().all(|node| other.members.contains(node))
             };
             if finding.cause() != Cause::ColdStart && !self.causes.iter().chain(&known).any(repeats)
