@@ -105,6 +105,7 @@ fn overdue_signs_of_life_are_no_all_clear() {
         !review.is_nothing_to_do() && review.advice().contains("every member is down"),
         "{review}"
     );
+    assert_eq!(findings(&review), ["unknown"]);
     assert!(review.brief().contains("NO SIGN OF LIFE in the 30.00 s since"), "{review}");
 }
 

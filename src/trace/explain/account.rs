@@ -353,10 +353,10 @@ impl Explanation {
                 )
             }
             (None, Some(lasted)) => format!("It lasted {}, and the leader stayed", spoken(lasted)),
-            (None, None) => {
-                let end = self.story.last().map_or(self.from, |(at, _)| *at);
-                format!("It is not over after {}", spoken(end.since(self.from)))
-            }
+            (None, None) => match self.story.last().map(|(end, _)| end.since(self.from)) {
+                None | Some(Duration::ZERO) => "Nothing shows that it is over".to_owned(),
+                Some(lasted) => format!("It is not over after {}", spoken(lasted)),
+            },
         };
         // The wait for it comes after there is a leader.
         let (lease, led): (Vec<_>, Vec<_>) =

@@ -41,6 +41,7 @@ pub struct Review {
     pub also: Vec<Finding>,
     /// Its cause, and what began it if that was something else.
     causes: Vec<Finding>,
+    is_newest: bool,
 }
 
 /// Reviews an incident of a group.
@@ -74,13 +75,14 @@ pub fn review(history: &History, wanted: Wanted) -> Result<Review, String> {
         outage: None,
         also: Vec::new(),
         causes: Vec::new(),
+        is_newest: wanted == Wanted::Newest,
     };
     let Some((at, distance)) = chosen else { return Ok(review) };
     let scene = Scene::new(history, &history.incidents()[at]);
     let Findings { cause, trigger, others } = scene.diagnose();
     review.causes = [cause].into_iter().chain(trigger).collect();
     review.also = others;
-    for other in neighbours(history, at, wanted == Wanted::Newest) {
+    for other in neighbours(history, at, review.is_newest) {
         let Findings { cause, trigger, others } = Scene::new(history, other).diagnose();
         review.also.extend([cause].into_iter().chain(trigger).chain(others));
     }
@@ -165,6 +167,36 @@ impl Review {
         let (silent, state) = (until.since(self.state.at), &mut self.state);
         let is_overdue = state.interval.is_some_and(|interval| silent > 2 * interval);
         state.silent_for = (is_overdue && state.status != Status::Stopped).then_some(silent);
+        // That the group once started is no answer to why it is silent now.
+        let is_uneventful =
+            self.causes.iter().chain(&self.also).all(|finding| finding.cause() == Cause::ColdStart);
+        if self.state.silent_for.is_some() && self.is_newest && is_uneventful {
+            self.explain_silence();
+        }
+    }
+
+    fn explain_silence(&mut self) {
+        let at = self.state.at;
+        let text = "all records end here: every member went down, or the evidence is an older copy";
+        let decides = "`hustings status` decides; to read a copy as of its time, give --until";
+        let finding = Finding::new(Cause::Unknown, &[], at, text.to_owned())
+            .one_of(&[Cause::Crash, Cause::Paused], decides);
+        self.explanation = Some(Explanation {
+            cluster: self.cluster.clone(),
+            group: self.group.clone(),
+            from: at,
+            until: None,
+            cause: finding.diagnosis.clone(),
+            trigger: None,
+            story: vec![(at, "last record of any member".to_owned())],
+            is_leaderless: false,
+            phases: Vec::new(),
+            workless: None,
+            notes: self.explanation.take().map(|former| former.notes).unwrap_or_default(),
+            trace: None,
+        });
+        let advice = self.state.advice().unwrap_or_default();
+        (self.causes, self.outage) = (vec![Finding { advice, ..finding }], None);
     }
 
     /// Whether the group is whole and healthy, and nothing that happened needs attention.
@@ -200,6 +232,7 @@ impl Review {
             .collect();
         let is_vague = self.state.status == Status::Unknown && self.state.silent_for.is_none();
         actions.extend(self.state.advice().filter(|_| actions.is_empty() || !is_vague));
+        actions.dedup();
         if actions.is_empty() && self.state.status != Status::Healthy {
             actions.push("run `hustings status`, and start the members that are down.".to_owned());
         }

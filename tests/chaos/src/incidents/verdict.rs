@@ -164,6 +164,9 @@ impl Verdict {
         let newest = truth.outages.last().copied().or(is_bootstrap.then_some(truth.bootstrap));
         // An incident with an outage ends with that, and any other with its faults.
         let is_over = newest.map_or(truth.faults_are_over(), |outage| outage.is_over);
+        // The last fault, which nobody recorded, is not over either.
+        let is_of_silence = answer.cause.as_ref().is_some_and(|it| it.cause == UNKNOWN);
+        let is_over = is_over && (truth.unseen.is_empty() || !is_of_silence);
         if answer.cause.is_some() && answer.to.is_some() != is_over {
             let text = if is_over { "it is over" } else { "it is not over" };
             self.falsehoods.push(text.to_owned());
