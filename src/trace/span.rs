@@ -259,11 +259,13 @@ impl<'a> Attributes<'a> {
         let pair = |pair: &'a Value<'_>| {
             let pair = pair.fields()?;
             let value = pair.get("value")?;
-            // OTLP names the type: `{"intValue":"4"}`.
+            // OTLP names the type: `{"arrayValue":{..}}`.
             let bare = value.fields().and_then(|typed| typed.0.first()).map(|(_, value)| value);
             Some((pair.text("key")?, bare.unwrap_or(value)))
         };
-        Attributes(pairs.iter().filter_map(pair).collect())
+        let mut all = Vec::with_capacity(pairs.len());
+        all.extend(pairs.iter().filter_map(pair));
+        Attributes(all)
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&'a Value<'a>> {
@@ -297,7 +299,7 @@ impl<'a> Attributes<'a> {
 
     /// The log entry whose term and index have that prefix.
     pub(super) fn entry(&self, prefix: &str) -> Option<LogId> {
-        let part = |name: &str| self.number(&format!("{prefix}.{name}"));
+        let part = |name: &str| self.number(&[prefix, name].join("."));
         Some(LogId { term: part("last_term")?, index: part("last_index")? })
     }
 
@@ -312,10 +314,6 @@ impl<'a> Attributes<'a> {
             return list.iter().map(|text| names.get(text)).collect();
         }
         let list = value.fields().map_or(value.list(), |array| array.list("values"));
-        let texts = list.iter().filter_map(|item| match item.fields() {
-            Some(typed) => typed.text("stringValue"),
-            None => item.text(),
-        });
-        texts.map(|text| names.get(text)).collect()
+        list.iter().filter_map(Value::text).map(|text| names.get(text)).collect()
     }
 }

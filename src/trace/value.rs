@@ -87,7 +87,7 @@ impl Fields<'_> {
     /// `None` also for null.
     pub(super) fn get(&self, name: &str) -> Option<&Value<'_>> {
         let (_, value) = self.0.iter().find(|(known, _)| known == name)?;
-        (*value != Value::Null).then_some(value)
+        (!matches!(value, Value::Null)).then_some(value)
     }
 
     pub(super) fn text(&self, name: &str) -> Option<&str> {
@@ -194,8 +194,9 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value<'de>, A::Error> {
-        let mut fields = Fields(Vec::with_capacity(4));
-        while let Some(Text(name)) = entries.next_key()? {
+        let mut fields = Fields::default();
+        let mut next = entries.next_key()?;
+        while let Some(Text(name)) = next {
             let mut value = entries.next_value()?;
             // Some tools turn a text of digits, such as the name of member 1, into a number.
             if let Value::Number(number) = value
@@ -203,6 +204,13 @@ impl<'de> Visitor<'de> for AnyValue {
                     || (name == "value" && fields.text("type") == Some("string")))
             {
                 value = Value::Text(number.to_string().into());
+            }
+            next = entries.next_key()?;
+            // OTLP names the type of each value. To keep that would double the allocations.
+            let is_typed =
+                matches!(&*name, "stringValue" | "intValue" | "boolValue" | "doubleValue");
+            if is_typed && next.is_none() && fields.0.is_empty() {
+                return Ok(value);
             }
             fields.0.push((name, value));
         }
