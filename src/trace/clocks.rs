@@ -40,12 +40,9 @@ pub struct Clocks {
     bounds: OnceLock<BTreeMap<(Name, Name), Vec<Bounds>>>,
 }
 
-/// What was asked. The first question and the first answer of a kind and term belong together.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Question {
-    term: u64,
-    ballot: Option<Ballot>,
-}
+/// What was asked, and in which term. The first question and the first answer of a kind and term
+/// belong together.
+type Question = (u64, Option<Ballot>);
 
 /// A question and its answer: two moments on each of two clocks.
 #[derive(Debug, Clone, Copy, Default)]
@@ -93,14 +90,14 @@ impl Clocks {
         let first = |known: &mut Option<u64>| *known = Some(known.map_or(wall, |k| k.min(wall)));
         match &record.fact {
             Fact::VoteRequested { ballot, voter, term, .. } => {
-                first(&mut self.exchange(me, voter, *term, Some(*ballot)).sent);
+                first(&mut self.exchange(me, voter, (*term, Some(*ballot))).sent);
             }
             Fact::VoteCounted { ballot, voter, term: Some(term), .. } => {
-                first(&mut self.exchange(me, voter, *term, Some(*ballot)).returned);
+                first(&mut self.exchange(me, voter, (*term, Some(*ballot))).returned);
             }
             Fact::VoteCast { ballot, candidate, term, took, .. } => {
                 let received = wall.saturating_sub(nanos(took.unwrap_or_default()));
-                self.exchange(candidate, me, *term, Some(*ballot)).answered(received, wall);
+                self.exchange(candidate, me, (*term, Some(*ballot))).answered(received, wall);
             }
             Fact::Appended { entry, cause, .. } if *cause == "no_op" => {
                 while self.led.len() >= EXCHANGES_MAX {
@@ -110,11 +107,11 @@ impl Clocks {
             }
             Fact::AcknowledgementReceived { follower, .. } => {
                 let Some(term) = record.term else { return };
-                first(&mut self.exchange(me, follower, term, None).returned);
+                first(&mut self.exchange(me, follower, (term, None)).returned);
             }
             Fact::Acknowledged { leader, last, .. } => {
                 let Some(term) = record.term else { return };
-                let exchange = self.exchange(leader, me, term, None);
+                let exchange = self.exchange(leader, me, (term, None));
                 exchange.answered(wall, wall);
                 exchange.entry = exchange.entry.into_iter().chain(*last).min();
             }
@@ -122,15 +119,8 @@ impl Clocks {
         }
     }
 
-    fn exchange(
-        &mut self,
-        asker: &Name,
-        asked: &Name,
-        term: u64,
-        ballot: Option<Ballot>,
-    ) -> &mut Exchange {
+    fn exchange(&mut self, asker: &Name, asked: &Name, question: Question) -> &mut Exchange {
         let exchanges = self.pairs.entry((asker.clone(), asked.clone())).or_default();
-        let question = Question { term, ballot };
         if exchanges.len() >= EXCHANGES_MAX && !exchanges.contains_key(&question) {
             exchanges.pop_first();
         }
@@ -147,15 +137,15 @@ impl Clocks {
     fn sorted(&self) -> BTreeMap<(Name, Name), Vec<Bounds>> {
         let mut bounds: BTreeMap<(Name, Name), Vec<Bounds>> = BTreeMap::new();
         for ((asker, asked), exchanges) in &self.pairs {
-            for (question, exchange) in exchanges {
-                let led = self.led.get(&(question.term, asker.clone())).copied();
-                let led = led.filter(|(_, first)| {
-                    question.ballot.is_none() && exchange.entry <= Some(*first)
-                });
+            for ((term, ballot), exchange) in exchanges {
+                let led = self.led.get(&(*term, asker.clone())).copied();
+                let led =
+                    led.filter(|(_, first)| ballot.is_none() && exchange.entry <= Some(*first));
                 let sent = exchange.sent.or(led.map(|(sent, _)| sent));
                 if let Some(seen) = exchange.bounds(sent) {
                     bounds.entry((asker.clone(), asked.clone())).or_default().push(seen);
-                    bounds.entry((asked.clone(), asker.clone())).or_default().push(seen.turned());
+                    let turned = Bounds { least: -seen.most, most: -seen.least, ..seen };
+                    bounds.entry((asked.clone(), asker.clone())).or_default().push(turned);
                 }
             }
         }
@@ -179,12 +169,6 @@ impl Exchange {
         let (least, most) = (between(answered, returned), between(received, sent));
         // Otherwise these four do not belong together.
         (least <= most).then_some(Bounds { at: sent, least, most })
-    }
-}
-
-impl Bounds {
-    fn turned(self) -> Bounds {
-        Bounds { least: -self.most, most: -self.least, ..self }
     }
 }
 
@@ -273,9 +257,8 @@ impl Offsets {
     #[must_use]
     pub fn largest(&self) -> Option<(&Name, Offset)> {
         let certain = self.0.iter().filter(|(_, offset)| offset.is_certain());
-        certain
-            .map(|(node, offset)| (node, *offset))
-            .max_by_key(|(_, offset)| offset.ahead.unsigned_abs())
+        let certain = certain.map(|(node, offset)| (node, *offset));
+        certain.max_by_key(|(_, offset)| offset.ahead.unsigned_abs())
     }
 }
 

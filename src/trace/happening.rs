@@ -1,24 +1,8 @@
 //! The events of spans, as facts.
 
 use super::fact::{Ballot, Fact, Role};
-use super::name::{Name, Names};
-use super::span::{Attributes, Span, SpanEvent};
-use super::telling::{election_ended, round_started, transfer_ended};
-
-/// What an event tells. Its name is that of the registry.
-pub(super) fn fact(span: &Span<'_>, event: &SpanEvent<'_>, names: &mut Names) -> Option<Fact> {
-    let mut told = Told { attributes: &event.attributes, names };
-    let fact = match event.name {
-        "raft.vote.received" => told.vote_received(span),
-        "raft.timeout.fired" | "raft.quorum.reached" => None,
-        name if name.starts_with("raft.record.") || name.starts_with("raft.members.") => {
-            told.log(name)
-        }
-        name if name.starts_with("raft.") => told.node(name).or_else(|| told.leadership(name)),
-        _ => return None,
-    };
-    Some(fact.unwrap_or_else(|| Fact::Other { name: names.get(event.name) }))
-}
+use super::span::{Span, SpanEvent};
+use super::telling::Telling;
 
 /// The term of events that belong to a leadership and do not name it.
 pub(super) fn leads_in(span: &Span<'_>, event: &SpanEvent<'_>) -> Option<u64> {
@@ -27,39 +11,23 @@ pub(super) fn leads_in(span: &Span<'_>, event: &SpanEvent<'_>) -> Option<u64> {
     span.attributes.number("raft.term").filter(|_| UNTOLD.contains(&event.name))
 }
 
-struct Told<'t> {
-    attributes: &'t Attributes<'t>,
-    names: &'t mut Names,
-}
-
-impl Told<'_> {
-    fn vote_received(&mut self, span: &Span<'_>) -> Option<Fact> {
-        let is_pre_vote = self.attributes.flag("raft.vote.pre")?;
-        let (ballot, term) = match is_pre_vote {
-            true => (Ballot::PreVote, None),
-            // An election that came to a vote has the term of that.
-            false => (Ballot::Vote, span.attributes.number("raft.term")),
-        };
-        Some(Fact::VoteCounted {
-            ballot,
-            voter: self.name("raft.peer.id")?,
-            term,
-            granted: self.attributes.flag("raft.vote.granted")?,
-            reason: self.name("raft.vote.reason")?,
-            counted: Some(true),
-            remaining: None,
-            peer_took: None,
-            request: None,
-        })
+impl Telling<'_> {
+    /// What an event tells. Its name is that of the registry.
+    pub(super) fn event(&mut self, name: &str) -> Option<Fact> {
+        let fact = name.starts_with("raft.").then(|| self.named(name))?;
+        Some(fact.unwrap_or_else(|| Fact::Other { name: self.names.get(name) }))
     }
 
-    fn node(&mut self, name: &str) -> Option<Fact> {
+    // tidy: a table, one arm each
+    fn named(&mut self, name: &str) -> Option<Fact> {
         let attributes = self.attributes;
+        let entry = || attributes.entry("raft.log");
         Some(match name {
+            "raft.vote.received" => self.vote_received()?,
             "raft.started" => Fact::Started {
                 amnesiac: attributes.flag("raft.amnesiac")?,
                 quarantine: attributes.seconds("raft.quarantine")?,
-                last: attributes.entry("raft.log"),
+                last: entry(),
             },
             "raft.stopped" => Fact::Stopped { cause: None },
             "raft.role.changed" => Fact::RoleChanged {
@@ -84,15 +52,8 @@ impl Told<'_> {
                 status: self.name("raft.application.status"),
                 members: attributes.names("raft.members.states", self.names),
             },
-            "raft.round.started" => round_started(attributes)?,
-            "raft.election.ended" => election_ended(attributes, self.names)?,
-            _ => return None,
-        })
-    }
-
-    fn leadership(&mut self, name: &str) -> Option<Fact> {
-        let attributes = self.attributes;
-        Some(match name {
+            "raft.round.started" => self.round_started()?,
+            "raft.election.ended" => self.election_ended()?,
             "raft.elected" => Fact::Elected { barrier: attributes.seconds("raft.barrier")? },
             "raft.established" => Fact::Established {
                 time_to_election: None,
@@ -116,36 +77,41 @@ impl Told<'_> {
             },
             "raft.work.started" => Fact::WorkStarted,
             "raft.work.ended" => Fact::WorkEnded { term: attributes.number("raft.term.work")? },
-            "raft.transfer.ended" => transfer_ended(attributes, self.names)?,
-            _ => return None,
-        })
-    }
-
-    fn log(&mut self, name: &str) -> Option<Fact> {
-        let entry = self.attributes.entry("raft.log");
-        Some(match name {
+            "raft.transfer.ended" => self.transfer_ended()?,
             "raft.record.appended" => Fact::Appended {
-                entry: entry?,
+                entry: entry()?,
                 parent: None,
                 cause: self.name("raft.record.cause")?,
             },
             "raft.record.accepted" => {
-                Fact::Accepted { entry: entry?, parent: None, from: self.name("raft.peer.id")? }
+                Fact::Accepted { entry: entry()?, parent: None, from: self.name("raft.peer.id")? }
             }
             "raft.record.adopted" => {
-                Fact::Adopted { entry: entry?, from: self.name("raft.peer.id")? }
+                Fact::Adopted { entry: entry()?, from: self.name("raft.peer.id")? }
             }
-            "raft.record.committed" => Fact::Committed { entry: entry? },
+            "raft.record.committed" => Fact::Committed { entry: entry()? },
             "raft.members.changed" => Fact::MembersChanged {
-                voters: self.attributes.names("raft.members.voters", self.names),
-                non_voters: self.attributes.names("raft.members.non_voters", self.names),
-                entry,
+                voters: attributes.names("raft.members.voters", self.names),
+                non_voters: attributes.names("raft.members.non_voters", self.names),
+                entry: entry(),
             },
             _ => return None,
         })
     }
 
-    fn name(&mut self, key: &str) -> Option<Name> {
-        Some(self.names.get(self.attributes.text(key)?))
+    fn vote_received(&mut self) -> Option<Fact> {
+        let is_pre_vote = self.attributes.flag("raft.vote.pre")?;
+        Some(Fact::VoteCounted {
+            ballot: if is_pre_vote { Ballot::PreVote } else { Ballot::Vote },
+            voter: self.name("raft.peer.id")?,
+            // An election that came to a vote has the term of that.
+            term: self.span.attributes.number("raft.term").filter(|_| !is_pre_vote),
+            granted: self.attributes.flag("raft.vote.granted")?,
+            reason: self.name("raft.vote.reason")?,
+            counted: Some(true),
+            remaining: None,
+            peer_took: None,
+            request: None,
+        })
     }
 }

@@ -54,7 +54,7 @@ impl Teller {
             return give(span.start, None, span.attributes.number(TERM), report);
         }
         let sequence = span.attributes.number(SEQUENCE);
-        if let Some(opening) = (Telling { span: &span, names }).opening() {
+        if let Some(opening) = Telling::of(&span, &span.attributes, names).opening() {
             // Of the other spans the term may be one that was asked for.
             let is_write = matches!(opening, Fact::PersistStarted { .. });
             let term = span.attributes.number(TERM).filter(|_| is_write);
@@ -68,12 +68,13 @@ impl Teller {
                 answered = Some((sequence, term));
                 continue;
             }
-            if let Some(fact) = happening::fact(&span, event, names) {
+            if let Some(fact) = Telling::of(&span, &event.attributes, names).event(event.name) {
                 let term = term.or_else(|| happening::leads_in(&span, event));
                 give(event.at, sequence, term, fact);
             }
         }
-        for closing in (Telling { span: &span, names }).closing().into_iter().flatten() {
+        let mut telling = Telling::of(&span, &span.attributes, names);
+        for closing in [telling.established(), telling.closing()].into_iter().flatten() {
             let (sequence, term) = answered.unwrap_or_default();
             let is_in_term = matches!(
                 closing,
@@ -104,9 +105,11 @@ fn who(names: &mut Names, span: &Span<'_>) -> Option<(Who, u64)> {
 const SEQUENCE: &str = "raft.event.sequence";
 const TERM: &str = "raft.term";
 
-struct Telling<'t> {
-    span: &'t Span<'t>,
-    names: &'t mut Names,
+/// Reads the attributes of a span, or of one of its events.
+pub(super) struct Telling<'t> {
+    pub(super) span: &'t Span<'t>,
+    pub(super) attributes: &'t Attributes<'t>,
+    pub(super) names: &'t mut Names,
 }
 
 /// The name of a span without the outcome that it ends with.
@@ -120,7 +123,11 @@ fn ballot(name: &str) -> Ballot {
     if name.starts_with("raft.pre_vote") { Ballot::PreVote } else { Ballot::Vote }
 }
 
-impl Telling<'_> {
+impl<'t> Telling<'t> {
+    fn of(span: &'t Span<'t>, attributes: &'t Attributes<'t>, names: &'t mut Names) -> Self {
+        Telling { span, attributes, names }
+    }
+
     /// What began with the span.
     fn opening(&mut self) -> Option<Fact> {
         let Span { name, attributes, is_server, .. } = self.span;
@@ -134,7 +141,7 @@ impl Telling<'_> {
                     .and_then(|leader| Some((leader, attributes.number("raft.term.previous")?))),
                 contact_age: attributes.seconds("raft.leader.contact.age"),
             },
-            "raft.pre_vote" | "raft.vote" if !is_server => round_started(attributes)?,
+            "raft.pre_vote" | "raft.vote" if !is_server => self.round_started()?,
             "raft.pre_vote.request" | "raft.vote.request" => Fact::VoteRequested {
                 ballot: ballot(name),
                 voter: self.name("raft.peer.id")?,
@@ -154,26 +161,42 @@ impl Telling<'_> {
     }
 
     /// What was known when the span ended.
-    fn closing(&mut self) -> [Option<Fact>; 2] {
-        let Span { name, attributes, is_server, .. } = self.span;
-        let one = match base(name) {
-            "raft.election" => return [self.established(), election_ended(attributes, self.names)],
-            "raft.pre_vote" | "raft.vote" if !is_server => self.round_ended(),
-            "raft.pre_vote.request" | "raft.vote.request" => self.vote_counted(),
+    fn closing(&mut self) -> Option<Fact> {
+        let Span { name, attributes, is_server, start, end, .. } = self.span;
+        Some(match base(name) {
+            "raft.election" => self.election_ended()?,
+            "raft.pre_vote" | "raft.vote" if !is_server => self.round_ended()?,
+            "raft.pre_vote.request" | "raft.vote.request" => self.vote_counted()?,
             "raft.pre_vote.grant" | "raft.pre_vote.deny" | "raft.vote.grant" | "raft.vote.deny" => {
-                self.vote_cast()
+                self.vote_cast()?
             }
-            "raft.append_entries" => self.acknowledged(),
-            "raft.hard_state.persist" => self.persist_ended(),
-            "raft.leaderless" => self.leaderless(),
-            "raft.leadership" => self.leadership_ended(),
-            "raft.transfer" => transfer_ended(attributes, self.names),
-            "raft.heartbeat" => attributes
-                .seconds("raft.heartbeat.gap")
-                .map(|gap| Fact::HeartbeatGap { peer: self.name("raft.peer.id"), gap }),
-            _ => None,
-        };
-        [one, None]
+            "raft.append_entries" => self.acknowledged()?,
+            _ if attributes.flag("raft.hard_state.unfinished") == Some(true) => return None,
+            "raft.hard_state.persist" => Fact::PersistEnded {
+                write: attributes.number("raft.hard_state.write")?,
+                took: Duration::from_nanos(end.saturating_sub(*start)),
+                error: self.name("error.type"),
+            },
+            "raft.leaderless" => Fact::Leaderless {
+                lasted: attributes.seconds("raft.leaderless.duration")?,
+                cause: self.name("raft.leaderless.cause")?,
+                attempts: attributes.number("raft.leaderless.attempts").unwrap_or_default(),
+                leader: self.name("raft.leader.id")?,
+            },
+            "raft.leadership" => Fact::LeadershipEnded {
+                term: attributes.number(TERM)?,
+                cause: self.name("raft.leadership.end")?,
+                lasted: attributes.seconds("raft.leadership.duration")?,
+                work_running: attributes.flag("raft.work.running")?,
+                missing: attributes.names("raft.leadership.missing", self.names),
+            },
+            "raft.transfer" => self.transfer_ended()?,
+            "raft.heartbeat" => Fact::HeartbeatGap {
+                gap: attributes.seconds("raft.heartbeat.gap")?,
+                peer: self.name("raft.peer.id"),
+            },
+            _ => return None,
+        })
     }
 
     fn round_ended(&mut self) -> Option<Fact> {
@@ -229,11 +252,11 @@ impl Telling<'_> {
 
     /// Only an election whose no-op was committed has that duration.
     fn established(&mut self) -> Option<Fact> {
-        let attributes = &self.span.attributes;
-        let time_to_leadership = Some(attributes.seconds("raft.time_to_leadership")?);
+        let attributes =
+            Some(self.attributes).filter(|_| base(self.span.name) == "raft.election")?;
         Some(Fact::Established {
             time_to_election: attributes.seconds("raft.time_to_election"),
-            time_to_leadership,
+            time_to_leadership: Some(attributes.seconds("raft.time_to_leadership")?),
             leaderless: attributes.seconds("raft.leaderless.duration"),
         })
     }
@@ -243,83 +266,46 @@ impl Telling<'_> {
         let (accepted, reason) =
             (attributes.flag("raft.rpc.accepted")?, self.name("raft.rpc.reason")?);
         let peer = self.name("raft.peer.id")?;
+        let last = attributes.entry("raft.log");
         Some(match is_server {
-            true => {
-                let last = attributes.entry("raft.log");
-                Fact::Acknowledged { leader: peer, accepted, reason, last }
-            }
+            true => Fact::Acknowledged { leader: peer, accepted, reason, last },
             false => Fact::AcknowledgementReceived { follower: peer, accepted, reason },
         })
     }
 
-    fn persist_ended(&mut self) -> Option<Fact> {
-        let Span { attributes, start, end, .. } = self.span;
-        if attributes.flag("raft.hard_state.unfinished") == Some(true) {
-            return None;
-        }
-        Some(Fact::PersistEnded {
-            write: attributes.number("raft.hard_state.write")?,
-            took: Duration::from_nanos(end.saturating_sub(*start)),
-            error: self.name("error.type"),
+    /// An election, as its span tells it or an event of another one.
+    pub(super) fn election_ended(&mut self) -> Option<Fact> {
+        Some(Fact::ElectionEnded {
+            outcome: self.name("raft.election.outcome")?,
+            trigger: self.name("raft.election.trigger"),
+            rounds: self.attributes.number("raft.election.rounds").unwrap_or_default(),
+            lost_to: self.name("raft.election.lost_to"),
+            retry_in: self.attributes.seconds("raft.election.retry_in"),
         })
     }
 
-    fn leaderless(&mut self) -> Option<Fact> {
-        let attributes = &self.span.attributes;
-        Some(Fact::Leaderless {
-            lasted: attributes.seconds("raft.leaderless.duration")?,
-            cause: self.name("raft.leaderless.cause")?,
-            attempts: attributes.number("raft.leaderless.attempts").unwrap_or_default(),
-            leader: self.name("raft.leader.id")?,
+    /// A hand-over, likewise.
+    pub(super) fn transfer_ended(&mut self) -> Option<Fact> {
+        let (to, outcome) = (self.name("raft.transfer.to")?, self.name("raft.transfer.outcome")?);
+        Some(Fact::TransferEnded { to, outcome })
+    }
+
+    /// A round, likewise.
+    pub(super) fn round_started(&self) -> Option<Fact> {
+        let is_pre_vote = self.attributes.number("raft.term.asked").is_some();
+        Some(Fact::RoundStarted {
+            ballot: if is_pre_vote { Ballot::PreVote } else { Ballot::Vote },
+            round: self.attributes.number("raft.round")?,
+            term: asked(self.attributes)?,
+            quorum: self.attributes.number("raft.quorum.required")?,
+            voters: self.attributes.number("raft.voters")?,
+            last: self.attributes.entry("raft.log"),
         })
     }
 
-    fn leadership_ended(&mut self) -> Option<Fact> {
-        let attributes = &self.span.attributes;
-        Some(Fact::LeadershipEnded {
-            term: attributes.number(TERM)?,
-            cause: self.name("raft.leadership.end")?,
-            lasted: attributes.seconds("raft.leadership.duration")?,
-            work_running: attributes.flag("raft.work.running")?,
-            missing: attributes.names("raft.leadership.missing", self.names),
-        })
+    pub(super) fn name(&mut self, key: &str) -> Option<Name> {
+        Some(self.names.get(self.attributes.text(key)?))
     }
-
-    fn name(&mut self, key: &str) -> Option<Name> {
-        Some(self.names.get(self.span.attributes.text(key)?))
-    }
-}
-
-/// An election, as its span tells it or an event of another one.
-pub(super) fn election_ended(attributes: &Attributes<'_>, names: &mut Names) -> Option<Fact> {
-    let mut name = |key| Some(names.get(attributes.text(key)?));
-    Some(Fact::ElectionEnded {
-        outcome: name("raft.election.outcome")?,
-        trigger: name("raft.election.trigger"),
-        rounds: attributes.number("raft.election.rounds").unwrap_or_default(),
-        lost_to: name("raft.election.lost_to"),
-        retry_in: attributes.seconds("raft.election.retry_in"),
-    })
-}
-
-/// A hand-over, likewise.
-pub(super) fn transfer_ended(attributes: &Attributes<'_>, names: &mut Names) -> Option<Fact> {
-    let to = names.get(attributes.text("raft.transfer.to")?);
-    let outcome = names.get(attributes.text("raft.transfer.outcome")?);
-    Some(Fact::TransferEnded { to, outcome })
-}
-
-/// A round, likewise.
-pub(super) fn round_started(attributes: &Attributes<'_>) -> Option<Fact> {
-    let is_pre_vote = attributes.number("raft.term.asked").is_some();
-    Some(Fact::RoundStarted {
-        ballot: if is_pre_vote { Ballot::PreVote } else { Ballot::Vote },
-        round: attributes.number("raft.round")?,
-        term: asked(attributes)?,
-        quorum: attributes.number("raft.quorum.required")?,
-        voters: attributes.number("raft.voters")?,
-        last: attributes.entry("raft.log"),
-    })
 }
 
 /// The term that a request names: a pre-vote has an attribute of its own for it.

@@ -112,10 +112,8 @@ impl Fields<'_> {
             other => other.fields()?,
         };
         let nanos = u32::try_from(fields.number("nanos")?).ok()?;
-        Some(
-            DURATION_MAX.min(Duration::from_secs(fields.number("secs")?))
-                + Duration::from_nanos(nanos.into()),
-        )
+        let secs = DURATION_MAX.min(Duration::from_secs(fields.number("secs")?));
+        Some(secs + Duration::from_nanos(nanos.into()))
     }
 
     pub(super) fn entry(&self, name: &str) -> Option<LogId> {

@@ -2,6 +2,8 @@
 //! arrives after it was sent, and an answer after it was given, which bounds how far apart two clocks
 //! are.
 
+use std::iter::repeat;
+
 use super::group::{Answer, Cast, Group};
 use super::life::When;
 
@@ -16,10 +18,8 @@ struct Exchange {
     term: u64,
     asker: usize,
     asked: usize,
-    sent: u64,
-    received: u64,
-    answered: u64,
-    returned: u64,
+    /// When the request was sent and received, and when the answer was.
+    times: [u64; 4],
 }
 
 /// What the elections of two terms tell about clocks.
@@ -67,18 +67,10 @@ impl Clocks {
                 let same =
                     |answer: &&Answer| answer.voter == *voter && answer.granted == cast.granted;
                 let answer = candidacy.answers.iter().find(same);
-                let times = || {
-                    Some(Exchange {
-                        term: *number,
-                        asker: candidacy.life,
-                        asked: cast.voter,
-                        sent: sent?.1.time?,
-                        received: cast.asked_at?,
-                        answered: cast.at.time?,
-                        returned: answer?.at.time?,
-                    })
-                };
-                exchanges.extend(times());
+                let times =
+                    || Some([sent?.1.time?, cast.asked_at?, cast.at.time?, answer?.at.time?]);
+                let (term, asker, asked) = (*number, candidacy.life, cast.voter);
+                exchanges.extend(times().map(|times| Exchange { term, asker, asked, times }));
             }
         }
         Clocks(exchanges)
@@ -98,16 +90,10 @@ impl Clocks {
         };
         let agree = pairs().filter(|(first, second)| first.earliest > second.latest + DOUBT);
         let agree: Vec<(&Image, &Image)> = agree.collect();
-        let mut apart = agree.iter().enumerate().flat_map(|(at, one)| {
-            agree[..at]
-                .iter()
-                .filter(|other| other.0.life != one.0.life)
-                .map(move |other| (one, other))
-        });
+        let apart = (0..agree.len()).flat_map(|at| repeat(&agree[at]).zip(&agree[..at]));
+        let mut apart = apart.filter(|(one, other)| one.0.life != other.0.life).peekable();
         let is_told = match is_wall {
-            true => {
-                apart.clone().next().is_some() && apart.all(|(one, other)| is_steady(one, other))
-            }
+            true => apart.peek().is_some() && apart.all(|(one, other)| is_steady(one, other)),
             false => !agree.is_empty(),
         };
         is_told && !pairs().any(|(first, second)| first.latest < second.earliest)
@@ -121,7 +107,8 @@ impl Clocks {
         let exact = at as f64;
         let mut images = vec![Image { life, earliest: exact, latest: exact }];
         for exchange in self.0.iter().filter(|seen| !is_wall || seen.term == moment.term) {
-            let Exchange { asker, asked, sent, received, answered, returned, .. } = *exchange;
+            let Exchange { asker, asked, times: [sent, received, answered, returned], .. } =
+                *exchange;
             // At `early` here it was at least `least` there, and at `late` at most `most`.
             let (there, early, least, late, most) = if asker == life {
                 (asked, returned, answered, sent, received)
@@ -130,9 +117,8 @@ impl Clocks {
             } else {
                 continue;
             };
-            let since = |moment: u64| i128::from(at) - i128::from(moment);
             let drifted = |moment: u64, sign: f64| {
-                let passed = since(moment) as f64;
+                let passed = (i128::from(at) - i128::from(moment)) as f64;
                 passed + sign * passed.abs() * DRIFT
             };
             images.push(Image {

@@ -111,9 +111,7 @@ impl Findings {
         let tally = self.tally(rule);
         if tally.proofs.len() >= PROOFS_MAX {
             tally.more += 1;
-            return;
-        }
-        if !tally.proofs.iter().any(|proof| proof.says == says) {
+        } else if !tally.proofs.iter().any(|proof| proof.says == says) {
             let sources = sources.into_iter().cloned().collect();
             tally.proofs.push(Proof { says, sources });
         }

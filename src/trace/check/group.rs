@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::findings::Findings;
 use super::life::{Life, When};
 use super::{Alarm, Report};
+use crate::trace::render::nanos;
 use crate::trace::{Ballot, Fact, LogId, Name, Record, Role, Source, Who};
 
 /// More alarms than are worth reading.
@@ -135,29 +136,14 @@ impl Candidacy {
 
     /// Whether its journal has every event from its request for votes to that moment.
     pub(super) fn is_complete(&self, lives: &[Life], until: When) -> bool {
-        self.began
-            .as_ref()
-            .is_some_and(|(began, _)| lives[self.life].has_all_between(*began, until))
+        matches!(self.began, Some((began, _)) if lives[self.life].has_all_between(began, until))
     }
 
     /// Those that granted it their votes, as it says.
     pub(super) fn grants(&self) -> impl Iterator<Item = &Answer> {
-        let of_this_round = |answer: &&Answer| match (answer.request, self.first_request) {
-            (Some(request), Some(first)) => request >= first,
-            _ => true,
-        };
-        self.answers.iter().filter(|answer| answer.granted).filter(of_this_round)
-    }
-}
-
-impl Term {
-    fn candidacy(&mut self, life: usize) -> &mut Candidacy {
-        let known = self.candidacies.iter().position(|candidacy| candidacy.life == life);
-        let at = known.unwrap_or_else(|| {
-            self.candidacies.push(Candidacy { life, ..Candidacy::default() });
-            self.candidacies.len() - 1
-        });
-        &mut self.candidacies[at]
+        let is_late =
+            |answer: &Answer| answer.request.is_some() && answer.request < self.first_request;
+        self.answers.iter().filter(move |answer| answer.granted && !is_late(answer))
     }
 }
 
@@ -167,8 +153,11 @@ impl Group {
         self.lives[life].add(record, &mut self.findings);
         match &record.fact {
             Fact::VoteCast { .. } => self.add_cast(record, life),
+            Fact::RoundEnded { ballot: Ballot::Vote, won: Some(true), round, .. } => {
+                let Some(term) = record.term else { return };
+                self.candidacy(term, life).won = Some((*round, record.source.span));
+            }
             Fact::RoundStarted { ballot: Ballot::Vote, .. }
-            | Fact::RoundEnded { ballot: Ballot::Vote, won: Some(true), .. }
             | Fact::VoteRequested { ballot: Ballot::Vote, .. }
             | Fact::VoteCounted { ballot: Ballot::Vote, .. } => self.add_candidate(record, life),
             Fact::Elected { .. }
@@ -186,9 +175,7 @@ impl Group {
             }
             Fact::Appended { entry, .. }
             | Fact::Accepted { entry, .. }
-            | Fact::Adopted { entry, .. } => {
-                self.add_entry(record, *entry);
-            }
+            | Fact::Adopted { entry, .. } => self.add_entry(record, *entry),
             Fact::Committed { entry } => self.add_commit(record, *entry),
             Fact::Alarm { alarm, about } if self.alarms.len() < ALARMS_MAX => {
                 let (by, source) = (Arc::clone(&record.who), record.source.clone());
@@ -196,6 +183,15 @@ impl Group {
             }
             _ => {}
         }
+    }
+
+    fn candidacy(&mut self, term: u64, life: usize) -> &mut Candidacy {
+        let candidacies = &mut self.terms.entry(term).or_default().candidacies;
+        let at = candidacies.iter().position(|known| known.life == life).unwrap_or_else(|| {
+            candidacies.push(Candidacy { life, ..Candidacy::default() });
+            candidacies.len() - 1
+        });
+        &mut candidacies[at]
     }
 
     fn life(&mut self, record: &Record) -> usize {
@@ -226,14 +222,13 @@ impl Group {
             return;
         };
         let at = When::of(record);
-        let waited = took.map_or(0, |took| u64::try_from(took.as_nanos()).unwrap_or(u64::MAX));
         let cast = Cast {
             voter,
             candidate: candidate.clone(),
             candidate_incarnation: *candidate_incarnation,
             granted: *granted,
             at,
-            asked_at: at.time.map(|at| at.saturating_sub(waited)),
+            asked_at: at.time.map(|at| at.saturating_sub(took.map_or(0, nanos))),
             candidate_last: *candidate_last,
             last: *last,
             source: record.source.clone(),
@@ -254,13 +249,8 @@ impl Group {
     fn add_candidate(&mut self, record: &Record, life: usize) {
         let at = When::of(record);
         match &record.fact {
-            Fact::RoundEnded { round, .. } => {
-                let Some(term) = record.term else { return };
-                self.terms.entry(term).or_default().candidacy(life).won =
-                    Some((*round, record.source.span));
-            }
             Fact::RoundStarted { term, round, quorum, voters, last, .. } => {
-                let candidacy = self.terms.entry(*term).or_default().candidacy(life);
+                let candidacy = self.candidacy(*term, life);
                 // The last round counts, in whatever order they are told.
                 let is_newer = |(known, _): &(When, Source)| known.time <= at.time;
                 if candidacy.began.as_ref().is_none_or(is_newer) {
@@ -274,38 +264,26 @@ impl Group {
                 }
             }
             Fact::VoteRequested { voter, term, request, .. } => {
-                let candidacy = self.terms.entry(*term).or_default().candidacy(life);
-                let earlier = candidacy.first_request.into_iter().chain(*request).min();
-                candidacy.first_request = earlier;
+                let candidacy = self.candidacy(*term, life);
+                candidacy.first_request = candidacy.first_request.into_iter().chain(*request).min();
                 match candidacy.asked.iter_mut().find(|(known, _)| known == voter) {
                     Some((_, known)) if at.time < known.time => *known = at,
                     Some(_) => {}
                     None => candidacy.asked.push((voter.clone(), at)),
                 }
             }
-            Fact::VoteCounted {
-                voter,
-                term: Some(term),
-                granted,
-                counted,
-                remaining,
-                request,
-                ..
-            } if *counted != Some(false) => {
-                let answers = &mut self.terms.entry(*term).or_default().candidacy(life).answers;
+            Fact::VoteCounted { counted: Some(false), .. } => {}
+            Fact::VoteCounted { voter, term: Some(term), granted, remaining, request, .. } => {
+                let answers = &mut self.candidacy(*term, life).answers;
                 let (granted, remaining, request) = (*granted, *remaining, *request);
                 let source = record.source.clone();
                 let answer =
                     Answer { voter: voter.clone(), granted, remaining, request, at, source };
+                let worth = |answer: &Answer| (answer.granted, answer.remaining.is_some());
                 match answers.iter_mut().find(|known| known.voter == *voter) {
                     None => answers.push(answer),
                     // Spans tell an answer twice, once with all that it said.
-                    Some(known)
-                        if (granted, remaining.is_some())
-                            > (known.granted, known.remaining.is_some()) =>
-                    {
-                        *known = answer;
-                    }
+                    Some(known) if worth(&answer) > worth(known) => *known = answer,
                     Some(_) => {}
                 }
             }
@@ -321,7 +299,7 @@ impl Group {
         let Some(term) = term else { return };
         let (at, source) = (When::of(record), record.source.clone());
         let with_votes = source.span.is_some() && self.lives[life].election == source.span;
-        let candidacy = self.terms.entry(term).or_default().candidacy(life);
+        let candidacy = self.candidacy(term, life);
         match &record.fact {
             Fact::Elected { barrier } => {
                 let known = candidacy.elected.iter().any(|known| known.at.sequence == at.sequence);

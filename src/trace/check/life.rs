@@ -105,15 +105,6 @@ impl When {
     }
 }
 
-/// Whether a vote was durable at a moment.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Durable {
-    Yes,
-    No,
-    /// The trace does not tell.
-    Unknown,
-}
-
 impl Life {
     pub(super) fn new(record: &Record) -> Life {
         Life {
@@ -150,17 +141,15 @@ impl Life {
                 // All that is held, once more. Spans would not tell that it was there before.
                 let again = self.is_journal && causes.iter().any(|it| *it == "storage_restart");
                 let term = record.term.filter(|_| first || again);
-                if let Some(era) =
-                    self.eras.iter_mut().rev().find(|era| first && Some(era.term) == term)
-                {
+                let is_of_vote = |era: &&mut Era| Some(era.term) == term;
+                if first && let Some(era) = self.eras.iter_mut().rfind(is_of_vote) {
                     era.vote_write = era.vote_write.into_iter().chain(record.sequence).min();
                 }
                 self.write(*write, When::of(record).trace, Part::Started(term));
             }
             Fact::PersistEnded { write, error, .. } => {
                 let ended = When::of(record);
-                let durable = error.is_none().then_some(ended);
-                self.write(*write, ended.trace, Part::Ended(durable));
+                self.write(*write, ended.trace, Part::Ended(error.is_none().then_some(ended)));
             }
             _ => {}
         }
@@ -180,11 +169,9 @@ impl Life {
         }
         let who = &self.who;
         let former = at.checked_sub(1).and_then(|at| self.eras.get(at));
-        let fallen = former.filter(|former| former.last > sequence);
+        let fallen = former.filter(|era| era.last > sequence).map(|era| (era.term, era.last));
         let later = self.eras.get(at + 1).filter(|later| later.first < sequence);
-        for (other, number) in
-            fallen.map(|era| (era, era.last)).into_iter().chain(later.map(|era| (era, era.first)))
-        {
+        for (other, number) in fallen.into_iter().chain(later.map(|era| (era.term, era.first))) {
             // A disk that takes the place of a lost one counts its starts anew.
             if who.disk.is_none() {
                 let what = format!("the disks of {}, which these spans do not name", who.node);
@@ -192,8 +179,7 @@ impl Life {
                 continue;
             }
             let says = format!(
-                "{who} was in T{term} at its event {sequence}, and in T{} at its event {number}",
-                other.term
+                "{who} was in T{term} at its event {sequence}, and in T{other} at its event {number}"
             );
             findings.violate("S4", says, [&record.source]);
         }
@@ -203,9 +189,7 @@ impl Life {
         }
         era.last = era.last.max(sequence);
         match (&era.vote, vote.flatten()) {
-            (None, Some(vote)) => {
-                era.vote = Some((vote.clone(), Box::new(record.source.clone())));
-            }
+            (None, Some(vote)) => era.vote = Some((vote.clone(), record.source.clone().into())),
             (Some((known, source)), Some(vote)) if known != vote => {
                 let says =
                     format!("in T{term} the vote of {who} changed between {known} and {vote}");
@@ -239,14 +223,14 @@ impl Life {
     }
 
     /// S3: whether this node's vote of that term was on its disk at a moment. A later term on the
-    /// disk is as good: no vote of an earlier one counts any more.
-    pub(super) fn has_durable_vote(&self, term: u64, at: When) -> Durable {
+    /// disk is as good: no vote of an earlier one counts any more. `None` if the trace does not tell.
+    pub(super) fn has_durable_vote(&self, term: u64, at: When) -> Option<bool> {
         let from = self.eras.partition_point(|era| era.term < term);
         let mut told = false;
         for era in &self.eras[from..] {
             for durable in &era.durable {
                 match durable.is_before(at) {
-                    Some(true) => return Durable::Yes,
+                    Some(true) => return Some(true),
                     // By time, within one trace. By sequence it is only told if nothing is missing.
                     Some(false) => told |= era.term == term && durable.sequence.is_none(),
                     None => {}
@@ -256,31 +240,23 @@ impl Life {
         let era = self.eras.get(from).filter(|era| era.term == term);
         let written = era.and_then(|era| era.vote_write);
         told |= written.zip(at.sequence).is_some_and(|(written, at)| written > at);
-        let whole = || {
-            let (Some(era), Some(sequence)) = (era, at.sequence) else { return false };
-            era.from_start && self.seen.cover(era.first, sequence)
-        };
-        if told || whole() { Durable::No } else { Durable::Unknown }
+        let whole = |(era, at): (&Era, u64)| era.from_start && self.seen.cover(era.first, at);
+        (told || era.zip(at.sequence).is_some_and(whole)).then_some(false)
     }
 
-    /// Whether no event of that term is missing from the journal.
-    fn is_whole_in(&self, term: u64) -> bool {
+    /// Whether no event of that term is missing from the journal. Spans do not tell every event.
+    pub(super) fn is_whole_journal_in(&self, term: u64) -> bool {
         let at = self.eras.partition_point(|era| era.term < term);
-        let Some(era) = self.eras.get(at).filter(|era| era.term == term) else { return true };
+        let era = self.eras.get(at).filter(|era| era.term == term && self.is_journal);
+        let Some(era) = era else { return self.is_journal };
         let begins = era.from_start || era.first <= 1 || self.told.cover(era.first - 1, era.first);
         let ends = self.told.last() == Some(era.last) || self.told.cover(era.last, era.last + 1);
         begins && ends && self.told.cover(era.first, era.last)
     }
 
-    /// The same, and never of spans: they do not tell every event.
-    pub(super) fn is_whole_journal_in(&self, term: u64) -> bool {
-        self.is_journal && self.is_whole_in(term)
-    }
-
     /// The terms in which something that the node did is missing, as ranges. Call it when all is read.
     pub(super) fn find_gaps(&mut self) -> Vec<(u64, u64)> {
         self.told = self.seen.bridged(&self.repeated);
-        let broken = |era: &Era| (!self.is_whole_in(era.term)).then_some((era.term, era.term));
         // Events between two terms may be of any between them.
         let between = |pair: &[Era]| match pair {
             [one, next] if next.term - one.term > 1 && !self.told.cover(one.last, next.first) => {
@@ -291,14 +267,16 @@ impl Life {
         if !self.is_journal {
             return Vec::new();
         }
-        let broken = self.eras.iter().filter_map(broken);
-        broken.chain(self.eras.windows(2).filter_map(between)).collect()
+        let broken = self.eras.iter().filter(|era| !self.is_whole_journal_in(era.term));
+        broken
+            .map(|era| (era.term, era.term))
+            .chain(self.eras.windows(2).filter_map(between))
+            .collect()
     }
 
     /// Whether every event between two of them was seen.
     pub(super) fn has_all_between(&self, first: When, last: When) -> bool {
-        let (Some(first), Some(last)) = (first.sequence, last.sequence) else { return false };
-        self.seen.cover(first, last)
+        first.sequence.zip(last.sequence).is_some_and(|(first, last)| self.seen.cover(first, last))
     }
 
     /// The term of its first event.
@@ -323,13 +301,8 @@ impl Life {
             (Some(0), Some(0)) => Some(self.who == other.who),
             (Some(own), Some(disk)) => Some(own == disk),
             // Older spans do not name the disk. A new one begins to count starts anew.
-            _ if self.who.incarnation == other.who.incarnation
-                && self.starts < 2
-                && other.starts < 2 =>
-            {
-                Some(true)
-            }
-            _ => None,
+            _ if self.starts.max(other.starts) >= 2 => None,
+            _ => (self.who.incarnation == other.who.incarnation).then_some(true),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use super::{Checker, Judgement, Proof, Report, Verdict};
+use super::{Checker, Judgement, Missing, Proof, Report, Verdict};
 use crate::trace::{Each, Flaw, Reader, Source, printable};
 
 /// Panics if a rule of the protocol was violated, and shows the evidence: for tests of services. Takes
@@ -251,21 +251,10 @@ impl Judgement {
                     lines.push(says.clone());
                     lines.extend(sources.iter().map(|source| format!("  {source}")));
                 }
-                if *more > 0 {
-                    lines.push(format!("and {more} more"));
-                }
+                lines.extend((*more > 0).then(|| format!("and {more} more")));
                 lines
             }
-            Verdict::Unprovable { missing } => missing
-                .iter()
-                .map(|missing| {
-                    let terms = missing.terms.iter().take(TERMS_MAX);
-                    let terms: Vec<String> = terms.map(|term| format!("T{term}")).collect();
-                    let more = missing.terms.len().saturating_sub(TERMS_MAX);
-                    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-                    format!("missing: {}, in {}{more}", missing.what, terms.join(" "))
-                })
-                .collect(),
+            Verdict::Unprovable { missing } => missing.iter().map(lacking).collect(),
             Verdict::Untold => vec!["this trace does not tell".to_owned()],
         }
     }
@@ -347,6 +336,13 @@ fn rule(judgement: &Judgement) -> Value {
         Verdict::Holds | Verdict::Untold => {}
     }
     object
+}
+
+fn lacking(Missing { what, terms }: &Missing) -> String {
+    let named: Vec<String> = terms.iter().take(TERMS_MAX).map(|term| format!("T{term}")).collect();
+    let more = terms.len().saturating_sub(TERMS_MAX);
+    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+    format!("missing: {what}, in {}{more}", named.join(" "))
 }
 
 fn place(source: &Source) -> String {

@@ -1,10 +1,11 @@
 //! Single votes: S2, S3 and S6.
 
 use std::collections::BTreeMap;
+use std::iter::repeat;
 
 use super::findings::Findings;
 use super::group::{Answer, Candidacy, Cast, Elected, Group, Term};
-use super::life::{Durable, Life, When};
+use super::life::{Life, When};
 use crate::trace::{Name, Source};
 
 /// A vote that a node has given, by its own word: to another candidate, or to itself.
@@ -82,29 +83,23 @@ impl Group {
             }
         }
         for (node, votes) in &by_node {
-            let rivals = || {
-                let pairs = votes
-                    .iter()
-                    .enumerate()
-                    .flat_map(|(at, one)| votes[..at].iter().map(move |other| (other, one)));
-                let both_count = |one: &Given<'_>, other: &Given<'_>| {
-                    one.voter == other.voter || (one.firm && other.firm)
-                };
-                pairs.filter(move |(one, other)| {
-                    one.candidate != other.candidate && both_count(one, other)
-                })
+            let both_count = |one: &Given<'_>, other: &Given<'_>| {
+                one.voter == other.voter || (one.firm && other.firm)
             };
+            let pairs = (0..votes.len()).flat_map(|at| votes[..at].iter().zip(repeat(&votes[at])));
+            let mut rivals = pairs
+                .filter(|(one, other)| one.candidate != other.candidate && both_count(one, other));
             let on_one_disk = |one: &Given<'_>, other: &Given<'_>| {
                 self.lives[one.voter].shares_disk_with(&self.lives[other.voter])
             };
-            let twice = rivals().find(|(one, other)| on_one_disk(one, other) == Some(true));
+            let twice = rivals.clone().find(|(one, other)| on_one_disk(one, other) == Some(true));
             if let Some((one, other)) = twice {
                 let says = format!(
                     "{node} voted for {} and for {} in T{number}: equivocation, so its disk was lost, copied or corrupted, or it lies",
                     one.candidate, other.candidate
                 );
                 findings.violate("S2", says, one.source.into_iter().chain(other.source));
-            } else if rivals().any(|(one, other)| on_one_disk(one, other).is_none()) {
+            } else if rivals.any(|(one, other)| on_one_disk(one, other).is_none()) {
                 let what =
                     format!("the disks from which {node} voted, which these spans do not name");
                 findings.lack("S2", what, number);
@@ -143,11 +138,11 @@ impl Group {
 fn durable_vote(life: &Life, term: u64, at: When, source: &Source, findings: &mut Findings) {
     let who = &life.who;
     match life.has_durable_vote(term, at) {
-        Durable::Yes => findings.prove("S3"),
-        Durable::No => {
+        Some(true) => findings.prove("S3"),
+        Some(false) => {
             let says = format!("the vote of {who} in T{term} counted before it was on its disk");
             findings.violate("S3", says, [source]);
         }
-        Durable::Unknown => findings.lack("S3", format!("the writes of {}", who.node), term),
+        None => findings.lack("S3", format!("the writes of {}", who.node), term),
     }
 }

@@ -19,19 +19,15 @@ pub(super) struct Kind<'k> {
 impl Kind<'_> {
     pub(super) fn fact(&mut self) -> Fact {
         let name = self.fields.text("event").unwrap_or_default();
-        let fact = match name {
-            "request_sent" | "request_received" | "request_answered" | "reply_received"
-            | "call_failed" => self.message(name),
-            _ => (self.election(name).or_else(|| self.storage(name)))
-                .or_else(|| self.node(name))
-                .or_else(|| self.leadership(name)),
-        };
-        fact.unwrap_or_else(|| Fact::Other { name: self.names.get(name) })
+        self.named(name).unwrap_or_else(|| Fact::Other { name: self.names.get(name) })
     }
 
-    fn node(&mut self, name: &str) -> Option<Fact> {
-        let fields = self.fields;
+    // tidy: a table, one arm each
+    fn named(&mut self, name: &str) -> Option<Fact> {
+        let (fields, term) = (self.fields, self.event.term);
         Some(match name {
+            "request_sent" | "request_received" | "request_answered" | "reply_received"
+            | "call_failed" => self.message(name)?,
             "started" => Fact::Started {
                 amnesiac: fields.flag("amnesiac")?,
                 quarantine: fields.duration("quarantine")?,
@@ -49,13 +45,6 @@ impl Kind<'_> {
                 willingness: self.name("willingness").or_else(|| self.name("contention"))?,
                 why: self.name("why"),
             },
-            _ => return None,
-        })
-    }
-
-    fn election(&mut self, name: &str) -> Option<Fact> {
-        let fields = self.fields;
-        Some(match name {
             "election_started" => Fact::ElectionStarted {
                 attempt: fields.number("attempt")?,
                 trigger: self.name("trigger")?,
@@ -91,111 +80,6 @@ impl Kind<'_> {
                 denied: fields.number("denied"),
                 unanswered: Some(fields.list("unanswered").len() as u64),
             },
-            _ => return None,
-        })
-    }
-
-    /// What nodes say to each other: votes, and the answers to log entries.
-    fn message(&mut self, name: &str) -> Option<Fact> {
-        let (fields, method) = (self.fields, self.fields.text("kind")?);
-        let ballot = match method {
-            "pre_vote" => Some(Ballot::PreVote),
-            "request_vote" => Some(Ballot::Vote),
-            _ => None,
-        };
-        let appends = method == "append_entries";
-        match (name, ballot) {
-            ("request_sent", Some(ballot)) => Some(Fact::VoteRequested {
-                ballot,
-                voter: self.name("to")?,
-                term: fields.number("asked_term")?,
-                request: fields.number("id"),
-            }),
-            ("request_received", Some(_)) => {
-                self.remember_candidate();
-                None
-            }
-            ("request_answered", Some(ballot)) => self.vote_cast(ballot),
-            ("reply_received", Some(ballot)) => self.vote_counted(ballot),
-            ("request_answered", None) if appends => {
-                let (accepted, reason) = self.verdict()?;
-                let leader = self.name("to")?;
-                Some(Fact::Acknowledged { leader, accepted, reason, last: fields.entry("durable") })
-            }
-            ("reply_received", None) if appends => {
-                let (accepted, reason) = self.verdict()?;
-                Some(Fact::AcknowledgementReceived {
-                    follower: self.name("from")?,
-                    accepted,
-                    reason,
-                })
-            }
-            ("call_failed", _) => {
-                Some(Fact::CallFailed { to: self.name("to")?, ballot, error: self.call_error()? })
-            }
-            _ => None,
-        }
-    }
-
-    /// The answer comes in an event of its own, which does not repeat what the candidate said.
-    fn remember_candidate(&mut self) {
-        let fields = self.fields;
-        let Some(call) = fields.number("call") else { return };
-        let from = fields.get("from").and_then(Value::fields);
-        let incarnation = from.and_then(|from| from.number("incarnation"));
-        if self.life.asked.len() >= ASKED_MAX {
-            self.life.asked.pop_front();
-        }
-        self.life.asked.push_back(Asked { call, incarnation, last: fields.entry("last") });
-    }
-
-    fn vote_cast(&mut self, ballot: Ballot) -> Option<Fact> {
-        let fields = self.fields;
-        let call = fields.number("call")?;
-        let asked = self.life.asked.iter().position(|asked| asked.call == call);
-        let asked = asked.and_then(|at| self.life.asked.remove(at));
-        let (granted, reason) = self.verdict()?;
-        let already_voted = reason == "already_voted";
-        let vote = self.event.voted_for.filter(|_| already_voted);
-        Some(Fact::VoteCast {
-            ballot,
-            candidate: self.name("to")?,
-            candidate_incarnation: asked.as_ref().and_then(|asked| asked.incarnation),
-            term: fields.number("asked_term")?,
-            granted,
-            reason,
-            remaining: fields.duration("remainder"),
-            took: fields.duration("processing_time"),
-            candidate_last: asked.and_then(|asked| asked.last),
-            last: fields.entry("durable"),
-            voted_for: vote.map(|vote| self.names.get(vote)),
-        })
-    }
-
-    fn vote_counted(&mut self, ballot: Ballot) -> Option<Fact> {
-        let fields = self.fields;
-        let (granted, reason) = self.verdict()?;
-        let late = fields.flag("late").map(|late| !late);
-        Some(Fact::VoteCounted {
-            ballot,
-            voter: self.name("from")?,
-            // A pre-vote echoes the term; a vote counts in the candidate's own.
-            term: match ballot {
-                Ballot::PreVote => fields.number("reply_term").filter(|_| granted),
-                Ballot::Vote => Some(self.event.term),
-            },
-            granted,
-            reason,
-            counted: late.or_else(|| Some(fields.text("counted")? == "yes")),
-            remaining: fields.duration("remainder"),
-            peer_took: fields.duration("processing_time").or_else(|| fields.duration("worked")),
-            request: fields.number("id"),
-        })
-    }
-
-    fn leadership(&mut self, name: &str) -> Option<Fact> {
-        let (fields, term) = (self.fields, self.event.term);
-        Some(match name {
             "elected" => Fact::Elected { barrier: fields.duration("barrier")? },
             "established" => Fact::Established {
                 time_to_election: fields.duration("time_to_election"),
@@ -230,13 +114,6 @@ impl Kind<'_> {
             "transfer_ended" => {
                 Fact::TransferEnded { to: self.name("to")?, outcome: self.name("outcome")? }
             }
-            _ => return None,
-        })
-    }
-
-    fn storage(&mut self, name: &str) -> Option<Fact> {
-        let fields = self.fields;
-        Some(match name {
             "record_appended" => Fact::Appended {
                 entry: fields.entry("id")?,
                 parent: fields.entry("parent"),
@@ -269,6 +146,99 @@ impl Kind<'_> {
                 error: self.name("error"),
             },
             _ => return None,
+        })
+    }
+
+    /// What nodes say to each other: votes, and the answers to log entries.
+    fn message(&mut self, name: &str) -> Option<Fact> {
+        let (fields, method) = (self.fields, self.fields.text("kind")?);
+        let ballot = match method {
+            "pre_vote" => Some(Ballot::PreVote),
+            "request_vote" => Some(Ballot::Vote),
+            _ => None,
+        };
+        match (name, ballot) {
+            ("request_sent", Some(ballot)) => Some(Fact::VoteRequested {
+                ballot,
+                voter: self.name("to")?,
+                term: fields.number("asked_term")?,
+                request: fields.number("id"),
+            }),
+            ("request_received", Some(_)) => {
+                self.remember_candidate();
+                None
+            }
+            ("request_answered", Some(ballot)) => self.vote_cast(ballot),
+            ("reply_received", Some(ballot)) => self.vote_counted(ballot),
+            ("request_answered", None) if method == "append_entries" => {
+                let (accepted, reason) = self.verdict()?;
+                let leader = self.name("to")?;
+                Some(Fact::Acknowledged { leader, accepted, reason, last: fields.entry("durable") })
+            }
+            ("reply_received", None) if method == "append_entries" => {
+                let (accepted, reason) = self.verdict()?;
+                let follower = self.name("from")?;
+                Some(Fact::AcknowledgementReceived { follower, accepted, reason })
+            }
+            ("call_failed", _) => {
+                Some(Fact::CallFailed { to: self.name("to")?, ballot, error: self.call_error()? })
+            }
+            _ => None,
+        }
+    }
+
+    /// The answer comes in an event of its own, which does not repeat what the candidate said.
+    fn remember_candidate(&mut self) {
+        let fields = self.fields;
+        let Some(call) = fields.number("call") else { return };
+        let from = fields.get("from").and_then(Value::fields);
+        let incarnation = from.and_then(|from| from.number("incarnation"));
+        if self.life.asked.len() >= ASKED_MAX {
+            self.life.asked.pop_front();
+        }
+        self.life.asked.push_back(Asked { call, incarnation, last: fields.entry("last") });
+    }
+
+    fn vote_cast(&mut self, ballot: Ballot) -> Option<Fact> {
+        let fields = self.fields;
+        let call = fields.number("call")?;
+        let asked = self.life.asked.iter().position(|asked| asked.call == call);
+        let asked = asked.and_then(|at| self.life.asked.remove(at));
+        let (granted, reason) = self.verdict()?;
+        let vote = self.event.voted_for.filter(|_| reason == "already_voted");
+        Some(Fact::VoteCast {
+            ballot,
+            candidate: self.name("to")?,
+            candidate_incarnation: asked.as_ref().and_then(|asked| asked.incarnation),
+            term: fields.number("asked_term")?,
+            granted,
+            reason,
+            remaining: fields.duration("remainder"),
+            took: fields.duration("processing_time"),
+            candidate_last: asked.and_then(|asked| asked.last),
+            last: fields.entry("durable"),
+            voted_for: vote.map(|vote| self.names.get(vote)),
+        })
+    }
+
+    fn vote_counted(&mut self, ballot: Ballot) -> Option<Fact> {
+        let fields = self.fields;
+        let (granted, reason) = self.verdict()?;
+        let late = fields.flag("late").map(|late| !late);
+        Some(Fact::VoteCounted {
+            ballot,
+            voter: self.name("from")?,
+            // A pre-vote echoes the term; a vote counts in the candidate's own.
+            term: match ballot {
+                Ballot::PreVote => fields.number("reply_term").filter(|_| granted),
+                Ballot::Vote => Some(self.event.term),
+            },
+            granted,
+            reason,
+            counted: late.or_else(|| Some(fields.text("counted")? == "yes")),
+            remaining: fields.duration("remainder"),
+            peer_took: fields.duration("processing_time").or_else(|| fields.duration("worked")),
+            request: fields.number("id"),
         })
     }
 

@@ -92,13 +92,9 @@ impl Diagram<'_> {
 /// Text that is nothing but text: whatever may mean something to Mermaid or to HTML is a number.
 fn plain(text: &str) -> String {
     let is_word = text.trim().eq_ignore_ascii_case("end");
-    let mut plain = String::with_capacity(text.len());
-    for c in printable(text).chars() {
-        if !is_word && (c.is_alphanumeric() || " .,-_/()".contains(c)) {
-            plain.push(c);
-        } else {
-            let _ = write!(plain, "#{};", u32::from(c));
-        }
-    }
-    plain
+    let escape = |c: char| match !is_word && (c.is_alphanumeric() || " .,-_/()".contains(c)) {
+        true => c.to_string(),
+        false => format!("#{};", u32::from(c)),
+    };
+    printable(text).chars().map(escape).collect()
 }

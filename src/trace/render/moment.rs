@@ -230,12 +230,9 @@ pub(in crate::trace) fn length(nanos: u64) -> String {
             let hundredth = (nanos + 5_000_000) / 10_000_000;
             format!("{}.{:02} s", hundredth / 100, hundredth % 100)
         }
-        _ => {
-            let seconds = nanos.saturating_add(SECOND / 2) / SECOND;
-            match seconds {
-                ..3600 => format!("{} min {} s", seconds / 60, seconds % 60),
-                _ => format!("{} h {} min", seconds / 3600, seconds / 60 % 60),
-            }
-        }
+        _ => match nanos.saturating_add(SECOND / 2) / SECOND {
+            seconds @ ..3600 => format!("{} min {} s", seconds / 60, seconds % 60),
+            seconds => format!("{} h {} min", seconds / 3600, seconds / 60 % 60),
+        },
     }
 }

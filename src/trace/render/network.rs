@@ -1,10 +1,10 @@
 //! Who talks to whom, as a picture. Whoever asks stands to the left of who is asked.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use super::picture::MARKS;
-use super::sketch::{Sketch, escape, width};
+use super::sketch::{Sketch, width};
 use crate::trace::agents::{Edge, Graph};
 use crate::trace::{Name, printable};
 
@@ -19,9 +19,7 @@ const STYLE: &str = include_str!("network/style.css");
 /// Draws a graph.
 pub(in crate::trace) fn network(graph: &Graph) -> String {
     let mut order: Vec<&Name> = graph.nodes.keys().collect();
-    order.sort_by_key(|name| {
-        std::cmp::Reverse((graph.nodes[*name].led, graph.nodes[*name].requests))
-    });
+    order.sort_by_key(|name| Reverse((graph.nodes[*name].led, graph.nodes[*name].requests)));
     let left_out = order.len().saturating_sub(NODES_MAX);
     order.truncate(NODES_MAX);
     let numbers: BTreeMap<&Name, usize> = order.iter().copied().zip(0..).collect();
@@ -51,7 +49,7 @@ pub(in crate::trace) fn network(graph: &Graph) -> String {
         picture.sketch.text("ink", 20.0, y, f64::MAX, &line);
         (wide, y) = (wide.max(width(&line) + 40.0), y + 18.0);
     }
-    picture.finish(wide, y)
+    picture.sketch.svg(&format!("Who talks to whom in {} requests", graph.requests), wide, y, STYLE)
 }
 
 /// The second line of a box.
@@ -114,16 +112,5 @@ impl Picture<'_> {
         let (middle, half) = (x + width / 2.0, y + height / 2.0);
         self.sketch.text("ink name middle", middle, half - 3.0, *width, &printable(name));
         self.sketch.text("soft middle", middle, half + 12.0, *width, &below(self.graph, name));
-    }
-
-    fn finish(self, width: f64, height: f64) -> String {
-        let name = escape(&format!("Who talks to whom in {} requests", self.graph.requests));
-        format!(
-            "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width:.0} {height:.0}\" \
-             width=\"{width:.0}\" role=\"img\" aria-label=\"{name}\">\n<title>{name}</title>\n\
-             <style>{MARKS}{STYLE}</style>\n<rect class=\"paper\" width=\"{width:.0}\" \
-             height=\"{height:.0}\" rx=\"6\"/>\n{}</svg>\n",
-            self.sketch.0
-        )
     }
 }

@@ -4,11 +4,8 @@ use super::election::Election;
 use super::lane::{DETAILS, Mark, OUTAGES, ROLES};
 use super::message::messages;
 use super::moment::Band;
-use super::sketch::{Axis, Sketch, Taken, escape, labels, width};
+use super::sketch::{Axis, Sketch, Taken, labels, width};
 use super::{Story, words};
-
-/// How each mark looks, here and on the page.
-pub(super) const MARKS: &str = include_str!("marks.css");
 
 const WIDTH: f64 = 900.0;
 const LEFT: f64 = 84.0;
@@ -29,15 +26,8 @@ pub(super) fn picture(stories: &[Story]) -> String {
         picture.story(story);
     }
     picture.legend();
-    let Picture { sketch, y } = picture;
     let named = stories.first().map_or("", |story| &story.name);
-    let name = escape(&format!("Elections of {named}"));
-    format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {y:.0}\" width=\"{WIDTH}\" \
-         role=\"img\" aria-label=\"{name}\">\n<title>{name}</title>\n<style>{MARKS}</style>\n\
-         <rect class=\"paper\" width=\"{WIDTH}\" height=\"{y:.0}\" rx=\"6\"/>\n{}</svg>\n",
-        sketch.0
-    )
+    picture.sketch.svg(&format!("Elections of {named}"), WIDTH, picture.y, "")
 }
 
 struct Picture {

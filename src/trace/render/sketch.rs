@@ -5,6 +5,8 @@ use std::fmt::Write;
 use super::moment::{Band, clock, date, length};
 use crate::trace::{Name, printable};
 
+/// How each mark looks, in pictures and on the page.
+pub(super) const MARKS: &str = include_str!("marks.css");
 /// Of a character, on average, in parts of the font's size.
 const CHARACTER: f64 = 0.56;
 
@@ -71,11 +73,9 @@ impl Axis {
         };
         let Some(step) = step else { return Vec::new() };
         let zero = origin.unwrap_or_default() % step;
-        let first = (self.time.from.saturating_sub(zero))
-            .div_ceil(step)
-            .saturating_mul(step)
-            .saturating_add(zero);
-        let all = std::iter::successors(Some(first), |at| at.checked_add(step));
+        let first = self.time.from.saturating_sub(zero).div_ceil(step).saturating_mul(step);
+        let all =
+            std::iter::successors(Some(first.saturating_add(zero)), |at| at.checked_add(step));
         let all = all.take_while(|at| *at <= self.time.to);
         let name = |at: u64| match origin {
             Some(origin) if at == origin => "0".to_owned(),
@@ -154,12 +154,19 @@ impl Sketch {
     /// A text that is cut to a width. `class` may end in `end` or `middle`, for its anchor.
     pub(super) fn text(&mut self, class: &str, x: f64, y: f64, width: f64, text: &str) {
         let size = if class.contains("title") { 15.0 } else { 11.0 };
-        let text = cut(&printable(text), width / (size * CHARACTER));
-        let _ = writeln!(
-            self.0,
-            r#"<text class="{class}" x="{x:.1}" y="{y:.1}">{}</text>"#,
-            escape(&text)
-        );
+        let text = escape(&cut(&printable(text), width / (size * CHARACTER)));
+        let _ = writeln!(self.0, r#"<text class="{class}" x="{x:.1}" y="{y:.1}">{text}</text>"#);
+    }
+
+    /// The whole document. `style` is what it needs beyond [`MARKS`].
+    pub(super) fn svg(&self, name: &str, width: f64, height: f64, style: &str) -> String {
+        let (name, drawn) = (escape(name), &self.0);
+        format!(
+            "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width:.0} {height:.0}\" \
+             width=\"{width:.0}\" role=\"img\" aria-label=\"{name}\">\n<title>{name}</title>\n\
+             <style>{MARKS}{style}</style>\n<rect class=\"paper\" width=\"{width:.0}\" \
+             height=\"{height:.0}\" rx=\"6\"/>\n{drawn}</svg>\n"
+        )
     }
 }
 
@@ -175,10 +182,8 @@ pub(super) fn labels(names: &[Name]) -> Vec<String> {
     let same = |name: &Name| first.chars().zip(name.chars()).take_while(|(a, b)| a == b).count();
     let same = names[1..].iter().map(same).min().unwrap_or_default();
     let rest = |name: &Name| name.chars().skip(same).collect::<String>();
-    match same {
-        0 => names.iter().map(rest).collect(),
-        _ => names.iter().map(|name| format!("…{}", rest(name))).collect(),
-    }
+    let mark = if same > 0 { "…" } else { "" };
+    names.iter().map(|name| format!("{mark}{}", rest(name))).collect()
 }
 
 /// How wide a small text is, about.
@@ -187,11 +192,7 @@ pub(super) fn width(text: &str) -> f64 {
 }
 
 fn cut(text: &str, characters: f64) -> String {
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "a float saturates"
-    )]
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it saturates")]
     let most = characters.max(1.0) as usize;
     if text.chars().count() <= most {
         return text.to_owned();
@@ -201,17 +202,6 @@ fn cut(text: &str, characters: f64) -> String {
 
 /// For HTML and for XML, also within quotes. What XML forbids is replaced.
 pub(super) fn escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for c in printable(text).chars() {
-        match c {
-            '&' => escaped.push_str("&amp;"),
-            '<' => escaped.push_str("&lt;"),
-            '>' => escaped.push_str("&gt;"),
-            '"' => escaped.push_str("&quot;"),
-            '\'' => escaped.push_str("&#39;"),
-            '\u{fffe}' | '\u{ffff}' => escaped.push('\u{fffd}'),
-            c => escaped.push(c),
-        }
-    }
-    escaped
+    let text = printable(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    text.replace('"', "&quot;").replace('\'', "&#39;").replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}")
 }

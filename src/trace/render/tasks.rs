@@ -12,11 +12,12 @@ use crate::trace::explain::{History, Moment};
 const LISTED_MAX: usize = 300;
 /// More agents get no lane.
 const AGENTS_MAX: usize = 12;
+
 /// What agents did under the leaders of one group.
 #[derive(Debug, Default)]
 pub(super) struct Tasks {
-    /// Those who worked most, by name.
-    pub(super) agents: Vec<Agent>,
+    /// Those who worked most, by name, and when.
+    pub(super) agents: Vec<(Name, Vec<Band>)>,
     /// Each task, from its beginning to its end.
     pub(super) open: Vec<Band>,
     /// When one stalled.
@@ -25,13 +26,6 @@ pub(super) struct Tasks {
     pub(super) listed: Vec<Request>,
     /// How many there are.
     pub(super) all: usize,
-}
-
-/// The lane of an agent.
-#[derive(Debug)]
-pub(super) struct Agent {
-    pub(super) name: Name,
-    pub(super) worked: Vec<Band>,
 }
 
 /// The requests in what was read, on the clocks that the elections are drawn by.
@@ -53,10 +47,7 @@ pub(super) fn corrected(mut acts: Vec<Act>, histories: &[History]) -> Vec<Reques
 impl Tasks {
     /// Of one group. `is_alone` says that it also has what no leader took on.
     pub(super) fn take(requests: &mut Vec<Request>, group: &str, is_alone: bool) -> Tasks {
-        let is_of = |request: &mut Request| match request.group() {
-            Some(name) => name == group,
-            None => is_alone,
-        };
+        let is_of = |request: &mut Request| request.group().map_or(is_alone, |name| name == group);
         let mut listed: Vec<Request> = requests.extract_if(.., is_of).collect();
         let mut worked: BTreeMap<Name, Vec<Band>> = BTreeMap::new();
         let (mut open, mut waits) = (Vec::new(), Vec::new());
@@ -78,7 +69,11 @@ impl Tasks {
             Reverse((request.failures() > 0, request.resumed > 0, request.lasted))
         });
         listed.truncate(LISTED_MAX);
-        Tasks { agents: busiest(worked), open, waits, listed, all }
+        let mut agents = Vec::from_iter(worked);
+        agents.sort_by_key(|(_, worked)| Reverse(worked.len()));
+        agents.truncate(AGENTS_MAX);
+        agents.sort_by_key(|(name, _)| name.clone());
+        Tasks { agents, open, waits, listed, all }
     }
 
     /// Leaves out what happened at another time.
@@ -97,13 +92,4 @@ impl Tasks {
 pub(super) fn time(request: &Request) -> Band {
     let from = request.from.0;
     Band::new(from, from.saturating_add(nanos(request.lasted)))
-}
-
-fn busiest(worked: BTreeMap<Name, Vec<Band>>) -> Vec<Agent> {
-    let mut agents: Vec<Agent> =
-        worked.into_iter().map(|(name, worked)| Agent { name, worked }).collect();
-    agents.sort_by_key(|agent| Reverse(agent.worked.len()));
-    agents.truncate(AGENTS_MAX);
-    agents.sort_by(|one, other| one.name.cmp(&other.name));
-    agents
 }

@@ -1,5 +1,6 @@
 //! Elections and events in words.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use super::election::Election;
@@ -135,7 +136,7 @@ impl Fact {
     /// after it.
     #[must_use]
     pub fn told(&self, term: Option<u64>) -> String {
-        event(self, term.map(|term| format!(" T{term}")).unwrap_or_default().as_str())
+        event(self, &clause(" T", term))
     }
 }
 
@@ -143,11 +144,7 @@ impl Fact {
 fn event(fact: &Fact, in_term: &str) -> String {
     match fact {
         Fact::Started { amnesiac, quarantine, .. } => {
-            let bound = if quarantine.is_zero() {
-                String::new()
-            } else {
-                format!(", no votes for {}", time(*quarantine))
-            };
+            let bound = clause(", no votes for ", positive(Some(*quarantine)));
             let disk = if *amnesiac { ", its disk may not vote yet" } else { "" };
             format!("starts{bound}{disk}")
         }
@@ -158,21 +155,17 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::WorkStarted => "work starts".to_owned(),
         Fact::WorkEnded { term } => format!("work of T{term} ends"),
         Fact::Paused { lag } => format!("stood still for {}", time(*lag)),
-        Fact::Alarm { alarm, about } => {
-            let about = about.as_ref().map(|about| format!(" ({about})")).unwrap_or_default();
-            format!("alarm: {}{about}", plain(alarm))
-        }
+        Fact::Alarm { alarm, about: None } => format!("alarm: {}", plain(alarm)),
+        Fact::Alarm { alarm, about: Some(about) } => format!("alarm: {} ({about})", plain(alarm)),
         Fact::WillingnessChanged { willingness, why } => {
             format!("willingness to lead: {}{}", plain(willingness), after_colon(why.as_ref()))
         }
-        Fact::CollectiveState { status, members } => {
-            let status =
-                status.as_ref().map(|status| format!("says {status:?}; ")).unwrap_or_default();
-            format!("{status}sees {}", list(members))
+        Fact::CollectiveState { status: None, members } => format!("sees {}", list(members)),
+        Fact::CollectiveState { status: Some(status), members } => {
+            format!("says {status:?}; sees {}", list(members))
         }
         Fact::HeartbeatGap { peer, gap } => {
-            let peer = peer.as_ref().map(|peer| format!(" from {peer}")).unwrap_or_default();
-            format!("no heartbeat{peer} for {}", time(*gap))
+            format!("no heartbeat{} for {}", clause(" from ", peer.as_ref()), time(*gap))
         }
         Fact::Alive(sign) => format!("is alive as {}{in_term}", role(sign.role)),
         Fact::PeerLost { peer, cause, .. } => format!("loses {peer}: {}", plain(cause)),
@@ -184,9 +177,7 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::Other { name } => plain(name.trim_start_matches("raft.")).replace('.', " "),
         Fact::ElectionStarted { attempt, trigger, timeout, previous, contact_age } => {
             let mut text = format!("campaigns: {}", self::trigger(trigger));
-            if let Some(timeout) = timeout {
-                text += &format!(" after {}", time(timeout.elapsed));
-            }
+            text += &clause(" after ", timeout.map(|timeout| time(timeout.elapsed)));
             if let (Some((leader, term)), Some(age)) = (previous, contact_age) {
                 text += &format!(", leader {leader} of T{term} last heard {} ago", time(*age));
             }
@@ -196,48 +187,26 @@ fn event(fact: &Fact, in_term: &str) -> String {
             format!("{} for T{term}: {quorum} of {voters} needed", ballot(*kind))
         }
         Fact::RoundEnded { ballot: kind, won, granted, denied, unanswered, .. } => {
-            let won = match won {
-                Some(true) => "won",
-                Some(false) => "not won",
-                None => "over",
-            };
-            let count = |count: &Option<u64>, what| count.map(|count| format!("{count} {what}"));
+            let won = won.map_or("over", |won| if won { "won" } else { "not won" });
             let counts = [(granted, "granted"), (denied, "refused"), (unanswered, "silent")];
-            let counts: Vec<String> =
-                counts.into_iter().filter_map(|(number, what)| count(number, what)).collect();
-            format!("{} {won}: {}", ballot(*kind), counts.join(", "))
+            let counts = counts.iter().filter_map(|(n, what)| n.map(|n| format!("{n} {what}")));
+            format!("{} {won}: {}", ballot(*kind), counts.collect::<Vec<_>>().join(", "))
         }
         Fact::ElectionEnded { outcome, lost_to, retry_in, .. } => {
-            let to = lost_to.as_ref().map(|to| format!(" to {to}")).unwrap_or_default();
-            let again = retry_in.map(|rest| format!(", tries again in {}", time(rest)));
-            format!("campaign over: {}{to}{}", plain(outcome), again.unwrap_or_default())
+            let again = clause(", tries again in ", retry_in.map(time));
+            format!("campaign over: {}{}{again}", plain(outcome), clause(" to ", lost_to.as_ref()))
         }
         Fact::VoteRequested { ballot: kind, voter, term, .. } => {
             format!("asks {voter} for a {} in T{term}", ballot(*kind))
         }
-        Fact::VoteCast {
-            ballot: kind,
-            candidate,
-            term,
-            granted,
-            reason,
-            remaining,
-            voted_for,
-            ..
-        } => {
-            let rest = remaining.filter(|rest| !rest.is_zero());
-            let kind = ballot(*kind);
-            if *granted {
-                let rest = rest.map(|rest| format!(", former lease ends in {}", time(rest)));
-                format!("grants {candidate} a {kind} in T{term}{}", rest.unwrap_or_default())
-            } else {
-                let (_, why) = answer(&Answer::Refused(reason.clone(), voted_for.clone()));
-                let rest = rest.map(|rest| format!(", for another {}", time(rest)));
-                format!(
-                    "refuses {candidate} a {kind} in T{term}: {why}{}",
-                    rest.unwrap_or_default()
-                )
-            }
+        Fact::VoteCast { granted: true, ballot: kind, candidate, term, remaining, .. } => {
+            let rest = clause(", former lease ends in ", positive(*remaining));
+            format!("grants {candidate} a {} in T{term}{rest}", ballot(*kind))
+        }
+        Fact::VoteCast { ballot: kind, candidate, term, reason, remaining, voted_for, .. } => {
+            let (_, why) = answer(&Answer::Refused(reason.clone(), voted_for.clone()));
+            let rest = clause(", for another ", positive(*remaining));
+            format!("refuses {candidate} a {} in T{term}: {why}{rest}", ballot(*kind))
         }
         Fact::VoteCounted { ballot: kind, voter, granted, reason, counted, .. } => {
             let kind = ballot(*kind);
@@ -255,17 +224,14 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::Elected { barrier } => {
             format!("is elected leader{in_term}, former leases end in {}", time(*barrier))
         }
-        Fact::Established { leaderless, .. } => {
-            let gap = leaderless.map(|gap| format!(", after {} without a leader", time(gap)));
-            format!("is established{}", gap.unwrap_or_default())
+        Fact::Established { leaderless: None, .. } => "is established".to_owned(),
+        Fact::Established { leaderless: Some(gap), .. } => {
+            format!("is established, after {} without a leader", time(*gap))
         }
         Fact::Exclusive { after } => format!("leads alone, {} after its election", time(*after)),
         Fact::GuardRevoked { cause, .. } => format!("may not act any more: {}", plain(cause)),
         Fact::LeadershipEnded { term, cause, lasted, missing, .. } => {
-            let missing = match missing.is_empty() {
-                true => String::new(),
-                false => format!(", not heard: {}", list(missing)),
-            };
+            let missing = clause(", not heard: ", missing.first().map(|_| list(missing)));
             format!("leadership of T{term} ends after {}: {}{missing}", time(*lasted), plain(cause))
         }
         Fact::Resigned { term } => format!("resigns from T{term}"),
@@ -295,10 +261,7 @@ fn event(fact: &Fact, in_term: &str) -> String {
         }
         Fact::Committed { entry } => format!("commits record {entry}"),
         Fact::MembersChanged { voters, non_voters, .. } => {
-            let others = match non_voters.is_empty() {
-                true => String::new(),
-                false => format!(", without a vote: {}", list(non_voters)),
-            };
+            let others = clause(", without a vote: ", non_voters.first().map(|_| list(non_voters)));
             format!("members: {}{others}", list(voters))
         }
         Fact::PersistStarted { causes, .. } => {
@@ -316,7 +279,16 @@ fn event(fact: &Fact, in_term: &str) -> String {
 }
 
 fn after_colon(text: Option<&Name>) -> String {
-    text.map(|text| format!(": {}", plain(text))).unwrap_or_default()
+    clause(": ", text.map(|text| plain(text)))
+}
+
+/// Nothing, if there is no value.
+fn clause(before: &str, value: Option<impl Display>) -> String {
+    value.map(|value| format!("{before}{value}")).unwrap_or_default()
+}
+
+fn positive(duration: Option<Duration>) -> Option<String> {
+    duration.filter(|duration| !duration.is_zero()).map(time)
 }
 
 fn list(names: &[Name]) -> String {

@@ -148,23 +148,16 @@ impl Layout {
         if arrow.is_back {
             let (out, below) = (from.x + from.width - 12.0, self.height);
             let bottom = from.y + from.height;
-            return format!(
-                "M{out:.1} {bottom:.1}V{below:.1}H{:.1}V{y:.1}H{:.1}",
-                start - 8.0,
-                x - 8.0
-            );
+            let (left, end) = (start - 8.0, x - 8.0);
+            return format!("M{out:.1} {bottom:.1}V{below:.1}H{left:.1}V{y:.1}H{end:.1}");
         }
         let mut at = (from.x + from.width, from.y + from.height / 2.0);
         let mut path = format!("M{:.1} {:.1}", at.0, at.1);
-        let mut bend = |to: (f64, f64), on: f64| {
-            let half = (to.0 - at.0) / 2.0;
-            let (left, right) = (at.0 + half, to.0 - half);
-            let _ = write!(
-                path,
-                "C{left:.1} {:.1} {right:.1} {:.1} {:.1} {:.1}H{on:.1}",
-                at.1, to.1, to.0, to.1
-            );
-            at = (on, to.1);
+        let mut bend = |(x, y): (f64, f64), on: f64| {
+            let (half, from) = ((x - at.0) / 2.0, at.1);
+            let (left, right) = (at.0 + half, x - half);
+            let _ = write!(path, "C{left:.1} {from:.1} {right:.1} {y:.1} {x:.1} {y:.1}H{on:.1}");
+            at = (on, y);
         };
         for passage in &arrow.over {
             let Place { x, y, width, height, .. } = &self.places[*passage];

@@ -73,8 +73,8 @@ impl TasksData {
         let places = tasks.listed.iter().enumerate().map(|(at, task)| (task.trace, at)).collect();
         let lanes = Lanes { story, since, places };
         TasksData {
-            agents: tasks.agents.iter().map(|agent| agent.name.to_string()).collect(),
-            works: tasks.agents.iter().map(|agent| load(&agent.worked, since)).collect(),
+            agents: tasks.agents.iter().map(|(name, _)| name.to_string()).collect(),
+            works: tasks.agents.iter().map(|(_, worked)| load(worked, since)).collect(),
             open: load(&tasks.open, since),
             waits: load(&tasks.waits, since),
             list: tasks.listed.iter().map(|task| lanes.task(task, texts)).collect(),
@@ -134,7 +134,7 @@ impl Lanes<'_> {
 
     fn named(&self, name: &Name) -> Option<usize> {
         let agents = &self.story.tasks.agents;
-        let agent = || agents.iter().position(|agent| agent.name == *name);
+        let agent = || agents.iter().position(|(agent, _)| agent == name);
         let members = self.story.nodes.len();
         self.story.node(name).or_else(|| agent().map(|at| members + 1 + at))
     }
