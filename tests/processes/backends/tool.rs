@@ -13,19 +13,22 @@ pub(super) fn run(arguments: &[&str]) -> Output {
 /// the id of a trace. No rule was violated.
 pub(crate) fn assert_explains(backend: [&str; 2], first: &[Span], second: &[Span]) {
     let (dead, successor) = (&root(first).service, &root(second));
-    let told = format!("CRASH of {dead}");
+    let told = format!("{dead} ended without recording a stop");
     let explains = |arguments: &[&str]| {
         let output = run(&[arguments, &backend, &["--cluster", "demo"]].concat());
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         // Members export by themselves, one after another.
         (output.status.success() && text.contains(&told)).then_some(text)
     };
-    let why = wait_for("the cause of the incident", || explains(&["why"]));
-    assert!(why.contains(&format!("{} leads T", successor.service)), "{why}");
+    let leads = format!("{} leads T", successor.service);
+    let by_trace = || explains(&["why", &successor.trace]).filter(|why| why.contains(&leads));
+    let why = wait_for("the cause of the incident", by_trace);
+
     // And where to look.
     let page = if backend[0] == "--jaeger" { "/trace/" } else { "" };
     assert!(why.contains(&format!("{page}{}\n", successor.trace)), "{why}");
-    explains(&["explain", &successor.trace]).expect("the same, by its trace");
+    // The successor was killed as well, so that the newest incident names both.
+    explains(&["explain"]).expect("the same, without its trace");
 
     let judged = run(&[&["check"][..], &backend].concat());
     let text = String::from_utf8_lossy(&judged.stdout);
