@@ -197,13 +197,12 @@ impl Lives {
     /// A start that never knew its bootstrap, as on a wiped disk, is of the only cluster that fits.
     /// Among several, a journal stays with the start of that node before it.
     fn stray(&mut self, at: usize, record: &Record) -> Arc<Who> {
-        let name = |who: &Who| (who.cluster.clone(), who.group.clone(), who.node.clone());
-        let before =
-            self.lives[..at].iter().rev().filter(|life| name(&life.who) == name(&record.who));
-        match before.flat_map(|life| life.bootstraps.last()).next() {
-            Some((hash, ..)) if record.local.is_some() => self.in_cluster(at, *hash),
-            _ => self.in_cluster(at, 0),
-        }
+        let Who { cluster, group, node, .. } = &*record.who;
+        let known = self.clusters.get(&(cluster.clone(), group.clone())).map_or(0, Vec::len);
+        let earlier = if known > 1 && record.local.is_some() { &self.lives[..at] } else { &[] };
+        let is_same = |who: &Who| (&who.node, &who.group, &who.cluster) == (node, group, cluster);
+        let mut before = earlier.iter().rev().filter(|life| is_same(&life.who));
+        self.in_cluster(at, before.find_map(|life| life.bootstraps.last()).map_or(0, |it| it.0))
     }
 
     fn report(&mut self, source: &Source, reason: &'static str, each: Each<'_>) {

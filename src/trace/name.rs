@@ -8,11 +8,12 @@ use std::sync::Arc;
 
 /// A text that comes again and again: a node, a reason, an outcome. Clones share it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Name(Arc<str>);
+// One pointer wide, not two: records and acts are kept in hundreds of thousands, and are mostly names.
+pub struct Name(Arc<Box<str>>);
 
 impl From<&str> for Name {
     fn from(text: &str) -> Name {
-        Name(text.into())
+        Name(Arc::new(text.into()))
     }
 }
 
@@ -38,13 +39,13 @@ impl Borrow<str> for Name {
 
 impl PartialEq<str> for Name {
     fn eq(&self, other: &str) -> bool {
-        *self.0 == *other
+        **self.0 == *other
     }
 }
 
 impl PartialEq<&str> for Name {
     fn eq(&self, other: &&str) -> bool {
-        *self.0 == **other
+        **self.0 == **other
     }
 }
 

@@ -84,16 +84,19 @@ impl Value<'_> {
 }
 
 impl Fields<'_> {
-    /// `None` also for null.
+    /// `None` also for null. Inlined, a constant name is compared without a call.
+    #[inline]
     pub(super) fn get(&self, name: &str) -> Option<&Value<'_>> {
         let (_, value) = self.0.iter().find(|(known, _)| known == name)?;
         (!matches!(value, Value::Null)).then_some(value)
     }
 
+    #[inline]
     pub(super) fn text(&self, name: &str) -> Option<&str> {
         self.get(name)?.text()
     }
 
+    #[inline]
     pub(super) fn number(&self, name: &str) -> Option<u64> {
         self.get(name)?.number()
     }

@@ -188,6 +188,8 @@ impl Group {
     fn candidacy(&mut self, term: u64, life: usize) -> &mut Candidacy {
         let candidacies = &mut self.terms.entry(term).or_default().candidacies;
         let at = candidacies.iter().position(|known| known.life == life).unwrap_or_else(|| {
+            // Most terms have one, and a candidacy is large.
+            candidacies.reserve_exact(1);
             candidacies.push(Candidacy { life, ..Candidacy::default() });
             candidacies.len() - 1
         });

@@ -90,27 +90,26 @@ impl Group {
 
     /// E1 and F1 by what both leaders say, on corrected clocks.
     fn after_the_former(&self, former: &Sole<'_>, later: &Sole<'_>, findings: &mut Findings) {
-        let (one, other) = (former.candidacy.life, later.candidacy.life);
-        if former.term == later.term || self.lives[one].who.node == self.lives[other].who.node {
+        let [one, other] = [former, later].map(|sole| &self.lives[sole.candidacy.life].who);
+        if former.term == later.term || one.node == other.node {
             return;
         }
-        let names = [one, other].map(|life| self.lives[life].who.to_string());
         let clocks = Clocks::of(self, [former.term, later.term]);
         let moment =
             |sole: &Sole<'_>, at| Moment { term: sole.term, life: sole.candidacy.life, at };
         let began = moment(later, later.exclusive.at);
         if clocks.is_later(moment(former, former.exclusive.at), began) {
             let says = format!(
-                "{} became exclusive in T{} after {} had in T{}: its token is smaller",
-                names[0], former.term, names[1], later.term
+                "{one} became exclusive in T{} after {other} had in T{}: its token is smaller",
+                former.term, later.term
             );
             findings.violate("F1", says, [&later.exclusive.source, &former.exclusive.source]);
         }
         let Some((held, source)) = former.candidacy.held() else { return };
         if clocks.is_later(moment(former, *held), began) {
             let says = format!(
-                "{} was still exclusive in T{} when {} was in T{}",
-                names[0], former.term, names[1], later.term
+                "{one} was still exclusive in T{} when {other} was in T{}",
+                former.term, later.term
             );
             findings.violate("E1", says, [&later.exclusive.source, source]);
         }

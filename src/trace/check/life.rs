@@ -218,6 +218,7 @@ impl Life {
         let (Some(term), Some(durable)) = (term, durable) else { return };
         let era = self.eras.iter_mut().rev().find(|era| era.term == term);
         if let Some(era) = era.filter(|era| era.durable.iter().all(|known| known.trace != trace)) {
+            era.durable.reserve_exact(1);
             era.durable.push(durable);
         }
     }
@@ -256,6 +257,7 @@ impl Life {
 
     /// The terms in which something that the node did is missing, as ranges. Call it when all is read.
     pub(super) fn find_gaps(&mut self) -> Vec<(u64, u64)> {
+        self.seen.join();
         self.told = self.seen.bridged(&self.repeated);
         // Events between two terms may be of any between them.
         let between = |pair: &[Era]| match pair {
