@@ -84,16 +84,19 @@ impl Value<'_> {
 }
 
 impl Fields<'_> {
-    /// `None` also for null.
+    /// `None` also for null. Inlined, a constant name is compared without a call.
+    #[inline]
     pub(super) fn get(&self, name: &str) -> Option<&Value<'_>> {
         let (_, value) = self.0.iter().find(|(known, _)| known == name)?;
-        (*value != Value::Null).then_some(value)
+        (!matches!(value, Value::Null)).then_some(value)
     }
 
+    #[inline]
     pub(super) fn text(&self, name: &str) -> Option<&str> {
         self.get(name)?.text()
     }
 
+    #[inline]
     pub(super) fn number(&self, name: &str) -> Option<u64> {
         self.get(name)?.number()
     }
@@ -112,10 +115,8 @@ impl Fields<'_> {
             other => other.fields()?,
         };
         let nanos = u32::try_from(fields.number("nanos")?).ok()?;
-        Some(
-            DURATION_MAX.min(Duration::from_secs(fields.number("secs")?))
-                + Duration::from_nanos(nanos.into()),
-        )
+        let secs = DURATION_MAX.min(Duration::from_secs(fields.number("secs")?));
+        Some(secs + Duration::from_nanos(nanos.into()))
     }
 
     pub(super) fn entry(&self, name: &str) -> Option<LogId> {
@@ -194,8 +195,9 @@ impl<'de> Visitor<'de> for AnyValue {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value<'de>, A::Error> {
-        let mut fields = Fields(Vec::with_capacity(4));
-        while let Some(Text(name)) = entries.next_key()? {
+        let mut fields = Fields::default();
+        let mut next = entries.next_key()?;
+        while let Some(Text(name)) = next {
             let mut value = entries.next_value()?;
             // Some tools turn a text of digits, such as the name of member 1, into a number.
             if let Value::Number(number) = value
@@ -203,6 +205,13 @@ impl<'de> Visitor<'de> for AnyValue {
                     || (name == "value" && fields.text("type") == Some("string")))
             {
                 value = Value::Text(number.to_string().into());
+            }
+            next = entries.next_key()?;
+            // OTLP names the type of each value. To keep that would double the allocations.
+            let is_typed =
+                matches!(&*name, "stringValue" | "intValue" | "boolValue" | "doubleValue");
+            if is_typed && next.is_none() && fields.0.is_empty() {
+                return Ok(value);
             }
             fields.0.push((name, value));
         }
