@@ -39,7 +39,7 @@ use std::fmt;
 
 use super::agents::Act;
 use super::explain::{Event, Histories, History, IntervalKind, Moment, campaigns};
-use super::{Name, Record};
+use super::{Fact, Name, Record};
 use election::Election;
 use lane::Lane;
 use moment::Band;
@@ -128,7 +128,7 @@ impl Timeline {
     #[must_use]
     pub fn new(part: Part) -> Timeline {
         // The same records as `why` keeps, so that every figure is the same.
-        let (histories, acts, has_untimed) = (Histories::lean(), Vec::new(), false);
+        let (histories, acts, has_untimed) = (Histories::without(is_detail), Vec::new(), false);
         Timeline { part, histories, acts, far: Some(Vec::new()), has_untimed }
     }
 
@@ -326,3 +326,8 @@ impl fmt::Display for Nothing {
 }
 
 impl std::error::Error for Nothing {}
+
+/// Whether a fact is neither drawn nor listed.
+fn is_detail(fact: &Fact) -> bool {
+    matches!(fact, Fact::Other { .. } | Fact::PersistStarted { .. })
+}

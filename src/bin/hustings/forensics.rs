@@ -282,7 +282,7 @@ fn term_rows(history: &History) -> Vec<(Moment, [String; 8])> {
 }
 
 fn state(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict> {
-    let read = histories(&arguments.asked.input, None).and_then(|histories| {
+    let read = read(&arguments.asked.input, None, Histories::default()).and_then(|histories| {
         let at =
             |text: &Option<String>| text.as_ref().map(|text| moment(text, &histories)).transpose();
         let (one, other) = (at(&arguments.at)?, at(&arguments.diff)?);

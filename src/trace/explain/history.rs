@@ -11,7 +11,7 @@ use super::incident::{self, Incident};
 use super::intervals::{self, Interval};
 use super::moment::Moment;
 use super::roster::{Life, Roster};
-use super::{Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Source};
+use super::{Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, Source};
 
 /// How many records of a group are kept: the newest. A thousand elections of five members have
 /// fewer.
@@ -41,7 +41,7 @@ pub struct Histories {
     /// Spans that were read: what was exported twice counts once.
     spans: HashSet<(u128, u64)>,
     span: Option<Source>,
-    is_lean: bool,
+    skips: Option<fn(&Fact) -> bool>,
 }
 
 #[derive(Debug, Default)]
@@ -116,10 +116,19 @@ impl fmt::Display for Event {
 }
 
 impl Histories {
-    /// Keeps only the records that the timeline and the diagnosis use, in less memory.
+    /// Keeps only the records that the timeline, the diagnosis and the statistics use, in less
+    /// memory. [`states`](super::states) needs more.
     #[must_use]
     pub fn lean() -> Histories {
-        Histories { is_lean: true, ..Histories::default() }
+        Histories::without(|fact| match fact {
+            Fact::RoleChanged { to, .. } => *to != Role::Stopped,
+            Fact::TermAdvanced { .. } | Fact::WillingnessChanged { .. } => true,
+            _ => matches!(fact, Fact::Other { .. } | Fact::PersistStarted { .. }),
+        })
+    }
+
+    pub(in crate::trace) fn without(skips: fn(&Fact) -> bool) -> Histories {
+        Histories { skips: Some(skips), ..Histories::default() }
     }
 
     /// Takes a record.
@@ -135,10 +144,12 @@ impl Histories {
         {
             group.traces.entry(trace).or_insert_with(|| (who.node.clone(), wall));
         }
-        let is_detail = matches!(record.fact, Fact::Other { .. } | Fact::PersistStarted { .. });
+
         match record.wall {
             None => group.left_out += 1,
-            Some(_) if is_bulk(&record.fact) || is_detail && self.is_lean => {}
+            Some(_)
+                if is_bulk(&record.fact) || self.skips.is_some_and(|skips| skips(&record.fact)) => {
+            }
             Some(wall) => group.events.push(Event { at: Moment(wall), record }),
         }
         if group.events.len() >= RECORDS_MAX {
