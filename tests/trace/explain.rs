@@ -10,7 +10,7 @@ use hustings::trace::explain::{
     Cause, Histories, History, Moment, Objective, Stats, Wanted, eras, explain, review, spoken,
     states, stats,
 };
-use hustings::trace::{Reader, Role};
+use hustings::trace::{Fact, Reader, Role};
 
 use crate::support::samples;
 use crate::support::samples::{JOURNALS, SPANS, read};
@@ -51,13 +51,27 @@ fn every_format_tells_the_same_causes() {
     }
 }
 
+/// A collector that samples may drop the transitions of followers, and keep their elections.
+#[test]
+fn a_campaign_tells_when_the_leader_was_lost() {
+    let lasted = |is_kept: fn(&Fact) -> bool| {
+        let mut histories = Histories::default();
+        let records = read(JOURNALS).0.into_iter().filter(|record| is_kept(&record.fact));
+        records.for_each(|record| histories.add(record));
+        explain(&histories.finish()[0], Wanted::Term(2)).expect("an incident").lasted()
+    };
+    let sampled = lasted(|fact| !matches!(fact, Fact::LeaderLost { .. })).expect("a new leader");
+    let whole = lasted(|_| true).expect("a new leader");
+    assert!(sampled.abs_diff(whole) < Duration::from_millis(5), "{sampled:?} for {whole:?}");
+}
+
 /// A trace that is in the files leads to its incident, another one nowhere.
 #[test]
 fn a_trace_leads_to_its_incident() {
     let (records, _) = read(&["otlp.jsonl.gz"]);
-    let elected = records.iter().find(|record| {
-        record.term == Some(2) && matches!(record.fact, hustings::trace::Fact::Elected { .. })
-    });
+    let elected = records
+        .iter()
+        .find(|record| record.term == Some(2) && matches!(record.fact, Fact::Elected { .. }));
     let (trace, _) = elected.expect("an election").source.span.expect("a span");
     let history = history(&["otlp.jsonl.gz"]);
     let explained = explain(&history, Wanted::Trace(trace)).expect("an incident");

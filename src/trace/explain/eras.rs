@@ -180,6 +180,16 @@ impl<'h> Drafts<'h> {
                 self.present.remove(me);
                 return self.take_loss(event, leader, *term, at.before(*contact_age), cause);
             }
+            // Sampled spans may lack the record of the loss itself.
+            Fact::ElectionStarted {
+                previous: Some((leader, term)),
+                contact_age: Some(age),
+                trigger,
+                ..
+            } if leader != me && self.present.remove(me) == Some((*term, life)) => {
+                return self.take_loss(event, leader, *term, at.before(*age), trigger);
+            }
+            Fact::VoteCast { granted: true, .. } => self.present.remove(me).and(None),
             Fact::Elected { .. } => Some(me),
             Fact::LeaderKnown { leader } => Some(leader),
             Fact::Alive(sign) if sign.role == Role::Leader => Some(me),

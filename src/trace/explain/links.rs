@@ -99,8 +99,9 @@ impl<'h> Scene<'h> {
         let is_quiet = life.interval.is_none() && !self.is_change() && !life.is_stopped;
         let is_there = life.last >= at
             || is_quiet && self.roster.life(node, at).0.is_some_and(|l| l.first == life.first);
-        // Connections take a while after a start.
+        // Connections take a while after a start within the incident.
         let is_settled = !life.has_start
+            || life.first.after(2 * self.timeout) < self.from
             || at.since(life.first) > (5 * self.timeout).max(Duration::from_secs(1));
         is_there
             && is_settled

@@ -47,7 +47,7 @@ pub(in crate::trace) fn phases(
         ("establishment", observed(era.since, established)),
         (FORMER_LEASE, era.exclusive.map_or(Duration::ZERO, |at| at.since(established))),
     ];
-    phases.into_iter().filter(|(_, took)| !took.is_zero()).collect()
+    phases.into_iter().filter(|(_, took)| took.as_micros() >= 5).collect()
 }
 
 /// The longest write that the decisive votes waited for.
