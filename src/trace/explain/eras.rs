@@ -189,7 +189,14 @@ impl<'h> Drafts<'h> {
             } if leader != me && self.present.remove(me) == Some((*term, life)) => {
                 return self.take_loss(event, leader, *term, at.before(*age), trigger);
             }
-            Fact::VoteCast { granted: true, .. } => self.present.remove(me).and(None),
+            // It has given up on its leader, at some time since its last sign of life.
+            Fact::VoteCast { granted: true, .. } => {
+                let present = self.present.remove(me).filter(|(_, since)| *since == life);
+                if let Some(draft) = present.and_then(|(term, _)| self.by_term.get_mut(&term)) {
+                    draft.heard.remove(me);
+                }
+                None
+            }
             Fact::Elected { .. } => Some(me),
             Fact::LeaderKnown { leader } => Some(leader),
             Fact::Alive(sign) if sign.role == Role::Leader => Some(me),
