@@ -1,6 +1,6 @@
 //! `cargo test -p hustings-benches -- --nocapture`: the steady state allocates nothing.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use allocation_counter::measure;
 use hustings::event::CallId;
@@ -89,6 +89,7 @@ fn nobody_who_watches_allocates_for_a_round_that_is_not_picked() {
 
 /// Three whole members on this thread, with real sockets. Elections, changes of the heartbeat
 /// interval and sampled rounds do allocate, so the interval is long and fixed, and sampling is off.
+/// So does the sign of life of each member, once in five seconds.
 #[test]
 fn heartbeats_allocate_nothing_from_socket_to_socket() {
     let runtime =
@@ -116,5 +117,9 @@ fn heartbeats_allocate_nothing_from_socket_to_socket() {
     // A tokio channel allocates a second block after 32 messages, and reuses both from then on.
     runtime.block_on(renew(40));
     // Each `block_on` allocates a list for tasks that yield.
-    assert_eq!(measure(|| runtime.block_on(renew(32))).count_total.saturating_sub(1), 0);
+    let allocates = |_: &u32| measure(|| runtime.block_on(renew(1))).count_total > 1;
+    let began = Instant::now();
+    let allocating = (0..32).filter(allocates).count() as u64;
+    let signs_of_life = 3 * (began.elapsed().as_secs() / 5 + 1);
+    assert!(allocating <= signs_of_life.min(16), "{allocating} of 32 rounds allocate");
 }
