@@ -297,7 +297,8 @@ impl<'h> Scene<'h> {
 
 /// The fewest members that explain all these links, `suspect` first among equals; of a single link, both ends.
 fn ends<'h>(links: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTreeSet<&'h Name> {
-    let (mut links, mut ends) = (links.clone(), BTreeSet::new());
+    let all = links;
+    let (mut links, mut ends) = (all.clone(), BTreeSet::<&'h Name>::new());
     loop {
         let mut degrees: BTreeMap<&Name, usize> = BTreeMap::new();
         links
@@ -309,7 +310,23 @@ fn ends<'h>(links: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTreeSet<&'h 
                 links.retain(|(one, other)| one != node && other != node);
                 ends.insert(*node);
             }
-            _ => return ends.into_iter().chain(degrees.into_keys()).collect(),
+            _ => {
+                // A member that has lost one of those already is on the other side.
+                let is_across = |node: &'h Name| {
+                    ends.iter().any(|end| all.contains(&(node.min(*end), node.max(*end))))
+                };
+                let near = |&(one, other): &Link<'h>| {
+                    [(one, other), (other, one)]
+                        .into_iter()
+                        .filter(|(node, far)| !is_across(node) || is_across(far))
+                };
+                return links
+                    .iter()
+                    .flat_map(near)
+                    .map(|(node, _)| node)
+                    .chain(ends.iter().copied())
+                    .collect();
+            }
         }
     }
 }

@@ -142,6 +142,10 @@ impl Review {
                 });
             }
         }
+        // A link that flaps accounts for the brief losses of contact around it.
+        if self.causes.iter().any(|finding| finding.cause() == Cause::FlappingLink) {
+            self.also.retain(|other| !other.candidates.contains(&Cause::FlappingLink));
+        }
         let mut known: Vec<Finding> = Vec::new();
         for finding in std::mem::take(&mut self.also) {
             let repeats = |other: &Finding| {
