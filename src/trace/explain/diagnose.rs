@@ -212,7 +212,8 @@ impl Scene<'_> {
         let split = count(["split_vote", "lost"]);
         let text =
             format!("in {split} of {failed} failed elections the votes went to several candidates");
-        let is_split = split > 0
+        // One candidate alone also loses, if voters still hear their leader.
+        let is_split = (split > 1 || failures.contains_key("split_vote"))
             && split * 2 >= failed
             && first.is_none_or(|first| first.cause() != Cause::ShortTimeouts);
         let blocks =
