@@ -25,7 +25,7 @@ use selection::{Selection, Window};
 
 /// How many broken lines are told one by one.
 const FLAWS_MAX: usize = 5;
-/// After so many events a person is told that it goes on.
+/// The progress line is updated once for this many events.
 const PROGRESS_EVERY: u64 = 50_000;
 /// How far back a backend is asked without `--since`.
 const SINCE_DEFAULT: Duration = Duration::from_secs(3600);
