@@ -110,6 +110,8 @@ struct Shared {
     handle: Handle,
     group: GroupId,
     recent: Recent,
+    /// What the status says of the telemetry, unless a `Spans` reports.
+    telemetry: crate::status::TelemetryStatus,
     start_when: StartWhen,
     /// How long work may go without a sign of life, and what happens then.
     work_timeout: Option<(Duration, OnStall)>,

@@ -28,6 +28,8 @@ pub use condition::{
     Condition, ConditionKind, ConditionNews, ConditionStage, PeerCause, PeerState,
 };
 pub use deprecated::*;
+#[cfg(feature = "telemetry")]
+pub(crate) use gauges::TelemetryProbe;
 pub use gauges::{DriverGauges, Gauges, Lag, ObserverBacklog, Traffic};
 pub use peers::{PeerGauges, Peers};
 pub use report::{MemberReport, PeerContact, ReportKind, SignOfLife};

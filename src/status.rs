@@ -62,6 +62,9 @@ pub struct Status {
     pub working: String,
     /// In how many milliseconds the first certificate of its chain expires; `None` without TLS.
     pub certificate_remaining_ms: Option<u64>,
+    /// Whether its elections are exported as traces; `None` from a release that does not say.
+    #[serde(default)]
+    pub telemetry: Option<TelemetryStatus>,
     /// The members as it has seen them last. Empty if its driver does not answer.
     pub members: Vec<MemberStatus>,
     /// What lasts and should not.
@@ -97,6 +100,18 @@ pub struct MemberStatus {
     /// What the application says of itself ([`Elector::set_status`](crate::Elector::set_status));
     /// known of the member that is asked, and to the leader of all.
     pub says: Option<String>,
+}
+
+/// Whether a member's elections are exported as traces, and if not, why.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TelemetryStatus {
+    /// Whether they are exported; `None` if the member cannot tell.
+    pub exported: Option<bool>,
+    /// `exported`, `unknown`, or why not: `off`, `no_provider`, `not_sampled`, `exporter`.
+    pub state: String,
+    /// The same as a sentence, with the remedy.
+    pub message: String,
 }
 
 /// A condition, as long as it lasts.
@@ -139,6 +154,21 @@ impl Status {
     pub fn to_json(&self) -> String {
         // Names, numbers and texts: nothing in it can fail to be JSON.
         serde_json::to_string(self).unwrap_or_default()
+    }
+}
+
+impl TelemetryStatus {
+    #[cfg(feature = "telemetry")]
+    pub(crate) fn exported(message: &str) -> TelemetryStatus {
+        TelemetryStatus { exported: Some(true), ..Self::not_exported("exported", message) }
+    }
+
+    pub(crate) fn unknown(message: &str) -> TelemetryStatus {
+        TelemetryStatus { exported: None, ..Self::not_exported("unknown", message) }
+    }
+
+    pub(crate) fn not_exported(state: &str, message: impl Into<String>) -> TelemetryStatus {
+        TelemetryStatus { exported: Some(false), state: state.to_owned(), message: message.into() }
     }
 }
 

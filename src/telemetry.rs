@@ -1,11 +1,11 @@
 //! The election trace: the events of the core, folded into OpenTelemetry spans and `tracing` log
 //! lines.
 //!
-//! [`Spans`] is an [`Observer`](crate::observer::Observer) and a
-//! [`Propagator`](crate::observer::Propagator): hand one to a node, and each election it stands
-//! for, votes in or wins becomes a trace. [`Metrics`], which it holds, measures. [`registry`] lists
-//! everything that is emitted. All this speaks the OpenTelemetry *API* only, so an application's
-//! own provider decides where spans go. With the feature `otlp`, `init` builds one.
+//! Every elector reports to the global OpenTelemetry providers by default: each election that it
+//! stands for, votes in or wins becomes a trace. [`Spans`] does that, with the [`Metrics`] that it
+//! holds; build one yourself for other settings. [`registry`] lists everything that is emitted. All
+//! this uses the OpenTelemetry *API* only, so the application's provider decides where spans go.
+//! With the feature `otlp`, `init` builds one.
 //!
 //! # The application's own spans
 //!
@@ -50,7 +50,9 @@
 //! Nothing here has an effect on the protocol: without a provider, with a dead collector or with a
 //! hostile `traceparent` the election is the same.
 
+mod automatic;
 mod bridge;
+mod checkup;
 #[cfg(all(feature = "otel-sdk", feature = "trace"))]
 mod json;
 mod keys;
@@ -63,6 +65,7 @@ mod sampler;
 mod spans;
 
 pub use crate::observer::log::TARGET;
+pub(crate) use automatic::Automatic;
 pub use bridge::{LinkOutcome, TRACING_OPENTELEMETRY_VERSION};
 #[cfg(feature = "agent")]
 pub(crate) use bridge::{Relation, authorize, end, join, outgoing, relate, remote};

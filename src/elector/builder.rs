@@ -1,6 +1,7 @@
 //! Setting up an elector. Settings that are dangerous to forget have no default: they are required.
 
 mod members;
+mod observers;
 mod warnings;
 
 use std::collections::BTreeSet;
@@ -18,10 +19,7 @@ use crate::clock::Clock;
 use crate::config::{Config, Timing};
 use crate::driver::{self, OnStall, Setup, StartWhen};
 use crate::message::ADVERTISED_LEN_MAX;
-use crate::observer::explain::{self, Recent};
-use crate::observer::journal::{self, Journal};
-use crate::observer::log::Log;
-use crate::observer::{Observer, Propagator};
+use crate::observer::{Observer, Propagator, explain, journal};
 use crate::storage::file::FileStorage;
 use crate::storage::memory::VolatileStorage;
 use crate::storage::{Storage, StorageError};
@@ -62,6 +60,7 @@ pub struct ElectorBuilder {
     transport: Option<Arc<dyn AnyTransport>>,
     observers: Vec<Box<dyn Observer>>,
     writes_log: bool,
+    has_default_telemetry: bool,
     journal: Option<PathBuf>,
     journal_bytes_max: u64,
     explained: usize,
@@ -133,6 +132,7 @@ impl ElectorBuilder {
             transport: None,
             observers: Vec::new(),
             writes_log: true,
+            has_default_telemetry: true,
             journal: None,
             journal_bytes_max: journal::BYTES_MAX,
             explained: explain::CAPACITY,
@@ -365,51 +365,6 @@ impl ElectorBuilder {
         self
     }
 
-    /// Adds an observer, which receives every event in order. It runs on the observers' thread: one
-    /// that blocks delays the other observers, but no heartbeat. [`Observer`] documents what
-    /// happens to one that falls behind.
-    pub fn observer(mut self, observer: impl Observer) -> Self {
-        self.observers.push(Box::new(observer));
-        self
-    }
-
-    /// Writes no log lines of events: for an application whose own observer does.
-    pub fn without_event_log(mut self) -> Self {
-        self.writes_log = false;
-        self
-    }
-
-    /// Appends every event to this file, as a line of JSON. Repeated failures are counted.
-    pub fn journal(mut self, file: impl Into<PathBuf>) -> Self {
-        self.journal = Some(file.into());
-        self
-    }
-
-    /// How many bytes the journal and its former file (`.1`) take together. Default 128 MiB;
-    /// `u64::MAX` leaves it to another program to take old files away.
-    pub fn journal_bytes_max(mut self, bytes_max: u64) -> Self {
-        self.journal_bytes_max = bytes_max;
-        self
-    }
-
-    /// How many elections [`Elector::explain`] remembers. Default 16.
-    pub fn explained(mut self, elections: usize) -> Self {
-        self.explained = elections;
-        self
-    }
-
-    /// Adds an observer that also supplies the trace context of outgoing requests: usually
-    /// `telemetry::Spans`. If several are given, the last one is the propagator.
-    ///
-    /// The log lines of events are left to it, since only it knows the span of each. If yours writes
-    /// none, add [`Log`] as an [`observer`](ElectorBuilder::observer).
-    pub fn telemetry(mut self, both: impl Observer + Propagator + Clone) -> Self {
-        self.writes_log = false;
-        self.observers.push(Box::new(both.clone()));
-        self.propagator = Some(Box::new(both));
-        self
-    }
-
     /// Samples one round of heartbeats in so many for the observers, as a span and as a measurement
     /// of round trips and intervals. The first round of a leadership and a round that ends a gap
     /// are always sampled. Default [`HEARTBEATS_PER_TRACE`](crate::elector::HEARTBEATS_PER_TRACE);
@@ -563,19 +518,12 @@ impl ElectorBuilder {
             let advice = "this pod is none of the founders, and could never join members that forget theirs: keep votes with .data_dir(\"/var/lib/planner\")";
             return Err(StartError::Missing { what: "storage", advice });
         }
+        let uses_grpc = self.transport.is_none();
         let transport = match self.transport.take() {
             Some(transport) => transport,
             None => self.default_transport(&configs[0])?,
         };
-        if let Some(file) = &self.journal {
-            self.observers
-                .insert(0, Box::new(Journal::create_within(file, self.journal_bytes_max)?));
-        }
-        if self.writes_log {
-            self.observers.push(Box::new(Log::default()));
-        }
-        let recent = Recent::new(self.explained);
-        self.observers.insert(0, Box::new(recent.clone()));
+        let (recent, telemetry) = self.complete_observers(uses_grpc)?;
         let (addresses, rule) = (self.addresses(), self.rule());
         let names: Vec<GroupId> = configs.iter().map(|config| config.group.clone()).collect();
         let clock = self.clock.clone();
@@ -603,6 +551,7 @@ impl ElectorBuilder {
                 handle,
                 group,
                 recent: recent.clone(),
+                telemetry: telemetry.clone(),
                 start_when: self.start_when,
                 work_timeout: self.work_timeout,
                 clock: clock.clone(),

@@ -25,7 +25,7 @@ impl Elector {
     /// Sends no messages. If the driver is blocked or has ended, it returns within a second and
     /// without [`Status::members`].
     pub async fn status(&self) -> Status {
-        let Shared { handle, group, recent, clock, .. } = &*self.shared;
+        let Shared { handle, group, recent, clock, telemetry, .. } = &*self.shared;
         let known = clock.timeout(PATIENCE, self.collective_state()).await.flatten();
         let (view, readiness, now) = (self.view(), self.readiness(), clock.now());
         let since = |at: Time| millis(now.since(at));
@@ -52,6 +52,11 @@ impl Elector {
                 .driver_gauges()
                 .certificate_remaining(now)
                 .map(millis),
+            telemetry: handle
+                .gauges
+                .driver_gauges()
+                .telemetry()
+                .or_else(|| Some(telemetry.clone())),
             members: known.iter().flat_map(|known| &known.members).map(member).collect(),
             other_clusters: other_clusters(&conditions),
             conditions: conditions.iter().map(|found| condition(found, now)).collect(),

@@ -10,6 +10,7 @@ use super::peers::Peers;
 use super::work::RunningWork;
 use crate::event::Role;
 use crate::message::{CallError, Identity};
+use crate::status::TelemetryStatus;
 use crate::types::{Term, Time, nanos};
 
 /// The roles, in the order of [`Gauges`]' numbers.
@@ -56,6 +57,14 @@ pub struct DriverGauges {
     certificate_report: Mutex<CertificateReport>,
     /// Counts the changes of the report, so that a heartbeat takes no lock.
     certificate_changes: AtomicU64,
+    telemetry: Mutex<Option<Arc<dyn TelemetryProbe>>>,
+}
+
+/// Tells whether a member's elections are exported.
+pub(crate) trait TelemetryProbe:
+    std::fmt::Debug + Send + Sync + std::panic::RefUnwindSafe
+{
+    fn status(&self) -> TelemetryStatus;
 }
 
 /// How far the observers of a process are behind its driver. They have a thread of their own, so
@@ -246,6 +255,17 @@ fn point(at: &AtomicU64) -> Option<Time> {
 impl DriverGauges {
     pub(crate) fn new(traffic: Arc<Traffic>) -> DriverGauges {
         DriverGauges { traffic, ..DriverGauges::default() }
+    }
+
+    #[cfg(feature = "telemetry")]
+    pub(crate) fn set_telemetry(&self, probe: Arc<dyn TelemetryProbe>) {
+        *self.telemetry.lock().unwrap_or_else(PoisonError::into_inner) = Some(probe);
+    }
+
+    /// `None` unless a `Spans` observes this member.
+    pub(crate) fn telemetry(&self) -> Option<TelemetryStatus> {
+        let probe = self.telemetry.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        probe.map(|probe| probe.status())
     }
 
     /// The bytes of the transport.

@@ -71,6 +71,7 @@ impl Metrics {
 
     /// Records an event: [`Observer::observe`] for a shared handle.
     pub fn record(&self, event: &Event) {
+        super::automatic::note_metrics(event);
         let provider = self.provider();
         let mut groups = self.groups();
         let group = groups.entry(event.who.group.clone()).or_insert_with(Measured::new);
@@ -111,6 +112,11 @@ impl Metrics {
     /// The counters of what the trace of that group leaves out.
     pub(super) fn drops(&self, group: &GroupId) -> Arc<Drops> {
         Arc::clone(&self.groups().entry(group.clone()).or_insert_with(Measured::new).drops)
+    }
+
+    /// Whether measurements go to the API's no-op provider. Its type is private; it has no fields.
+    pub(super) fn lacks_provider(&self) -> bool {
+        self.shared.given.is_none() && size_of_val(&*global::meter_provider()) == 0
     }
 
     fn provider(&self) -> Provider {

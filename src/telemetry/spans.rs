@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use opentelemetry::trace::{Span, Tracer, TracerProvider};
@@ -13,7 +13,8 @@ use crate::event::{Event, EventKind};
 use crate::message::RequestId;
 use crate::observer::log::Log;
 use crate::observer::{Notice, Observer, Propagator};
-use crate::telemetry::{Metrics, OPENTELEMETRY_VERSION, TARGET};
+use crate::telemetry::checkup::{Checkup, Origin};
+use crate::telemetry::{Metrics, automatic};
 use crate::types::{GroupId, NodeId, TraceContext};
 
 mod application;
@@ -41,6 +42,9 @@ pub(super) use tree::{span_context, trace_context};
 /// Turns the events of one node into spans, log lines and [`Metrics`], and gives its requests their
 /// trace context.
 ///
+/// An elector has one by default. Build one for another provider or other settings, and give it to
+/// [`ElectorBuilder::telemetry`](crate::ElectorBuilder::telemetry).
+///
 /// A handle: clones share one state, so that one can be the node's observer and another its
 /// propagator. Each node needs one of its own; a node that is in many groups needs one for all of
 /// them.
@@ -66,6 +70,9 @@ pub struct Spans {
     shared: Arc<Shared>,
 }
 
+/// Refers to [`Spans`] without keeping its spans open.
+pub(super) struct WeakSpans(Weak<Shared>);
+
 /// Makes [`Spans`].
 #[must_use]
 pub struct SpansBuilder {
@@ -76,6 +83,8 @@ pub struct SpansBuilder {
     rpc_system: String,
     elections_per_minute: u32,
     metrics: Option<Metrics>,
+    is_implicit: bool,
+    writes_log: bool,
 }
 
 /// How far back a span may begin: a viewer's search misses what began long ago. The true durations
@@ -92,7 +101,11 @@ struct Shared {
     setup: Arc<Setup>,
     clocks: ClocksDebug,
     groups: Mutex<BTreeMap<GroupId, Group>>,
-    provider_missed: AtomicBool,
+    checkup: Arc<Checkup>,
+    gets_notices: AtomicBool,
+    /// Whether it is an elector's default, which the application did not ask for.
+    is_implicit: bool,
+    writes_log: bool,
     log: Mutex<Log>,
 }
 
@@ -154,6 +167,8 @@ impl Spans {
             rpc_system: "hustings".to_owned(),
             elections_per_minute: ELECTIONS_PER_MINUTE,
             metrics: Some(Metrics::new()),
+            is_implicit: false,
+            writes_log: true,
         }
     }
 
@@ -167,15 +182,20 @@ impl Spans {
             .entry(event.who.group.clone())
             .or_insert_with(|| self.shared.group(&event.who.group));
         let context = group.observe(event);
-        let left_out = group.leaves_out();
+        let root = group.take_newest_root();
         drop(groups);
-        if matches!(event.kind, EventKind::ElectionStarted { .. })
-            && !context.is_valid()
-            && !left_out
+        let Shared { checkup, metrics, is_implicit, writes_log, .. } = &*self.shared;
+        root.into_iter().for_each(|root| checkup.record_root(root));
+        if matches!(event.kind, EventKind::ElectionStarted { .. } | EventKind::LeaderChanged { .. })
         {
-            self.miss_provider();
+            checkup.warn(|| metrics.as_ref().is_some_and(Metrics::lacks_provider));
         }
-        self.log().write(event, context);
+        if !is_implicit {
+            automatic::note_spans(event, WeakSpans(Arc::downgrade(&self.shared)));
+        }
+        if *writes_log {
+            self.log().write(event, context);
+        }
     }
 
     /// The context of this node's newest election in the group; [`TraceContext::NONE`] if it has never
@@ -195,6 +215,7 @@ impl Spans {
     fn with_group(&self, id: &GroupId, action: impl FnOnce(&mut Group)) {
         if let Some(group) = self.groups().get_mut(id) {
             action(group);
+            group.take_newest_root().into_iter().for_each(|it| self.shared.checkup.record_root(it));
         }
     }
 
@@ -206,11 +227,15 @@ impl Spans {
         self.shared.groups.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn miss_provider(&self) {
-        let expected = matches!(self.shared.source, Source::Global | Source::Given(_));
-        if expected && !self.shared.provider_missed.swap(true, Ordering::Relaxed) {
-            provider_missing();
-        }
+    /// Whether the observer that feeds it passes notices on.
+    pub(super) fn gets_notices(&self) -> bool {
+        self.shared.gets_notices.load(Ordering::Relaxed)
+    }
+}
+
+impl WeakSpans {
+    pub(super) fn upgrade(&self) -> Option<Spans> {
+        self.0.upgrade().map(|shared| Spans { shared })
     }
 }
 
@@ -254,8 +279,12 @@ impl Observer for Spans {
             Notice::Report(report) => {
                 self.with_group(&report.who.group, |group| group.record_report(report));
             }
-            Notice::Condition(news) => self.log().write_condition(news),
-            Notice::Gauges(_) => {}
+            Notice::Condition(news) if self.shared.writes_log => self.log().write_condition(news),
+            Notice::Condition(_) => {}
+            Notice::Gauges(gauges) => {
+                self.shared.gets_notices.store(true, Ordering::Relaxed);
+                gauges.driver_gauges().set_telemetry(self.shared.checkup.clone());
+            }
         }
     }
 }
@@ -352,9 +381,27 @@ impl SpansBuilder {
         self
     }
 
+    /// Marks the spans as an elector's default.
+    pub(super) fn implicit(mut self) -> Self {
+        self.is_implicit = true;
+        self
+    }
+
+    /// Whether events are logged, too.
+    pub(crate) fn writes_log(mut self, writes_log: bool) -> Self {
+        self.writes_log = writes_log;
+        self
+    }
+
     /// The finished handle.
     #[must_use]
     pub fn build(self) -> Spans {
+        let origin = match self.source {
+            Source::Global if self.is_implicit => Origin::Default,
+            Source::Global => Origin::Global,
+            Source::Given(_) => Origin::Given,
+            Source::ByIdentity(_) | Source::Nowhere => Origin::Init,
+        };
         let setup = Setup {
             addresses: self.addresses,
             service_prefix: self.service_prefix,
@@ -368,22 +415,14 @@ impl SpansBuilder {
                 setup: Arc::new(setup),
                 clocks: ClocksDebug(self.clocks),
                 groups: Mutex::default(),
-                provider_missed: AtomicBool::new(false),
+                checkup: Arc::new(Checkup::new(origin)),
+                gets_notices: AtomicBool::new(false),
+                is_implicit: self.is_implicit,
+                writes_log: self.writes_log,
                 log: Mutex::default(),
             }),
         }
     }
-}
-
-/// Logs, once, why there will be no trace.
-fn provider_missing() {
-    tracing::info!(
-        name: "raft.telemetry.provider_missing",
-        target: TARGET,
-        opentelemetry = OPENTELEMETRY_VERSION,
-        "no OpenTelemetry tracer provider is installed, so that this election leaves no trace: install one for \
-         opentelemetry {OPENTELEMETRY_VERSION} (another version has another global), or give Spans one"
-    );
 }
 
 impl fmt::Debug for SpansBuilder {

@@ -106,7 +106,7 @@ pub(crate) fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io
         }
         writeln!(out)?;
         table(&rows(group), out)?;
-        for trouble in troubles(group) {
+        for trouble in troubles(group).into_iter().chain(missing_traces(group)) {
             writeln!(out, "\n{trouble}")?;
         }
         if elections && let Some(status) = group.witness() {
@@ -165,7 +165,22 @@ fn several_leaders(group: &Group) -> Option<String> {
     (leaders.len() > 1).then(|| format!("{} leaders: {each}", leaders.len()))
 }
 
-const HEADER: [&str; 7] = ["member", "address", "role", "term", "ready", "disk", "says"];
+const HEADER: [&str; 8] = ["member", "address", "role", "term", "ready", "disk", "traces", "says"];
+
+/// Why elections are not exported: a line for each reason, with the members that give it. None of
+/// them makes a cluster unhealthy.
+fn missing_traces(group: &Group) -> Vec<String> {
+    let mut members: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for status in group.answers.values() {
+        if let Some(telemetry) = status.telemetry.as_ref().filter(|it| it.exported == Some(false)) {
+            members.entry(&telemetry.message).or_default().push(status.node.as_str());
+        }
+    }
+    let line = |(reason, members): (&str, Vec<&str>)| {
+        format!("elections of {} are not exported: {}", members.join(", "), printable(reason))
+    };
+    members.into_iter().map(line).collect()
+}
 
 fn rows(group: &Group) -> Vec<Vec<String>> {
     let or_dash =
@@ -179,7 +194,16 @@ fn rows(group: &Group) -> Vec<Vec<String>> {
                 None => "its address is not known".to_owned(),
             };
             let dash = || "-".to_owned();
-            rows.push(vec![node.to_string(), address, dash(), dash(), dash(), dash(), says]);
+            rows.push(vec![
+                node.to_string(),
+                address,
+                dash(),
+                dash(),
+                dash(),
+                dash(),
+                dash(),
+                says,
+            ]);
             continue;
         };
         let own = status.member(node);
@@ -191,6 +215,12 @@ fn rows(group: &Group) -> Vec<Vec<String>> {
             status.term.to_string(),
             if status.ready { "yes" } else { "no" }.to_owned(),
             or_dash(own.map(|own| own.disk.as_str())),
+            match status.telemetry.as_ref().and_then(|telemetry| telemetry.exported) {
+                Some(true) => "yes",
+                Some(false) => "no",
+                None => "unknown",
+            }
+            .to_owned(),
             or_dash(own.and_then(|own| own.says.as_deref())),
         ]);
     }

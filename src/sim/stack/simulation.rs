@@ -284,6 +284,7 @@ impl Simulation {
             .drain_limit(options.drain_limit)
             // Floods call `handle` themselves.
             .insecure()
+            .without_telemetry()
             .start_when(if options.elected { StartWhen::Elected } else { StartWhen::Exclusive })
             .clock(Handle::simulated(machine.clone()));
         let builder = self.with_members(builder, at);

@@ -72,9 +72,8 @@ impl Group {
         }
     }
 
-    /// Whether the newest election is left out of the trace.
-    pub(super) fn leaves_out(&self) -> bool {
-        self.elections.are_held(&self.trace)
+    pub(super) fn take_newest_root(&mut self) -> Option<TraceContext> {
+        self.trace.tree.newest_root.take()
     }
 
     pub(super) fn newest_election(&self) -> TraceContext {

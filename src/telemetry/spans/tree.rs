@@ -128,6 +128,8 @@ pub(super) struct Tree {
     anchors: VecDeque<(u128, Anchor)>,
     /// What has ended of the trace that is held back, with its parent. There is one such at a time.
     held: Vec<(Key, Option<Key>, Draft)>,
+    /// The context that the provider gave the newest trace, unless that is a round of heartbeats.
+    pub(super) newest_root: Option<TraceContext>,
 }
 
 struct Open {
@@ -187,6 +189,7 @@ impl Tree {
             next: 0,
             anchors: VecDeque::new(),
             held: Vec::new(),
+            newest_root: None,
         }
     }
 
@@ -211,7 +214,11 @@ impl Tree {
         let links = std::mem::take(&mut plan.links);
         let anchor = (self.clocks)();
         let tracer = self.source.tracer();
+        let is_routine = plan.name.starts_with(keys::span::HEARTBEAT);
         let key = self.start(plan, None, TraceContext::NONE, tracer, anchor);
+        if !is_routine {
+            self.newest_root = Some(self.context(key));
+        }
         self.pass_on(key, links)
     }
 

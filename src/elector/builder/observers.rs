@@ -1,0 +1,112 @@
+//! Who observes an elector: the application's observers, the journal, the log and the telemetry.
+
+use std::path::PathBuf;
+
+use super::ElectorBuilder;
+use crate::elector::StartError;
+use crate::observer::explain::Recent;
+use crate::observer::journal::Journal;
+use crate::observer::log::Log;
+use crate::observer::{Observer, Propagator};
+use crate::status::TelemetryStatus;
+
+impl ElectorBuilder {
+    /// Adds an observer, which receives every event in order. It runs on the observers' thread: one
+    /// that blocks delays the other observers, but no heartbeat. [`Observer`] documents what
+    /// happens to one that falls behind.
+    pub fn observer(mut self, observer: impl Observer) -> Self {
+        self.observers.push(Box::new(observer));
+        self
+    }
+
+    /// Writes no log lines of events: for an application whose own observer does.
+    pub fn without_event_log(mut self) -> Self {
+        self.writes_log = false;
+        self
+    }
+
+    /// Appends every event to this file, as a line of JSON. Repeated failures are counted.
+    pub fn journal(mut self, file: impl Into<PathBuf>) -> Self {
+        self.journal = Some(file.into());
+        self
+    }
+
+    /// How many bytes the journal and its former file (`.1`) take together. Default 128 MiB;
+    /// `u64::MAX` leaves it to another program to take old files away.
+    pub fn journal_bytes_max(mut self, bytes_max: u64) -> Self {
+        self.journal_bytes_max = bytes_max;
+        self
+    }
+
+    /// How many elections [`Elector::explain`](crate::Elector::explain) remembers. Default 16.
+    pub fn explained(mut self, elections: usize) -> Self {
+        self.explained = elections;
+        self
+    }
+
+    /// Replaces the default telemetry, which reports to the global OpenTelemetry providers, with an
+    /// observer that also supplies the trace context of outgoing requests: usually a
+    /// `telemetry::Spans` with other settings. If several are given, the last one is the propagator.
+    ///
+    /// The log lines of events are left to it, since only it knows the span of each. If yours writes
+    /// none, add [`Log`] as an [`observer`](ElectorBuilder::observer).
+    pub fn telemetry(mut self, both: impl Observer + Propagator + Clone) -> Self {
+        self.writes_log = false;
+        self.observers.push(Box::new(both.clone()));
+        self.propagator = Some(Box::new(both));
+        self
+    }
+
+    /// Turns the default telemetry off: no spans or metrics go to the global OpenTelemetry
+    /// providers. Log lines, the journal and what [`ElectorBuilder::telemetry`] adds stay.
+    ///
+    /// The default steps back by itself for an observer that calls a `Spans` or `Metrics`. It cannot
+    /// see one that is fed on another thread: use this then.
+    pub fn without_telemetry(mut self) -> Self {
+        self.has_default_telemetry = false;
+        self
+    }
+
+    /// Completes the observers. Returns the memory of recent elections, and what the status says of
+    /// the telemetry unless a `Spans` knows better.
+    pub(super) fn complete_observers(
+        &mut self,
+        uses_grpc: bool,
+    ) -> Result<(Recent, TelemetryStatus), StartError> {
+        if let Some(file) = &self.journal {
+            self.observers
+                .insert(0, Box::new(Journal::create_within(file, self.journal_bytes_max)?));
+        }
+        let recent = Recent::new(self.explained);
+        self.observers.insert(0, Box::new(recent.clone()));
+        let telemetry = if self.propagator.is_some() {
+            TelemetryStatus::unknown("the application's own observer handles telemetry")
+        } else if self.has_default_telemetry {
+            self.add_default_telemetry(uses_grpc)
+        } else {
+            TelemetryStatus::not_exported("off", "the elector was built with .without_telemetry()")
+        };
+        if self.writes_log {
+            self.observers.push(Box::new(Log::default()));
+        }
+        Ok((recent, telemetry))
+    }
+
+    #[cfg(feature = "telemetry")]
+    fn add_default_telemetry(&mut self, uses_grpc: bool) -> TelemetryStatus {
+        let (peers, writes_log) = (self.addresses(), std::mem::take(&mut self.writes_log));
+        let automatic = crate::telemetry::Automatic::new(move |spans| {
+            let peers = peers.into_iter().map(|(node, address)| (node.to_string(), address));
+            let spans = spans.peers(peers).writes_log(writes_log);
+            if uses_grpc { spans.rpc_system("grpc") } else { spans }
+        });
+        self.observers.push(Box::new(automatic.clone()));
+        self.propagator = Some(Box::new(automatic));
+        TelemetryStatus::unknown("no span has been started yet")
+    }
+
+    #[cfg(not(feature = "telemetry"))]
+    fn add_default_telemetry(&mut self, _uses_grpc: bool) -> TelemetryStatus {
+        TelemetryStatus::not_exported("off", "hustings was built without the feature `telemetry`")
+    }
+}

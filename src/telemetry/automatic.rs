@@ -1,0 +1,142 @@
+//! The telemetry of an elector that was given none: [`Spans`] for the global providers, unless one of
+//! the application's own observers already feeds a `Spans` or a `Metrics`.
+
+use std::cell::RefCell;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use super::spans::{Spans, SpansBuilder, WeakSpans};
+use crate::event::Event;
+use crate::message::{Identity, RequestId};
+use crate::observer::{Notice, Observer, Propagator};
+use crate::types::{GroupId, TraceContext};
+
+/// Observer and propagator. It must be the last observer: it looks at what the others did with an
+/// event, which finds a `Spans` inside a closure or a wrapper, too.
+#[derive(Clone)]
+pub(crate) struct Automatic(Arc<Mutex<State>>);
+
+/// Completes the builder of the default spans with what the elector knows.
+type Configure = Box<dyn FnOnce(SpansBuilder) -> SpansBuilder + Send>;
+
+struct State {
+    configure: Option<Configure>,
+    /// The notices that came before the first event.
+    early: Vec<Notice>,
+    spans: Option<Spans>,
+    /// Whether `spans` belongs to the application, whose observer feeds it.
+    is_adopted: bool,
+    passes_notices: bool,
+}
+
+/// Who has recorded the newest event on this thread.
+#[derive(Default)]
+struct Recorders {
+    /// The address of the event's identity, and its sequence number.
+    event: (usize, u64),
+    spans: Option<WeakSpans>,
+    metrics: bool,
+}
+
+thread_local!(static RECORDERS: RefCell<Recorders> = RefCell::default());
+
+impl Automatic {
+    pub(crate) fn new(
+        configure: impl FnOnce(SpansBuilder) -> SpansBuilder + Send + 'static,
+    ) -> Automatic {
+        let configure: Option<Configure> = Some(Box::new(configure));
+        let state = State {
+            configure,
+            early: Vec::new(),
+            spans: None,
+            is_adopted: false,
+            passes_notices: true,
+        };
+        Automatic(Arc::new(Mutex::new(state)))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn start(&mut self, who: &Identity, is_measured: bool) {
+        let Some(configure) = self.configure.take() else { return };
+        let builder = configure(default_builder(who).implicit());
+        let mut spans = if is_measured { builder.without_metrics() } else { builder }.build();
+        self.early.iter().for_each(|notice| spans.notice(notice));
+        self.spans = Some(spans);
+    }
+
+    fn adopt(&mut self, mut spans: Spans) {
+        // A closure passes on events only.
+        self.passes_notices = !spans.gets_notices();
+        if self.passes_notices {
+            self.early.iter().for_each(|notice| spans.notice(notice));
+        }
+        (self.configure, self.spans, self.is_adopted) = (None, Some(spans), true);
+    }
+}
+
+impl Observer for Automatic {
+    fn observe(&mut self, event: &Event) {
+        let mut state = self.state();
+        if state.is_adopted {
+            return;
+        }
+        let (spans, is_measured) =
+            recorders_of(event, |found| (found.spans.take(), found.metrics)).unwrap_or_default();
+        if let Some(spans) = spans.as_ref().and_then(WeakSpans::upgrade) {
+            return state.adopt(spans);
+        }
+        state.start(&event.who, is_measured);
+        if let Some(spans) = &state.spans {
+            spans.record(event);
+        }
+    }
+
+    fn notice(&mut self, notice: &Notice) {
+        match &mut *self.state() {
+            State { passes_notices: false, .. } => {}
+            State { spans: Some(spans), .. } => spans.notice(notice),
+            State { early, .. } => early.push(notice.clone()),
+        }
+    }
+}
+
+impl Propagator for Automatic {
+    fn request(&mut self, group: &GroupId, id: RequestId) -> TraceContext {
+        self.state().spans.as_ref().map_or(TraceContext::NONE, |spans| spans.request(group, id))
+    }
+
+    fn election(&mut self, group: &GroupId) -> TraceContext {
+        self.state().spans.as_ref().map_or(TraceContext::NONE, |spans| spans.election(group))
+    }
+}
+
+fn default_builder(_who: &Identity) -> SpansBuilder {
+    Spans::builder()
+}
+
+/// Notes that the application's `Spans` has recorded this event.
+pub(super) fn note_spans(event: &Event, spans: WeakSpans) {
+    recorders_of(event, |found| found.spans = Some(spans));
+}
+
+/// Notes that a `Metrics` has recorded this event.
+pub(super) fn note_metrics(event: &Event) {
+    recorders_of(event, |found| found.metrics = true);
+}
+
+/// `None` while the thread ends.
+fn recorders_of<T>(event: &Event, access: impl FnOnce(&mut Recorders) -> T) -> Option<T> {
+    let event = (Arc::as_ptr(&event.who).addr(), event.sequence);
+    let accessed = RECORDERS.try_with(|recorders| {
+        let mut recorders = recorders.borrow_mut();
+        if recorders.event != event {
+            *recorders = Recorders { event, ..Recorders::default() };
+        }
+        access(&mut recorders)
+    });
+    accessed.ok()
+}

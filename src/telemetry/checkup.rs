@@ -1,0 +1,171 @@
+//! Finds set-ups that lose elections, warns of each once in a process, and keeps the answer for
+//! [`Status::telemetry`](crate::status::Status::telemetry).
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use opentelemetry::Context;
+use opentelemetry::trace::TraceContextExt;
+use tracing_opentelemetry::{OpenTelemetrySpanExt, SetParentError};
+
+use super::spans::span_context;
+use super::{OPENTELEMETRY_VERSION, TARGET};
+use crate::observer::TelemetryProbe;
+use crate::status::TelemetryStatus;
+use crate::types::TraceContext;
+
+/// What became of the spans of one node.
+#[derive(Debug)]
+pub(super) struct Checkup {
+    origin: Origin,
+    found: Mutex<Found>,
+}
+
+/// Who chose the tracer provider.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// Nobody: the global one, by default.
+    Default,
+    /// The application asked for the global one.
+    Global,
+    /// The application gave one.
+    Given,
+    /// `telemetry::init`, which reports its own settings.
+    Init,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Found {
+    Nothing,
+    NoProvider,
+    Recorded,
+    /// Final: a sampler that keeps the next trace still loses others.
+    NotSampled,
+}
+
+const NOT_SAMPLED: &str = "the tracer provider's sampler drops election spans: wrap it with \
+    hustings::telemetry::ElectionSampler::new(sampler) (feature `otel-sdk`)";
+
+impl Checkup {
+    pub(super) fn new(origin: Origin) -> Checkup {
+        Checkup { origin, found: Mutex::new(Found::Nothing) }
+    }
+
+    /// Takes the context that the provider gave to the first span of a trace.
+    pub(super) fn record_root(&self, root: TraceContext) {
+        let mut found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
+        *found = match *found {
+            Found::NotSampled => return,
+            _ if !root.is_valid() => Found::NoProvider,
+            _ if root.is_sampled() => Found::Recorded,
+            _ => Found::NotSampled,
+        };
+    }
+
+    /// Logs what the election that has just begun or ended is missing. Not done earlier, since
+    /// providers may be installed after the elector has started.
+    pub(super) fn warn(&self, lacks_meter_provider: impl FnOnce() -> bool) {
+        static WARNED: [AtomicBool; 3] = [const { AtomicBool::new(false) }; 3];
+        let is_first = |kind: usize| !WARNED[kind].swap(true, Ordering::Relaxed);
+        if self.origin == Origin::Init {
+            return;
+        }
+        let found = self.found();
+        if found == Found::NoProvider && is_first(0) {
+            log_missing_provider(self.origin);
+        }
+        if found == Found::NotSampled && is_first(1) {
+            tracing::warn!(name: "raft.telemetry.not_sampled", target: TARGET, "{NOT_SAMPLED}");
+        }
+        if found == Found::Recorded && lacks_meter_provider() && is_first(2) {
+            tracing::warn!(
+                name: "raft.telemetry.meter_provider_missing",
+                target: TARGET,
+                "election metrics are not exported, because there is no global meter provider: call \
+                 opentelemetry::global::set_meter_provider. For traces alone, give the elector \
+                 .telemetry(Spans::builder().without_metrics().build())"
+            );
+        }
+    }
+
+    fn found(&self) -> Found {
+        *self.found.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl TelemetryProbe for Checkup {
+    fn status(&self) -> TelemetryStatus {
+        match self.found() {
+            Found::Nothing => TelemetryStatus::unknown("no span has been started yet"),
+            Found::NoProvider => TelemetryStatus::not_exported("no_provider", no_provider()),
+            Found::NotSampled => TelemetryStatus::not_exported("not_sampled", NOT_SAMPLED),
+            Found::Recorded if self.origin == Origin::Init => {
+                TelemetryStatus::exported("the built-in exporter reports no failure")
+            }
+            Found::Recorded => TelemetryStatus::exported(
+                "spans go to the application's tracer provider; hustings cannot see whether they arrive",
+            ),
+        }
+    }
+}
+
+fn no_provider() -> String {
+    format!(
+        "no global tracer provider of opentelemetry {OPENTELEMETRY_VERSION} is installed: call \
+         opentelemetry::global::set_tracer_provider with that version (each version has its own global), \
+         or hustings::telemetry::init (feature `otlp`)"
+    )
+}
+
+/// A warning where OpenTelemetry is evidently in use, and otherwise a hint.
+fn log_missing_provider(origin: Origin) {
+    let (opentelemetry, fix) = (OPENTELEMETRY_VERSION, no_provider());
+    match sign_of_opentelemetry(origin) {
+        Some(sign) => tracing::warn!(
+            name: "raft.telemetry.provider_missing", target: TARGET, opentelemetry,
+            "elections are not exported, although {sign}; {fix}"
+        ),
+        None => tracing::info!(
+            name: "raft.telemetry.provider_missing", target: TARGET, opentelemetry,
+            "elections are not exported; {fix}"
+        ),
+    }
+}
+
+fn sign_of_opentelemetry(origin: Origin) -> Option<&'static str> {
+    let variable = |name| std::env::var(name).unwrap_or_default().trim().to_ascii_lowercase();
+    let is_set = |name| !variable(name).is_empty();
+    if variable("OTEL_SDK_DISABLED") == "true" || variable("OTEL_TRACES_EXPORTER") == "none" {
+        None
+    } else if origin == Origin::Given {
+        // A no-op provider is how an application turns tracing off.
+        None
+    } else if origin == Origin::Global {
+        Some("the elector was given `Spans`")
+    } else if is_set("OTEL_EXPORTER_OTLP_ENDPOINT") || is_set("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
+    {
+        Some("the environment names an OTLP endpoint")
+    } else if has_batch_processor() {
+        Some("an OpenTelemetry span processor runs in this process")
+    } else {
+        has_layer().then_some("the tracing subscriber has an OpenTelemetry layer")
+    }
+}
+
+/// Finds an SDK of any version by its thread, `OpenTelemetry.Traces.BatchProcessor`, of which Linux
+/// keeps 15 bytes. False on other systems.
+fn has_batch_processor() -> bool {
+    let threads = std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
+    threads
+        .filter_map(|thread| std::fs::read(thread.path().join("comm")).ok())
+        .any(|name| name.starts_with(b"OpenTelemetry.T"))
+}
+
+/// The layer answers only questions about a span. The parent of this one is not sampled, so that the
+/// usual samplers drop it.
+fn has_layer() -> bool {
+    let span = tracing::info_span!(target: TARGET, parent: None, "hustings.probe");
+    let parent = span_context(TraceContext { trace_id: 1, span_id: 1, flags: 0 }, true);
+    let answer = span.set_parent(Context::new().with_remote_span_context(parent));
+    !span.is_disabled() && !matches!(answer, Err(SetParentError::LayerNotFound))
+}
