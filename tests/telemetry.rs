@@ -24,6 +24,7 @@ mod telemetry {
     mod plays;
     mod registry;
     mod sampling;
+    mod setup;
     #[cfg(feature = "otlp")]
     mod silent_collector;
     mod stage;

@@ -135,6 +135,9 @@ fn a_line_names_its_span_and_says_what_happened() {
 
 #[test]
 fn without_a_provider_one_line_says_which_version_it_would_take() {
+    if crate::support::process::passed_in_child() {
+        return;
+    }
     let lines = told(|| stand(&mut Player::with("a", Spans::builder().anchor(anchor).build())));
     let missing = lines.named("raft.telemetry.provider_missing");
     assert_eq!(missing.len(), 1, "two elections, one line");
