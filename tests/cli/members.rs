@@ -53,3 +53,20 @@ async fn membership_commands_name_their_groups_and_work_through_an_added_member(
     let (status, _, err) = run(&remove);
     assert_eq!((status, err.trim()), (1, "error: not changed: main, job"));
 }
+
+#[cfg(feature = "telemetry")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn status_says_for_each_member_why_its_elections_are_not_exported() {
+    let site = Site::new();
+    let member = |at| site.member(at, &[0, 1, 2]);
+    let mut all = vec![start_one(member(0).without_telemetry()).await];
+    all.extend([start_one(member(1)).await, start_one(member(2)).await]);
+    ready(&all).await;
+    let out = until("the members agree", || {
+        let (status, out, _) = run(&["status", &site.addresses[0]]);
+        (status == 0).then_some(out)
+    })
+    .await;
+    assert!(out.contains("of n0 are not exported: the elector was built with .without"), "{out}");
+    assert!(out.contains("of n1, n2 are not exported: no global tracer provider"), "{out}");
+}
