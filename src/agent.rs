@@ -2,7 +2,7 @@
 //!
 //! A thin layer over `tracing`, with the names that OpenTelemetry has agreed on for agents and
 //! models. It takes the layer of `tracing-opentelemetry` in the application's subscriber; without it
-//! everything here does nothing.
+//! everything here does nothing. If a log filter hides [`TARGET`] from that layer, a warning says so once.
 //!
 //! ```
 //! use hustings::agent::{Agent, AgentSpan, Usage};
@@ -41,6 +41,7 @@
 //! [`conventions`] lists every span, event, metric and attribute, and where its name comes from.
 
 mod backlog;
+mod content;
 pub mod conventions;
 mod costs;
 mod http;
@@ -50,12 +51,14 @@ mod message;
 mod metrics;
 mod progress;
 mod recording;
+mod setup;
 mod state;
 mod task;
 
 use std::fmt;
 use std::sync::Arc;
 
+use opentelemetry::{Array, Value};
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
@@ -79,6 +82,7 @@ pub struct Agent {
     id: Option<Arc<str>>,
     version: Option<Arc<str>>,
     role: Option<Arc<str>>,
+    conversation: Option<Arc<str>>,
     rule: Option<Rule>,
 }
 
@@ -94,6 +98,8 @@ pub enum Content {
     Arguments,
     /// What it returned.
     Result,
+    /// The system instructions of a model.
+    Instructions,
 }
 
 /// What may be recorded of a content.
@@ -111,7 +117,14 @@ impl fmt::Debug for Rule {
 impl Agent {
     /// An agent of that name: what people call it, such as `writer`. All replicas share it.
     pub fn new(name: impl Into<Arc<str>>) -> Agent {
-        Agent { name: name.into(), id: None, version: None, role: None, rule: None }
+        Agent {
+            name: name.into(),
+            id: None,
+            version: None,
+            role: None,
+            conversation: None,
+            rule: None,
+        }
     }
 
     /// What tells this agent from all others for good, where there is such a thing.
@@ -132,6 +145,13 @@ impl Agent {
         Agent { role: Some(role.into()), ..self }
     }
 
+    /// The conversation (session, thread) that its spans belong to: `gen_ai.conversation.id`, by which
+    /// viewers group traces. Use a clone for each: `writer.clone().conversation(id)`.
+    #[must_use]
+    pub fn conversation(self, id: impl Into<Arc<str>>) -> Agent {
+        Agent { conversation: Some(id.into()), ..self }
+    }
+
     /// Records what is said to models and tools, and by them, as far as `rule` lets it pass: with
     /// whatever is secret taken out, or `None` for nothing at all. Without a rule nothing is recorded.
     #[must_use]
@@ -150,21 +170,24 @@ impl Agent {
             ("gen_ai.agent.id", self.id.as_ref()),
             ("gen_ai.agent.version", self.version.as_ref()),
             ("agent.role", self.role.as_ref()),
+            ("gen_ai.main_agent.name", Some(&self.name)),
+            ("gen_ai.main_agent.id", self.id.as_ref()),
         ];
         pairs.map(|(key, value)| Some((key, value?.to_string()))).into_iter().flatten()
     }
 
     /// This agent at work on a request: `invoke_agent writer`.
     pub fn invoke(&self) -> Span {
-        let span = operation("invoke_agent", &self.name, "internal");
+        let span = self.operation("invoke_agent", &self.name, "internal");
         self.sign(&span);
-        Measuring::begin(&span, Covers::Invocation, &[("gen_ai.agent.name", &self.name)]);
+        let about = [("gen_ai.operation.name", "invoke_agent"), ("gen_ai.agent.name", &*self.name)];
+        Measuring::begin(&span, Covers::Invocation, &about);
         span
     }
 
     /// A request to this agent, which is elsewhere, as its caller sees it: `invoke_agent writer`.
     pub fn call(&self) -> Span {
-        let span = operation("invoke_agent", &self.name, "client");
+        let span = self.operation("invoke_agent", &self.name, "client");
         self.sign(&span);
         set(&span, "gen_ai.agent.id", self.id.as_deref());
         let about = [("gen_ai.operation.name", "invoke_agent"), ("gen_ai.agent.name", &*self.name)];
@@ -174,14 +197,16 @@ impl Agent {
 
     /// A piece of work that several agents share: `invoke_workflow trip`.
     pub fn workflow(&self, name: &str) -> Span {
-        let span = operation("invoke_workflow", name, "internal");
+        let span = self.operation("invoke_workflow", name, "internal");
         set(&span, "gen_ai.agent.name", Some(name));
+        let about = [("gen_ai.operation.name", "invoke_workflow"), ("gen_ai.agent.name", name)];
+        Measuring::begin(&span, Covers::Workflow, &about);
         span
     }
 
     /// This agent makes a plan: `plan writer`.
     pub fn plan(&self) -> Span {
-        let span = operation("plan", &self.name, "internal");
+        let span = self.operation("plan", &self.name, "internal");
         self.sign(&span);
         span
     }
@@ -189,7 +214,7 @@ impl Agent {
     /// A call of a tool: `execute_tool search`. `call` tells it from other calls: the model's id of
     /// it, or [`Task::key`].
     pub fn tool(&self, tool: &str, call: &str) -> Span {
-        let span = operation("execute_tool", tool, "internal");
+        let span = self.operation("execute_tool", tool, "internal");
         set(&span, "gen_ai.tool.name", Some(tool));
         set(&span, "gen_ai.tool.call.id", Some(call));
         set(&span, "gen_ai.agent.name", Some(&self.name));
@@ -201,7 +226,7 @@ impl Agent {
     /// A question to a model: `chat small`. The provider is one of OpenTelemetry's names where it has
     /// one: `openai`, `anthropic`.
     pub fn chat(&self, provider: &str, model: &str) -> Span {
-        let span = operation("chat", model, "client");
+        let span = self.operation("chat", model, "client");
         set(&span, "gen_ai.provider.name", Some(provider));
         set(&span, "gen_ai.request.model", Some(model));
         set(&span, "gen_ai.agent.name", Some(&self.name));
@@ -217,24 +242,54 @@ impl Agent {
     /// Time in which this agent does nothing but wait: for a person, an answer, a leader. Viewers and
     /// `hustings costs` then tell waiting from working.
     pub fn wait(&self, what: &str) -> Span {
-        let span = operation("wait", what, "internal");
+        let span = self.operation("wait", what, "internal");
         set(&span, "agent.wait.for", Some(what));
         set(&span, "gen_ai.agent.name", Some(&self.name));
         Measuring::begin(&span, Covers::Wait, &[]);
         span
     }
 
-    /// Records what was said, as far as the rule of this agent lets it pass.
+    /// Records what was said, as far as the rule of this agent lets it pass, as the JSON that the
+    /// conventions require. Text that has that shape already is not wrapped again.
+    ///
+    /// | content | shape | other text becomes |
+    /// |---|---|---|
+    /// | `Prompt` | messages: `[{"role": .., "parts": [..]}]` | one message of the `user` |
+    /// | `Answer` | the same, with `finish_reason` | one message of the `assistant` |
+    /// | `Instructions` | parts: `[{"type": "text", "content": ..}]` | one part |
+    /// | `Arguments`, `Result` | an object | `{"value": ..}` |
+    ///
+    /// The finish reason is `unknown`; [`answered`](Agent::answered) states one. Under
+    /// `OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT` or `OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT` the texts are
+    /// shortened, so that the JSON stays valid. A limit below about 100 leaves no room for a message.
     pub fn said(&self, span: &Span, content: Content, text: &str) {
-        let Some(Rule(rule)) = &self.rule else { return };
-        let key = match content {
-            Content::Prompt => "gen_ai.input.messages",
-            Content::Answer => "gen_ai.output.messages",
-            Content::Arguments => "gen_ai.tool.call.arguments",
-            Content::Result => "gen_ai.tool.call.result",
-        };
-        if !span.is_disabled() {
-            set(span, key, rule(content, text).as_deref());
+        self.record(span, content, text, content::UNKNOWN);
+    }
+
+    /// Records a model's answer like [`said`](Agent::said), and why it ended: `stop`, `length`,
+    /// `tool_call`, `content_filter` or `error`. The reason is recorded without a rule, too.
+    pub fn answered(&self, span: &Span, text: &str, finish_reason: &str) {
+        let reasons = Array::String(vec![finish_reason.to_owned().into()]);
+        span.set_attribute("gen_ai.response.finish_reasons", Value::Array(reasons));
+        self.record(span, Content::Answer, text, finish_reason);
+    }
+
+    /// Records how many of the [input tokens](Usage::input_tokens) of a [`chat`](Agent::chat) the
+    /// provider wrote to its cache. [`Prices::cost_with_cache_write`] prices them.
+    pub fn wrote_cache(&self, span: &Span, tokens: u64) {
+        Measuring::wrote_cache(span, tokens);
+        if tokens > 0 {
+            let tokens = i64::try_from(tokens).unwrap_or(i64::MAX);
+            span.set_attribute("gen_ai.usage.cache_write.input_tokens", tokens);
+            span.set_attribute("gen_ai.usage.cache_creation.input_tokens", tokens);
+        }
+    }
+
+    fn record(&self, span: &Span, content: Content, text: &str, finish_reason: &str) {
+        let Some(Rule(rule)) = self.rule.as_ref().filter(|_| !span.is_disabled()) else { return };
+        if let Some(json) = rule(content, text).and_then(|text| content.json(&text, finish_reason))
+        {
+            span.set_attribute(content.attribute(), json);
         }
     }
 
@@ -243,18 +298,19 @@ impl Agent {
         set(span, "gen_ai.agent.version", self.version.as_deref());
         set(span, "agent.role", self.role.as_deref());
     }
-}
 
-/// A span of the conventions: named by the operation and what it is about.
-fn operation(operation: &'static str, about: &str, kind: &'static str) -> Span {
-    let span = tracing::info_span!(
-        target: TARGET,
-        "agent",
-        otel.name = %format_args!("{operation} {about}"),
-        otel.kind = kind,
-    );
-    set(&span, "gen_ai.operation.name", Some(operation));
-    span
+    /// A span of the conventions: named by the operation and what it is about.
+    fn operation(&self, operation: &'static str, about: &str, kind: &'static str) -> Span {
+        let span = tracing::info_span!(
+            target: TARGET,
+            "agent",
+            otel.name = %format_args!("{operation} {about}"),
+            otel.kind = kind,
+        );
+        setup::set_first(&span, "gen_ai.operation.name", operation);
+        set(&span, "gen_ai.conversation.id", self.conversation.as_deref());
+        span
+    }
 }
 
 /// An attribute that is there, or is not.

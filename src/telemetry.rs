@@ -57,6 +57,7 @@ mod keys;
 mod metrics;
 #[cfg(feature = "otlp")]
 pub(crate) mod otlp;
+pub(crate) mod propagation;
 pub mod registry;
 #[cfg(feature = "otel-sdk")]
 mod sampler;

@@ -102,6 +102,10 @@ pub const SPANS: &[Entry] = &[
             "gen_ai.usage.output_tokens",
             "gen_ai.usage.cache_read.input_tokens",
             "gen_ai.usage.reasoning.output_tokens",
+            "gen_ai.usage.cache_write.input_tokens",
+            "gen_ai.usage.cache_creation.input_tokens",
+            "gen_ai.response.finish_reasons",
+            "gen_ai.system_instructions",
             "gen_ai.input.messages",
             "gen_ai.output.messages",
         ],
@@ -125,12 +129,23 @@ pub const SPANS: &[Entry] = &[
 /// What any span can have.
 pub const ANY_SPAN: &[&str] = &[
     "gen_ai.operation.name",
+    "gen_ai.conversation.id",
     "error.type",
     "agent.cost.amount",
     "agent.cost.currency",
     "agent.link.triggered_by",
     "agent.link.resumed_from",
     "agent.link.delegated_by",
+];
+
+/// What [`Agent::resource`](super::Agent::resource) puts on the resource.
+pub const RESOURCE: &[&str] = &[
+    "gen_ai.main_agent.name",
+    "gen_ai.main_agent.id",
+    "gen_ai.agent.name",
+    "gen_ai.agent.id",
+    "gen_ai.agent.version",
+    "agent.role",
 ];
 
 /// Every event of a span.
@@ -159,7 +174,13 @@ pub const EVENTS: &[Entry] = &[
 pub const ATTRIBUTES: &[Attribute] = &[
     of_genai("gen_ai.operation.name", "what is done: the first word of the span's name"),
     of_genai("gen_ai.agent.name", "the agent, or the workflow; also on the resource"),
-    of_genai("gen_ai.agent.version", "its version; also on the resource"),
+    of_genai(
+        "gen_ai.agent.version",
+        "its version; also on the resource. The conventions ask for it on CLIENT spans only",
+    ),
+    of_genai("gen_ai.main_agent.name", "on the resource: the agent that the process is"),
+    of_genai("gen_ai.main_agent.id", "on the resource: its id"),
+    of_genai("gen_ai.conversation.id", "the conversation, if the application names one"),
     of_genai(
         "gen_ai.agent.id",
         "what tells it from all others for good: on the resource, and on requests to it",
@@ -169,6 +190,13 @@ pub const ATTRIBUTES: &[Attribute] = &[
     of_genai("gen_ai.usage.input_tokens", "the tokens of the question"),
     of_genai("gen_ai.usage.output_tokens", "the tokens of the answer"),
     of_genai("gen_ai.usage.cache_read.input_tokens", "those of the question from a cache"),
+    of_genai("gen_ai.usage.cache_write.input_tokens", "those of the question written to a cache"),
+    Attribute {
+        name: "gen_ai.usage.cache_creation.input_tokens",
+        origin: Origin::GenAi,
+        says: "the same under its former name, which Phoenix reads",
+    },
+    of_genai("gen_ai.response.finish_reasons", "why the answer ended: an array of strings"),
     of_genai("gen_ai.usage.reasoning.output_tokens", "those of the answer that are reasoning"),
     of_genai(
         "gen_ai.token.modality",
@@ -178,10 +206,11 @@ pub const ATTRIBUTES: &[Attribute] = &[
     of_genai("gen_ai.tool.call.id", "tells a call of it from others"),
     of_genai(
         "gen_ai.input.messages",
-        "the question, as far as the application's rule lets it pass",
+        "the question, as far as the application's rule lets it pass: a JSON list of messages",
     ),
     of_genai("gen_ai.output.messages", "the answer, likewise"),
-    of_genai("gen_ai.tool.call.arguments", "what a tool was called with, likewise"),
+    of_genai("gen_ai.system_instructions", "the instructions, likewise: a JSON list of parts"),
+    of_genai("gen_ai.tool.call.arguments", "what a tool was called with, likewise: a JSON object"),
     of_genai("gen_ai.tool.call.result", "what it returned, likewise"),
     Attribute { name: "error.type", origin: Origin::General, says: "the kind of failure" },
     of_own("agent.role", "the agent's part in the group; also on the resource"),
@@ -250,6 +279,7 @@ pub fn page() -> String {
         }
     }
     let _ = writeln!(page, "\nAny span can have {} as well.", list(ANY_SPAN));
+    let _ = writeln!(page, "\nThe resource has {}.", list(RESOURCE));
     metric_rows(&mut page);
     page.push_str("\n## Attributes\n\n| name | by | says |\n|---|---|---|\n");
     for Attribute { name, origin, says } in ATTRIBUTES {

@@ -32,7 +32,8 @@ pub struct Price {
 }
 
 /// The prices of models, in one currency. Nobody's list is built in: prices change, and differ by
-/// contract.
+/// contract. In a document a model has the fields of [`Price`], and may have `cache_write`: the price
+/// of input tokens that are written to a cache.
 ///
 /// ```
 /// use hustings::agent::{Prices, Usage};
@@ -49,7 +50,7 @@ pub struct Price {
 #[serde(try_from = "List")]
 pub struct Prices {
     currency: Arc<str>,
-    models: BTreeMap<String, Price>,
+    models: BTreeMap<String, Listed>,
 }
 
 /// The document that prices are read from.
@@ -57,7 +58,17 @@ pub struct Prices {
 #[serde(deny_unknown_fields)]
 struct List {
     currency: String,
-    models: BTreeMap<String, Price>,
+    models: BTreeMap<String, Listed>,
+}
+
+/// A [`Price`] with that of cache writes.
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Listed {
+    input: f64,
+    output: f64,
+    cached_input: Option<f64>,
+    cache_write: Option<f64>,
 }
 
 /// A list of prices that cannot be used.
@@ -75,6 +86,9 @@ pub enum PriceError {
         /// What it says.
         amount: String,
     },
+    /// A price of cache writes is for a model that is not in the list.
+    #[error("{0:?} is not in the price list: add its input and output prices first")]
+    Model(String),
 }
 
 /// An amount of money.
@@ -93,18 +107,39 @@ impl Prices {
         currency: &str,
         models: impl IntoIterator<Item = (impl Into<String>, Price)>,
     ) -> Result<Prices, PriceError> {
-        let models = models.into_iter().map(|(model, price)| (model.into(), price)).collect();
-        Prices::try_from(List { currency: currency.to_owned(), models })
+        let models = models.into_iter().map(|(model, Price { input, output, cached_input })| {
+            (model.into(), Listed { input, output, cached_input, cache_write: None })
+        });
+        Prices::try_from(List { currency: currency.to_owned(), models: models.collect() })
+    }
+
+    /// Sets what a million input tokens cost that a model writes to a cache. Without it they cost as
+    /// much as other input tokens.
+    ///
+    /// # Errors
+    /// [`PriceError`], if the model is not in the list or the price cannot be used.
+    pub fn cache_write(mut self, model: &str, price: f64) -> Result<Prices, PriceError> {
+        let listed = self.models.get_mut(model);
+        listed.ok_or_else(|| PriceError::Model(model.to_owned()))?.cache_write = Some(price);
+        Prices::try_from(List { currency: self.currency.to_string(), models: self.models })
     }
 
     /// What so many tokens of a model cost; `None` if it is not in the list.
     #[must_use]
-    #[expect(clippy::cast_precision_loss, reason = "no question has 2^53 tokens")]
     pub fn cost(&self, model: &str, usage: Usage) -> Option<Cost> {
+        self.cost_with_cache_write(model, usage, 0)
+    }
+
+    /// The same where `written` of the input tokens were written to a cache.
+    #[must_use]
+    #[expect(clippy::cast_precision_loss, reason = "no question has 2^53 tokens")]
+    pub fn cost_with_cache_write(&self, model: &str, usage: Usage, written: u64) -> Option<Cost> {
         let price = self.models.get(model)?;
         let cached = usage.cached_input_tokens.min(usage.input_tokens);
-        let amount = (usage.input_tokens - cached) as f64 * price.input
+        let written = written.min(usage.input_tokens - cached);
+        let amount = (usage.input_tokens - cached - written) as f64 * price.input
             + cached as f64 * price.cached_input.unwrap_or(price.input)
+            + written as f64 * price.cache_write.unwrap_or(price.input)
             + usage.output_tokens as f64 * price.output;
         Some(Cost { amount: amount / 1e6, currency: Arc::clone(&self.currency) })
     }
@@ -119,7 +154,9 @@ impl TryFrom<List> for Prices {
             return Err(PriceError::Currency(currency));
         }
         for (model, price) in &models {
-            let amounts = [price.input, price.output, price.cached_input.unwrap_or_default()];
+            let [read, write] =
+                [price.cached_input, price.cache_write].map(Option::unwrap_or_default);
+            let amounts = [price.input, price.output, read, write];
             if let Some(amount) =
                 amounts.iter().find(|amount| !amount.is_finite() || amount.is_sign_negative())
             {
@@ -174,6 +211,26 @@ mod tests {
         assert_eq!(cost(usage(1_000_000, 500_000)), "1.550000 USD");
         assert_eq!(cost(usage(1_000_000, 9_000_000)), "1.100000 USD", "more than there are");
         assert_eq!(prices.cost("large", usage(1, 0)), None);
+    }
+
+    #[test]
+    fn cache_writes_have_their_own_price() {
+        let usage =
+            Usage { input_tokens: 1_000_000, cached_input_tokens: 500_000, ..Usage::default() };
+        let cost = |prices: &Prices, written| {
+            prices.cost_with_cache_write("small", usage, written).expect("it is there").to_string()
+        };
+        let plain = Prices::new("USD", [("small", SMALL)]).expect("prices");
+        assert_eq!(cost(&plain, 400_000), "0.550000 USD");
+        let text = r#"{"currency":"USD","models":{"small":
+            {"input":1,"output":10,"cached_input":0.1,"cache_write":1.25}}}"#;
+        let read = serde_json::from_str(text).expect("prices");
+        for prices in [read, plain.clone().cache_write("small", 1.25).expect("a price")] {
+            assert_eq!(cost(&prices, 400_000), "0.650000 USD");
+            assert_eq!(cost(&prices, u64::MAX), "0.675000 USD", "more than there are");
+        }
+        plain.clone().cache_write("small", -1.0).expect_err("negative");
+        plain.cache_write("large", 1.0).expect_err("not listed");
     }
 
     #[test]

@@ -16,6 +16,8 @@ use super::instruments::instruments;
 pub(super) enum Covers {
     /// An agent at work.
     Invocation,
+    /// Work that several agents share.
+    Workflow,
     /// A request to another agent.
     Call,
     /// Nothing but waiting.
@@ -35,6 +37,7 @@ pub(super) struct Measuring {
     attributes: Vec<KeyValue>,
     error: Option<String>,
     usage: Usage,
+    cache_write_tokens: u64,
     /// When the agent at work waited for others. A call or a wait has that of its agent.
     away: Option<Arc<Away>>,
 }
@@ -53,13 +56,21 @@ impl Measuring {
                     let above = above.get::<Measuring>()?;
                     above.away.clone().filter(|_| above.covers == Covers::Invocation)
                 }),
-                Covers::Inference | Covers::Tool => None,
+                Covers::Workflow | Covers::Inference | Covers::Tool => None,
             };
             if let Some(away) = away.as_ref().filter(|_| covers != Covers::Invocation) {
                 away.leave();
             }
             let (began, usage) = (Instant::now(), Usage::default());
-            let measuring = Measuring { covers, began, attributes, error: None, usage, away };
+            let measuring = Measuring {
+                covers,
+                began,
+                attributes,
+                error: None,
+                usage,
+                cache_write_tokens: 0,
+                away,
+            };
             span.extensions_mut().replace(measuring);
             Some(())
         });
@@ -68,6 +79,11 @@ impl Measuring {
     /// What a model took.
     pub(super) fn used(span: &Span, usage: Usage) {
         Measuring::change(span, |measuring| measuring.usage = usage);
+    }
+
+    /// How many of its input tokens it wrote to a cache.
+    pub(super) fn wrote_cache(span: &Span, tokens: u64) {
+        Measuring::change(span, |measuring| measuring.cache_write_tokens = tokens);
     }
 
     /// What kind of failure it was.
@@ -93,11 +109,14 @@ impl Measuring {
         let attributes: Vec<_> = self.attributes.iter().cloned().chain([modality]).collect();
         let to = instruments();
         let counts = [
-            (&to.input_tokens, self.usage.input_tokens),
-            (&to.output_tokens, self.usage.output_tokens),
+            (&to.input_tokens, self.usage.input_tokens, &attributes),
+            (&to.output_tokens, self.usage.output_tokens, &attributes),
+            (&to.cache_read_tokens, self.usage.cached_input_tokens, &attributes),
+            (&to.cache_write_tokens, self.cache_write_tokens, &attributes),
+            (&to.reasoning_tokens, self.usage.reasoning_tokens, &self.attributes),
         ];
-        for (counter, tokens) in counts.into_iter().filter(|(_, tokens)| *tokens > 0) {
-            counter.add(tokens, &attributes);
+        for (counter, tokens, attributes) in counts.into_iter().filter(|count| count.1 > 0) {
+            counter.add(tokens, attributes);
         }
     }
 
@@ -114,9 +133,13 @@ impl Drop for Measuring {
         let duration = match self.covers {
             Covers::Invocation => {
                 let away = self.away.as_ref().map(|away| away.lasted()).unwrap_or_default();
-                to.self_time.record(took.saturating_sub(away).as_secs_f64(), &self.attributes);
+                let agent =
+                    self.attributes.iter().filter(|pair| pair.key.as_str() == "gen_ai.agent.name");
+                let agent: Vec<_> = agent.cloned().collect();
+                to.self_time.record(took.saturating_sub(away).as_secs_f64(), &agent);
                 &to.invocation
             }
+            Covers::Workflow => &to.invocation,
             Covers::Call => &to.call,
             Covers::Wait => return self.come_back(),
             Covers::Inference => {
@@ -133,7 +156,10 @@ impl Drop for Measuring {
 }
 
 /// The span in its registry. Other subscribers keep nothing beside their spans.
-fn registered<'a>(id: &span::Id, subscriber: &'a Dispatch) -> Option<SpanRef<'a, Registry>> {
+pub(super) fn registered<'a>(
+    id: &span::Id,
+    subscriber: &'a Dispatch,
+) -> Option<SpanRef<'a, Registry>> {
     subscriber.downcast_ref::<Registry>()?.span(id)
 }
 

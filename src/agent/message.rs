@@ -1,9 +1,13 @@
 //! What a message between agents carries: the work that it is part of, and the leader behind it.
 
-use opentelemetry::baggage::KeyValueMetadata;
+use opentelemetry::Context;
+use opentelemetry::baggage::{BaggageExt, KeyValueMetadata};
+use opentelemetry::trace::{SpanContext, TraceContextExt, TraceState};
 use tracing::Span;
+use tracing_opentelemetry::{OpenTelemetrySpanExt, get_otel_context};
 
-use crate::elector::carrier::{self, BAGGAGE_LEN_MAX};
+use super::measuring::registered;
+use crate::elector::carrier::{self, baggage};
 use crate::elector::{Carrier, Fence, LinkOutcome};
 use crate::telemetry;
 use crate::types::{ClusterId, GroupId, TraceContext};
@@ -23,23 +27,7 @@ use crate::types::{ClusterId, GroupId, TraceContext};
 /// Sender::of(&headers).parents(&span);
 /// ```
 pub fn inject(span: &Span, into: &mut impl Carrier) {
-    let (context, state, baggage) = telemetry::outgoing(span);
-    if let Some(parent) = context.to_traceparent() {
-        into.set("traceparent", parent);
-        if !state.is_empty() {
-            into.set("tracestate", state);
-        }
-    }
-    let there = into.get("baggage").unwrap_or_default();
-    let own: Vec<(String, String)> = baggage
-        .split(',')
-        .filter_map(|member| member.split_once('='))
-        .filter(|(key, _)| !carrier::has_fence_for(&there, key))
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .collect();
-    if !own.is_empty() {
-        into.set("baggage", carrier::merged(&there, &own));
-    }
+    Sender::of_span(span).inject(into);
 }
 
 /// Whoever sent a message, by the message's own word: good for a trace, and proof of nothing.
@@ -52,15 +40,47 @@ pub struct Sender {
 
 impl Sender {
     /// Reads HTTP headers, the attributes of a queue's message, or `_meta` of the Model Context
-    /// Protocol. What is malformed, or longer than W3C allows, is as if it were not there.
+    /// Protocol. Several pairs of one name are one list. Members of `tracestate` and `baggage`
+    /// that are invalid or beyond W3C's limits are left out, and so is a `tracestate` without a valid
+    /// `traceparent`.
     pub fn of(message: &impl Carrier) -> Sender {
         let text = |name| message.get(name).unwrap_or_default();
-        let baggage = Some(text("baggage")).filter(|text| text.len() <= BAGGAGE_LEN_MAX);
+        let context = TraceContext::from_traceparent(&text("traceparent")).unwrap_or_default();
         Sender {
-            context: TraceContext::from_traceparent(&text("traceparent")).unwrap_or_default(),
-            state: text("tracestate"),
-            baggage: baggage.unwrap_or_default(),
+            context,
+            state: if context.is_valid() {
+                valid_state(&text("tracestate"))
+            } else {
+                String::new()
+            },
+            baggage: baggage::header(text("baggage").split(',')),
         }
+    }
+
+    /// What a span hands on. Asking starts the span.
+    pub(super) fn of_span(span: &Span) -> Sender {
+        let (context, state, baggage) = telemetry::outgoing(span);
+        Sender { context, state, baggage }
+    }
+
+    /// For what outlives a term: a stored fence would be outdated when it is sent.
+    pub(super) fn without_fences(self) -> Sender {
+        let others = self.baggage.split(',').filter(|member| !baggage::is_leadership(member));
+        Sender { baggage: baggage::header(others), ..self }
+    }
+
+    pub(super) fn inject(&self, into: &mut impl Carrier) {
+        carrier::set_parent(into, self.context, &self.state);
+        carrier::add_baggage(into, &self.baggage);
+    }
+
+    /// The sender's span as a parent, for a span that is not one of `tracing`.
+    pub(super) fn remote(&self) -> Context {
+        let (span, state) =
+            (telemetry::remote(self.context), self.state.parse().unwrap_or_default());
+        let span =
+            SpanContext::new(span.trace_id(), span.span_id(), span.trace_flags(), true, state);
+        Context::new().with_remote_span_context(span).with_baggage(self.members())
     }
 
     /// The sender's span: for [`AgentSpan::relate`](super::AgentSpan::relate), and for whoever keeps
@@ -71,10 +91,23 @@ impl Sender {
     }
 
     /// Makes the span a child of the sender's, with its `tracestate` and its baggage. Before the span
-    /// is entered. `false` if nothing came of it: no span was named, or nobody records this one.
+    /// is entered. `false` if it has not become that child: no span was named, or nobody records this
+    /// one. Baggage without a `traceparent` is added all the same, and the span stays below the span
+    /// that it was created in.
     pub fn parents(&self, span: &Span) -> bool {
-        self.context.is_valid()
-            && telemetry::join(span, self.context, &self.state, self.members().collect())
+        if self.context.is_valid() {
+            return telemetry::join(span, self.context, &self.state, self.members());
+        }
+        if !self.baggage.is_empty() {
+            let local = local_parent(span);
+            let inherited = local.baggage().iter().map(|(key, (value, properties))| {
+                KeyValueMetadata::new(key.clone(), value.clone(), properties.clone())
+            });
+            let all: Vec<_> = inherited.chain(self.members()).collect();
+            // It fails if nobody records the span, and then nobody would pass the baggage on.
+            let _ = span.set_parent(local.with_baggage(all));
+        }
+        false
     }
 
     /// Links the span to the election that made the sender, or whoever is behind it, the leader of a
@@ -90,12 +123,63 @@ impl Sender {
         telemetry::authorize(span, election, (&cluster_id, &group_id), fence.term())
     }
 
-    fn members(&self) -> impl Iterator<Item = KeyValueMetadata> {
-        self.baggage.split(',').filter_map(|member| {
+    fn members(&self) -> Vec<KeyValueMetadata> {
+        let members = self.baggage.split(',').filter_map(|member| {
             let (member, properties) = member.split_once(';').unwrap_or((member, ""));
             let (key, value) = member.split_once('=')?;
-            let value = carrier::decode(value.trim())?;
-            Some(KeyValueMetadata::new(key.trim().to_owned(), value, properties.trim()))
+            Some((key, decode(value), properties))
+        });
+        let members: Vec<_> = members.collect();
+        // OpenTelemetry keeps one value for a key, which would make two different fences a valid one.
+        let contradicts = |key: &str, value: &str| {
+            baggage::is_leadership(key) && members.iter().any(|(k, v, _)| *k == key && v != value)
+        };
+        let kept = members.iter().filter(|(key, value, _)| !contradicts(key, value));
+        kept.map(|(key, value, more)| {
+            KeyValueMetadata::new((*key).to_owned(), value.clone(), *more)
         })
+        .collect()
     }
+}
+
+/// The context that a span was created in. Asking the span itself would start it.
+fn local_parent(span: &Span) -> Context {
+    let found = span.with_subscriber(|(id, subscriber)| {
+        let parent = registered(id, subscriber)?.parent().map(|parent| parent.id());
+        match parent {
+            Some(parent) => get_otel_context(&parent, subscriber),
+            // It was created with `parent: None`.
+            None => subscriber.current_span().id().map(|_| Context::new()),
+        }
+    });
+    found.flatten().unwrap_or_else(Context::current)
+}
+
+/// The first 32 valid members of a `tracestate`, each key once. OpenTelemetry's parser drops all
+/// members for one that is invalid, and accepts control characters.
+fn valid_state(header: &str) -> String {
+    let mut kept: Vec<(&str, &str)> = Vec::new();
+    for (key, value) in header.split(',').filter_map(|member| member.trim().split_once('=')) {
+        let is_valid = !key.is_empty()
+            && !value.is_empty()
+            && value.bytes().all(|byte| matches!(byte, b' '..=b'~'))
+            && TraceState::from_key_value([(key, value)]).is_ok();
+        if is_valid && kept.len() < 32 && kept.iter().all(|(known, _)| *known != key) {
+            kept.push((key, value));
+        }
+    }
+    TraceState::from_key_value(kept).unwrap_or_default().header()
+}
+
+/// Percent-decodes as W3C Baggage says: what is not UTF-8 becomes U+FFFD. A lone `%` stays.
+fn decode(value: &str) -> String {
+    let mut pieces = value.split('%');
+    let mut bytes = Vec::from(pieces.next().unwrap_or_default());
+    for piece in pieces {
+        let digits = piece.get(..2).filter(|two| two.bytes().all(|byte| byte.is_ascii_hexdigit()));
+        let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
+        bytes.push(byte.unwrap_or(b'%'));
+        bytes.extend(piece.bytes().skip(if byte.is_some() { 2 } else { 0 }));
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
 }

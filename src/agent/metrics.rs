@@ -8,6 +8,9 @@ pub const METRICS: &[Metric] = &[
     INFERENCE,
     INPUT_TOKENS,
     OUTPUT_TOKENS,
+    CACHE_READ_TOKENS,
+    CACHE_WRITE_TOKENS,
+    REASONING_TOKENS,
     TOOL,
     CALL,
     INVOCATION,
@@ -23,8 +26,11 @@ pub const METRICS: &[Metric] = &[
 /// The conventions' buckets for whatever is asked of others, in seconds.
 const REQUESTS: &[f64] =
     &[0.01, 0.02, 0.04, 0.08, 0.16, 0.32, 0.64, 1.28, 2.56, 5.12, 10.24, 20.48, 40.96, 81.92];
-/// The conventions' buckets for agents at work, in seconds.
-const WORK: &[f64] = &[0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 12.8, 25.6, 51.2, 102.4, 204.8, 409.6];
+/// For agents and workflows at work, in seconds: up to 24 hours, as the conventions ask.
+const WORK: &[f64] = &[
+    0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 12.8, 25.6, 51.2, 102.4, 204.8, 409.6, 900.0, 1800.0,
+    3600.0, 7200.0, 14400.0, 28800.0, 86400.0,
+];
 /// From what only programs notice to what people wait for, in seconds.
 const WAITS: &[f64] = &[
     0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0,
@@ -63,6 +69,22 @@ pub(super) const OUTPUT_TOKENS: Metric = Metric {
     says: "the tokens of answers",
     ..INPUT_TOKENS
 };
+pub(super) const CACHE_READ_TOKENS: Metric = Metric {
+    name: "gen_ai.client.inference.usage.cache_read.input_tokens",
+    says: "the input tokens that were read from a cache",
+    ..INPUT_TOKENS
+};
+pub(super) const CACHE_WRITE_TOKENS: Metric = Metric {
+    name: "gen_ai.client.inference.usage.cache_write.input_tokens",
+    says: "the input tokens that were written to a cache",
+    ..INPUT_TOKENS
+};
+pub(super) const REASONING_TOKENS: Metric = Metric {
+    name: "gen_ai.client.inference.usage.reasoning.output_tokens",
+    attributes: &["gen_ai.operation.name", "gen_ai.provider.name", "gen_ai.request.model"],
+    says: "the output tokens that are reasoning",
+    ..INPUT_TOKENS
+};
 pub(super) const TOOL: Metric = Metric {
     name: "gen_ai.execute_tool.duration",
     attributes: &["gen_ai.tool.name", "gen_ai.agent.name", "error.type"],
@@ -78,8 +100,8 @@ pub(super) const CALL: Metric = Metric {
 pub(super) const INVOCATION: Metric = Metric {
     name: "gen_ai.invoke_agent.duration",
     buckets: WORK,
-    attributes: &["gen_ai.agent.name", "error.type"],
-    says: "how long an agent worked on a request",
+    attributes: &["gen_ai.operation.name", "gen_ai.agent.name", "error.type"],
+    says: "how long an agent worked on a request, or a workflow took",
     ..INFERENCE
 };
 pub(super) const SELF_TIME: Metric = Metric {
@@ -87,7 +109,7 @@ pub(super) const SELF_TIME: Metric = Metric {
     origin: Origin::Own,
     buckets: WAITS,
     attributes: &["gen_ai.agent.name"],
-    says: "the part of it in which the agent did not wait: for another agent, or within a span `wait`",
+    says: "the part of an agent's work in which it did not wait: for another agent, or within a span `wait`",
     ..INFERENCE
 };
 pub(super) const OPEN: Metric = Metric {

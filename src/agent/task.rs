@@ -1,25 +1,23 @@
 //! A piece of work that outlives its leader: one trace, whoever goes on with it.
 
+use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use opentelemetry::global;
-use opentelemetry::trace::{SpanBuilder, TraceContextExt, Tracer, TracerProvider};
-use opentelemetry::{Context, KeyValue};
+use opentelemetry::trace::{Span as _, SpanBuilder, TraceContextExt, Tracer, TracerProvider};
+use opentelemetry::{KeyValue, global};
 use tracing::Span;
-use tracing_opentelemetry::OpenTelemetrySpanExt;
 
 use super::instruments::instruments;
 use super::progress::Progress;
-use super::{TARGET, set};
+use super::{Sender, TARGET, set, setup};
 use crate::elector::{Carrier, carrier};
 use crate::telemetry;
-use crate::types::TraceContext;
 
 /// A task that a leader gives to others, and that the next leader goes on with.
 ///
 /// Its trace begins with a short span, `task.announce`, which is exported at once. Whatever is done
 /// for it later is a child of that span, whichever process does it, if a store keeps
-/// [`Task::traceparent`] beside the task. So a leader that dies takes no more of the trace with it than the
+/// what [`Task::inject`] writes beside the task. So a leader that dies takes no more of the trace with it than the
 /// steps that it was in.
 ///
 /// ```no_run
@@ -28,11 +26,12 @@ use crate::types::TraceContext;
 ///
 /// // Whoever takes the request:
 /// let task = Task::announce("trip-44");
-/// let (id, traceparent) = (task.id().to_owned(), task.traceparent());
-/// let now = std::time::SystemTime::now(); // all three into the store
+/// let mut context = std::collections::BTreeMap::new();
+/// task.inject(&mut context);
+/// let (id, now) = (task.id().to_owned(), std::time::SystemTime::now()); // all three into the store
 ///
 /// // Whoever leads, perhaps much later:
-/// let task = Task::recall(id, &traceparent).announced_at(now);
+/// let task = Task::recall_from(id, &context).announced_at(now);
 /// lead.link(&task.award("book", "hotels"));
 /// let mut headers = std::collections::HashMap::new();
 /// task.inject(&mut headers);
@@ -44,7 +43,7 @@ use crate::types::TraceContext;
 #[derive(Debug, Clone)]
 pub struct Task {
     id: String,
-    announced: TraceContext,
+    announced: Sender,
     progress: Progress,
 }
 
@@ -54,17 +53,24 @@ impl Task {
         let id = id.into();
         let span = tracing::info_span!(target: TARGET, "task.announce");
         let at = SystemTime::now();
-        set(&span, "agent.task.id", Some(&id));
-        let (announced, ..) = telemetry::outgoing(&span);
+        setup::set_first(&span, "agent.task.id", &id);
+        let announced = Sender::of_span(&span).without_fences();
         // Viewers move a child that is shorter than its parent into that one's time.
         telemetry::end(&span, at);
         Task { id, announced, progress: Progress::since(at) }
     }
 
     /// A task that was announced before, by what [`traceparent`](Task::traceparent) said then. With
-    /// anything else its spans begin traces of their own.
+    /// anything else its spans begin traces of their own. [`recall_from`](Task::recall_from) also
+    /// restores its `tracestate` and baggage.
     pub fn recall(id: impl Into<String>, traceparent: &str) -> Task {
-        let announced = TraceContext::from_traceparent(traceparent).unwrap_or_default();
+        Task::recall_from(id, &BTreeMap::from([("traceparent".to_owned(), traceparent.to_owned())]))
+    }
+
+    /// A task that was announced before, by what [`inject`](Task::inject) wrote then: `traceparent`,
+    /// `tracestate` and baggage. A task keeps no fence, since it outlives its leader.
+    pub fn recall_from(id: impl Into<String>, stored: &impl Carrier) -> Task {
+        let announced = Sender::of(stored).without_fences();
         Task { id: id.into(), announced, progress: Progress::default() }
     }
 
@@ -84,7 +90,7 @@ impl Task {
     /// Where its trace begins, for the store that keeps the task; empty if nobody records it.
     #[must_use]
     pub fn traceparent(&self) -> String {
-        self.announced.into()
+        self.announced.context().into()
     }
 
     /// Tells a step of this task from any other step of any task, also when it is done again: the key
@@ -98,13 +104,12 @@ impl Task {
         key
     }
 
-    /// Adds the task to a message, so that what the receiver does for it is part of its trace: beside
+    /// Adds the task's `traceparent`, `tracestate` and baggage to a message, or to a map for the store.
+    /// What the receiver does for it is part of its trace: beside
     /// the award, and not below it, since a leader that is killed may take its last spans along. A
     /// leader adds its fence by [`Leadership::inject`](crate::elector::Leadership::inject).
     pub fn inject(&self, into: &mut impl Carrier) {
-        if let Some(parent) = self.announced.to_traceparent() {
-            into.set("traceparent", parent);
-        }
+        self.announced.inject(into);
     }
 
     /// A step is given to a worker: `task.award`. Link it, and drop it before the answer is awaited: so
@@ -141,7 +146,8 @@ impl Task {
     }
 
     /// Nobody went on with it from `since` until now: `task.wait`, drawn after the fact, since nobody
-    /// was there to begin it. `what` was missing: `leader`. It goes to the global tracer provider.
+    /// was there to begin it. `what` was missing: `leader`. It goes to the global tracer provider,
+    /// because a `tracing` span cannot start in the past; if there is none, a warning says so once.
     pub fn waited(&self, what: &str, since: SystemTime) {
         self.progress.lay_since(since);
         let attributes = [
@@ -151,18 +157,19 @@ impl Task {
         let builder = SpanBuilder::from_name("task.wait")
             .with_start_time(since.min(SystemTime::now()))
             .with_attributes(attributes);
-        let announced = telemetry::remote(self.announced);
-        let around = Context::new().with_remote_span_context(announced);
+        let around = self.announced.remote();
         // It ends as it is dropped.
-        drop(global::tracer_provider().tracer(TARGET).build_with_context(builder, &around));
+        let span = global::tracer_provider().tracer(TARGET).build_with_context(builder, &around);
+        // The provider that does nothing returns the parent's context.
+        if span.span_context().is_valid() && span.span_context() == around.span().span_context() {
+            setup::miss_provider();
+        }
     }
 
     /// A span of this task, whatever its caller is in the middle of.
     fn part(&self, span: Span) -> Span {
-        if self.announced.is_valid() {
-            telemetry::join(&span, self.announced, "", Vec::new());
-        }
-        span.set_attribute("agent.task.id", self.id.clone());
+        setup::set_first(&span, "agent.task.id", &self.id);
+        self.announced.parents(&span);
         span
     }
 }
@@ -170,7 +177,7 @@ impl Task {
 /// What was measured so far makes no other task of it.
 impl PartialEq for Task {
     fn eq(&self, other: &Task) -> bool {
-        (&self.id, self.announced) == (&other.id, other.announced)
+        (&self.id, self.announced.context()) == (&other.id, other.announced.context())
     }
 }
 

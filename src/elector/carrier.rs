@@ -1,6 +1,8 @@
 //! Leadership on its way to others: a fence, and the election behind it, as pairs of text that fit
 //! any message.
 
+pub(crate) mod baggage;
+
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write as _;
@@ -12,9 +14,10 @@ use crate::types::{ClusterId, GroupId, Term, TraceContext};
 
 /// The longest `baggage` that is read, in bytes, all headers of that name together: what W3C
 /// Baggage asks of everybody.
-pub(crate) const BAGGAGE_LEN_MAX: usize = 8192;
+const BAGGAGE_LEN_MAX: usize = 8192;
 /// The names of the pairs.
 const TRACEPARENT: &str = "traceparent";
+const TRACESTATE: &str = "tracestate";
 const BAGGAGE: &str = "baggage";
 /// How the members of the baggage begin; the names of cluster and group follow, so that leaderships
 /// of several groups travel side by side, and a map that merges two messages keeps both.
@@ -133,7 +136,9 @@ impl Carrier for serde_json::Map<String, serde_json::Value> {
 #[cfg(any(feature = "grpc", feature = "agent"))]
 impl Carrier for http::HeaderMap {
     fn get(&self, name: &str) -> Option<String> {
-        joined(self.get_all(name).iter().filter_map(|value| value.to_str().ok()))
+        // One byte that is not ASCII must not cost the other members of its line.
+        let lines = self.get_all(name).iter();
+        joined(lines.map(|line| String::from_utf8_lossy(line.as_bytes())))
     }
     fn set(&mut self, name: &str, value: String) {
         use http::{HeaderName, HeaderValue};
@@ -144,8 +149,8 @@ impl Carrier for http::HeaderMap {
     }
 }
 
-fn joined<'a>(values: impl Iterator<Item = &'a str>) -> Option<String> {
-    values.map(str::to_owned).reduce(|all, next| all + "," + &next)
+fn joined(values: impl Iterator<Item = impl Into<String>>) -> Option<String> {
+    values.map(Into::into).reduce(|all: String, next| all + "," + &next)
 }
 
 impl Leadership {
@@ -157,18 +162,22 @@ impl Leadership {
     /// the election is traced, its `traceparent` as `raft.election.<cluster>.<group>`: that is how
     /// an act without a span of its own still leads back to the election.
     ///
-    /// `traceparent` is that of the caller's current span, which [`Leadership::link`] joins to the
+    /// `traceparent` and `tracestate` are those of the caller's current span, which
+    /// [`Leadership::link`] joins to the
     /// election; without such a span there is none. It is never the election's: every act of a
     /// leadership that lasts for months would end up in one trace.
     #[must_use]
     pub fn carrier(&self) -> Vec<(&'static str, String)> {
         let baggage = merged(&super::caller_baggage(), &self.members());
         let parent = super::caller_context().to_traceparent().map(|header| (TRACEPARENT, header));
-        parent.into_iter().chain([(BAGGAGE, baggage)]).collect()
+        let state = Some((TRACESTATE, caller_state())).filter(|(_, state)| !state.is_empty());
+        parent.into_iter().chain(state).chain([(BAGGAGE, baggage)]).collect()
     }
 
     /// Adds this leadership to what a message carries already: other members of its baggage stay,
-    /// the same leadership is there once, and a `traceparent` that is there stays.
+    /// the same leadership is there once, and a `traceparent` that is there stays, with its
+    /// `tracestate`. Baggage members that are invalid, or beyond W3C's limits of 8192 bytes and 180
+    /// members, are left out; the fence never is.
     ///
     /// ```no_run
     /// # fn example(lead: &hustings::elector::Leadership) {
@@ -183,16 +192,12 @@ impl Leadership {
         // The caller's own baggage may have been injected before, by a propagator: a member is
         // there once.
         let own = super::caller_baggage();
-        let own = own
-            .split(',')
-            .filter(|member| !there.split(',').any(|other| key(other) == key(member)));
-        let own: Vec<&str> = own.filter(|member| !key(member).is_empty()).collect();
-        let all = if own.is_empty() { there.clone() } else { format!("{there},{}", own.join(",")) };
-        into.set(BAGGAGE, merged(&all, &self.members()));
-        if into.get(TRACEPARENT).is_none()
-            && let Some(parent) = super::caller_context().to_traceparent()
-        {
-            into.set(TRACEPARENT, parent);
+        let is_new =
+            |member: &&str| !there.split(',').any(|other| replaces(key(other), key(member)));
+        let all: Vec<&str> = there.split(',').chain(own.split(',').filter(is_new)).collect();
+        into.set(BAGGAGE, merged(&all.join(","), &self.members()));
+        if into.get(TRACEPARENT).is_none() {
+            set_parent(into, super::caller_context(), &caller_state());
         }
     }
 
@@ -278,30 +283,48 @@ fn members(
     [(name(FENCE), fence.to_string())].into_iter().chain(election).collect()
 }
 
-/// This leadership first, so that it survives a limit on the length, then every other member as it
-/// was. The election of a fence that is replaced goes with it.
-pub(crate) fn merged(there: &str, ours: &[(String, String)]) -> String {
-    let len = ours.iter().map(|(name, value)| name.len() + value.len() + 2).sum::<usize>();
-    let mut baggage = String::with_capacity(len + there.len());
-    for (name, value) in ours {
-        baggage.push_str(if baggage.is_empty() { "" } else { "," });
-        baggage.push_str(name);
-        baggage.push('=');
-        baggage.push_str(value);
-    }
-    for member in there.split(',').filter(|member| !member.trim().is_empty()) {
-        if !ours.iter().any(|(name, _)| replaces(name, key(member))) {
-            baggage.push(',');
-            baggage.push_str(member.trim());
-        }
-    }
-    baggage
+/// This leadership first, so that it survives a limit on the length, then the other members. The
+/// election of a fence that is replaced goes with it.
+fn merged(there: &str, ours: &[(String, String)]) -> String {
+    let own: Vec<String> = ours.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    let stays = |member: &&str| !ours.iter().any(|(name, _)| replaces(name, key(member)));
+    baggage::header(own.iter().map(String::as_str).chain(there.split(',').filter(stays)))
 }
 
-/// Whether `baggage` has a fence of the group that the member `name` is the fence or election of.
+/// Adds inherited baggage to a message. It replaces members of the same name, but never a fence or
+/// its election.
 #[cfg(feature = "agent")]
-pub(crate) fn has_fence_for(baggage: &str, name: &str) -> bool {
-    baggage.split(',').map(key).any(|there| there.starts_with(FENCE) && replaces(there, name))
+pub(crate) fn add_baggage(into: &mut impl Carrier, inherited: &str) {
+    let there = into.get(BAGGAGE).unwrap_or_default();
+    let is_fenced = |name| {
+        there.split(',').map(key).any(|there| there.starts_with(FENCE) && replaces(there, name))
+    };
+    let added = inherited.split(',').filter(|member| !member.is_empty() && !is_fenced(key(member)));
+    let added: Vec<&str> = added.collect();
+    if !added.is_empty() {
+        let stays = |member: &&str| !added.iter().any(|new| replaces(key(new), key(member)));
+        let all = there.split(',').filter(stays).chain(added.iter().copied());
+        into.set(BAGGAGE, baggage::header(all));
+    }
+}
+
+/// Sets `traceparent` and its `tracestate`, if the context is valid. The state of another trace is
+/// emptied: a carrier cannot remove a pair.
+pub(crate) fn set_parent(into: &mut impl Carrier, parent: TraceContext, state: &str) {
+    let Some(header) = parent.to_traceparent() else { return };
+    let former = into.get(TRACEPARENT).and_then(|text| TraceContext::from_traceparent(&text));
+    let is_another_trace = former.is_some_and(|former| former.trace_id != parent.trace_id);
+    into.set(TRACEPARENT, header);
+    if !state.is_empty() || (is_another_trace && into.get(TRACESTATE).is_some()) {
+        into.set(TRACESTATE, state.to_owned());
+    }
+}
+
+fn caller_state() -> String {
+    #[cfg(feature = "telemetry")]
+    return crate::telemetry::propagation::caller_state();
+    #[cfg(not(feature = "telemetry"))]
+    String::new()
 }
 
 fn replaces(name: &str, other: &str) -> bool {
@@ -406,7 +429,7 @@ pub(crate) fn encode(text: &str, into: &mut String) {
 
 /// Takes the percent-encoding of a value back, which a proxy may have added. `None` where it is
 /// broken, or gives no text.
-pub(crate) fn decode(text: &str) -> Option<String> {
+fn decode(text: &str) -> Option<String> {
     unescape(text, b'%')
 }
 

@@ -175,14 +175,13 @@ pub(crate) fn caller() -> TraceContext {
     of(Context::current().span().span_context())
 }
 
-/// The caller's baggage as the value of a header: of its current span's context, or else of
-/// OpenTelemetry's own.
+/// The caller's baggage as the value of a header: that of OpenTelemetry's current context, and what
+/// the context of the current span has beyond it.
 pub(crate) fn caller_baggage() -> String {
-    let bridged = tracing::Span::current().context();
-    match bridged.baggage().is_empty() {
-        true => Context::current().baggage().to_string(),
-        false => bridged.baggage().to_string(),
-    }
+    let (bridged, current) = (tracing::Span::current().context(), Context::current());
+    let members = bridged.baggage().iter().chain(current.baggage());
+    let members = members.map(|(key, value)| (key.clone(), value.clone()));
+    members.collect::<opentelemetry::baggage::Baggage>().to_string()
 }
 
 /// A span elsewhere.

@@ -1,8 +1,11 @@
 //! Agents in the trace, with the real bridge, and the door that only the newest leader's orders pass.
 
+mod content;
 mod door;
 mod leadership;
 mod metrics;
+mod propagation;
+mod setup;
 mod spans;
 mod state;
 mod successor;

@@ -72,8 +72,13 @@ async fn a_tool_behind_mcp_is_in_the_leader_s_trace_and_obeys_the_newest_one() {
     assert_joined(&served, &calls);
     assert_eq!(
         (calls.iter().filter(has_failed).count(), served.iter().filter(has_failed).count()),
-        (1, 1)
+        (1, 0)
     );
+    for side in [&calls, &served] {
+        let refused =
+            side.iter().filter(|span| text(&span.attributes, "rpc.status_code") == "-32600");
+        assert_eq!(refused.count(), 1);
+    }
     assert!(served.iter().all(|span| is_authorized(span)), "{served:#?}");
     for span in calls.iter().chain(&served) {
         assert_eq!(text(&span.attributes, "mcp.method.name"), "tools/call");

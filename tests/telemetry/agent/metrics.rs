@@ -114,6 +114,13 @@ fn what_is_measured_is_in_the_table_and_what_is_in_the_table_is_measured() {
         series.iter().filter(|one| one.name == "agent.tasks.open").map(|one| one.value).sum()
     };
     assert_eq!(open(&series), 8.0);
+    let (workflow, model) = (("gen_ai.agent.name", "trip"), ("gen_ai.request.model", "small"));
+    assert!(sum(&series, "gen_ai.invoke_agent.duration", workflow) > 0.0);
+    assert_eq!(sum(&series, "agent.self_time", workflow), 0.0, "a workflow is no agent");
+    assert_eq!(
+        sum(&series, "gen_ai.client.inference.usage.cache_write.input_tokens", model),
+        200.0
+    );
     drop(backlog);
     assert_eq!(open(&measured()), 3.0, "who leads no more has no backlog");
 

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use hustings::agent::conventions::{ANY_SPAN, ATTRIBUTES, EVENTS, Entry, METRICS, SPANS, page};
+use hustings::agent::conventions::{
+    ANY_SPAN, ATTRIBUTES, EVENTS, Entry, METRICS, RESOURCE, SPANS, page,
+};
 use hustings::agent::{
     Agent, AgentSpan, Content, Happening, Price, Prices, Relation, Sender, Task, Usage, inject,
 };
@@ -30,18 +32,18 @@ pub(crate) fn exported(play: impl FnOnce()) -> Vec<SpanData> {
     spans.get_finished_spans().expect("spans")
 }
 
-fn attributes(span: &SpanData) -> BTreeMap<&str, String> {
+pub(super) fn attributes(span: &SpanData) -> BTreeMap<&str, String> {
     let own = span.attributes.iter().map(|pair| (pair.key.as_str(), pair.value.to_string()));
     own.filter(|(key, _)| !OF_THE_LAYER.iter().any(|added| key.starts_with(added))).collect()
 }
 
-fn named<'s>(spans: &'s [SpanData], name: &str) -> &'s SpanData {
+pub(super) fn named<'s>(spans: &'s [SpanData], name: &str) -> &'s SpanData {
     spans.iter().find(|span| span.name == name).unwrap_or_else(|| panic!("no {name} in {spans:#?}"))
 }
 
 /// Everything that can be recorded.
 pub(crate) fn play_all() {
-    let writer = Agent::new("writer").id("w-1").version("1.4").role("worker");
+    let writer = Agent::new("writer").id("w-1").version("1.4").role("worker").conversation("c-7");
     let writer = writer.recording(|_, text| Some(text.replace("secret-number", "****")));
     let price = Price { input: 1.0, output: 2.0, cached_input: None };
     let prices = Prices::new("EUR", [("small", price)]).expect("prices");
@@ -64,7 +66,9 @@ pub(crate) fn play_all() {
     writer.said(&tool, Content::Result, "paid");
     let chat = writer.chat("openai", "small");
     writer.said(&chat, Content::Prompt, "who pays?");
-    writer.said(&chat, Content::Answer, "secret-number does");
+    writer.said(&chat, Content::Instructions, "be brief");
+    writer.answered(&chat, "secret-number does", "stop");
+    writer.wrote_cache(&chat, 200);
     chat.used(usage);
     chat.cost(&prices.cost("small", usage).expect("a price"));
     for happening in [
@@ -114,7 +118,10 @@ fn what_is_recorded_is_in_the_table_and_what_is_in_the_table_is_recorded() {
     let known: BTreeSet<&str> = ATTRIBUTES.iter().map(|attribute| attribute.name).collect();
     assert_eq!(known.len(), ATTRIBUTES.len(), "each attribute is explained once");
     let used = SPANS.iter().chain(EVENTS).flat_map(|entry| entry.attributes).chain(ANY_SPAN);
-    let used = used.chain(METRICS.iter().flat_map(|metric| metric.attributes));
+    let resource = Agent::new("writer").id("w-1").version("1.4").role("worker").resource();
+    let resource: BTreeSet<&str> = resource.map(|(key, _)| key).collect();
+    assert_eq!(resource, RESOURCE.iter().copied().collect());
+    let used = used.chain(RESOURCE).chain(METRICS.iter().flat_map(|metric| metric.attributes));
     let used: BTreeSet<&str> = used.copied().chain(["agent.link.type"]).collect();
     assert_eq!(used, known);
 }
@@ -149,7 +156,7 @@ fn what_was_said_is_recorded_by_the_applications_rule_only() {
     let spans = exported(play_all);
     assert_eq!(
         attributes(named(&spans, "execute_tool pay"))["gen_ai.tool.call.arguments"],
-        "card **** 2222"
+        r#"{"value":"card **** 2222"}"#
     );
     assert!(!format!("{spans:?}").contains("secret-number"));
     let silent = exported(|| {

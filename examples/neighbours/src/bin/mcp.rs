@@ -58,6 +58,7 @@ fn message(method: &'static str, about: &str, kind: &'static str) -> Span {
         mcp.method.name = method,
         mcp.protocol.version = field::Empty,
         jsonrpc.request.id = field::Empty,
+        rpc.status_code = field::Empty,
         network.transport = "pipe",
         gen_ai.operation.name = field::Empty,
         gen_ai.tool.name = field::Empty,
@@ -117,7 +118,10 @@ impl ServerHandler for Tools {
             span.record("mcp.protocol.version", version.to_string());
         }
         let counted = self.count(request, &context).instrument(span.clone()).await;
-        counted.inspect_err(|error| span.failed(&error.code.0.to_string()))
+        // Every error here is the caller's, which the conventions do not count as the server's failure.
+        counted.inspect_err(|error| {
+            span.record("rpc.status_code", error.code.0.to_string());
+        })
     }
 }
 
@@ -229,7 +233,12 @@ async fn count(
         }
         Ok(_) => Err("an answer to something else".into()),
         Err(error) => {
-            span.failed("refused");
+            if let rmcp::ServiceError::McpError(refusal) = &error {
+                let code = refusal.code.0.to_string();
+                span.record("rpc.status_code", &code).failed(&code);
+            } else {
+                span.failed("connection");
+            }
             Err(error.into())
         }
     }

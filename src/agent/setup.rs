@@ -1,0 +1,60 @@
+//! One warning for each mistake in an application's set-up that loses agent spans.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use opentelemetry::{Context, StringValue};
+use tracing::{Level, Span};
+use tracing_opentelemetry::{OpenTelemetrySpanExt, SetParentError};
+
+use super::TARGET;
+
+/// Sets the first attribute of a new span, and warns if a filter hides the span from OpenTelemetry.
+pub(super) fn set_first(span: &Span, key: &'static str, value: &str) {
+    static CHECKED: AtomicBool = AtomicBool::new(false);
+    // The layer does not say whether it has kept an attribute, but a kept value is shared.
+    let value: Arc<str> = value.into();
+    span.set_attribute(key, StringValue::from(Arc::clone(&value)));
+    if Arc::strong_count(&value) == 1 && is_first(&CHECKED) && has_layer(span) {
+        tracing::warn!(
+            name: "agent.telemetry.spans_filtered",
+            target: TARGET,
+            "a log filter disables the spans of agents and tasks, so they are not exported and their \
+             traceparent is empty: add `{TARGET}=info` to the filter (RUST_LOG), or filter only the \
+             layer that prints logs"
+        );
+    }
+}
+
+/// A span of a traced task went to a global tracer provider that does nothing.
+pub(super) fn miss_provider() {
+    static CHECKED: AtomicBool = AtomicBool::new(false);
+    if is_first(&CHECKED) && has_layer(&Span::none()) {
+        tracing::warn!(
+            name: "agent.telemetry.provider_missing",
+            target: TARGET,
+            "`task.wait` spans are lost, because there is no global tracer provider: call \
+             `opentelemetry::global::set_tracer_provider(provider.clone())` at start"
+        );
+    }
+}
+
+/// True once, and not before a subscriber would show the warning.
+fn is_first(checked: &AtomicBool) -> bool {
+    !checked.load(Ordering::Relaxed)
+        && tracing::event_enabled!(target: TARGET, Level::WARN)
+        && !checked.swap(true, Ordering::Relaxed)
+}
+
+/// Whether the subscriber has an OpenTelemetry layer. `span` is one that no such layer records.
+fn has_layer(span: &Span) -> bool {
+    let ask = |span: &Span| {
+        let answer = span.set_parent(Context::new());
+        !matches!(answer, Err(SetParentError::LayerNotFound | SetParentError::SpanDisabled))
+    };
+    if !span.is_disabled() {
+        return ask(span);
+    }
+    // Only an enabled span can ask. This one is never closed, and so never exported.
+    ask(&std::mem::ManuallyDrop::new(tracing::warn_span!(target: TARGET, parent: None, "probe")))
+}
