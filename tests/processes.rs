@@ -11,6 +11,7 @@ mod processes {
     mod member;
     mod node;
     mod replacement;
+    mod scraped;
     mod stalls;
     mod upgrade;
 }

@@ -1,8 +1,8 @@
-# An OpenTelemetry Collector between the members and the backends: it keeps the story of the elections, and a share of the rest.
+# An OpenTelemetry Collector between the members and the backends: it keeps all evidence that `hustings why` reads, and a share of
+# routine heartbeats and of the application's traces. Tested with collector 0.158.
 #   otelcol --config examples/backends/otelcol.yaml
 # With a second file of exporters what is kept goes on to Zipkin, too:
 #   otelcol --config examples/backends/otelcol.yaml --config examples/backends/otelcol-zipkin.yaml
-# A trace is judged once it is whole: OTELCOL_DECISION_WAIT after its first span.
 service:
   pipelines:
     traces:
@@ -23,17 +23,25 @@ receivers:
 
 processors:
   tail_sampling:
-    decision_wait: ${env:OTELCOL_DECISION_WAIT:-10s}
+    # A trace is passed on as soon as one of its spans matches. Evidence therefore never waits in memory, where a burst of other traces
+    # would evict it and a crash of the collector would lose it.
+    sampling_strategy: span-ingest
+    # How long the other traces wait for a span that matches, and how many may wait.
+    decision_wait: ${env:OTELCOL_DECISION_WAIT:-5m}
     num_traces: 10000
+    decision_cache:
+      sampled_cache_size: 100000
+      # Forget a dropped trace at once, so that a late span is judged by itself: a paused member reports its gap when it resumes.
+      non_sampled_cache_size: 1
     policies:
-      # Every election, also where only its voters could export, every leadership and hand-over, and each time without a leader. They are
-      # few: members leave out the repeats of an election that fails again and again.
-      - name: the-story
+      # Every span of hustings except routine heartbeats.
+      - name: evidence
         type: ottl_condition
         ottl_condition:
           error_mode: ignore
           span:
-            - IsMatch(span.name, "^raft[.](election|pre_vote|vote|leaderless|leadership|transfer|transition|alive|peer|condition|lease_wait)")
+            - IsMatch(span.name, "^raft[.]") and not IsMatch(span.name, "^raft[.]heartbeat")
+            - span.attributes["raft.heartbeat.gap"] != nil
       # Every request of an application that met a change of leader.
       - name: interrupted-tasks
         type: ottl_condition

@@ -1,4 +1,4 @@
-# Prometheus on loopback: metrics in by OTLP, rules of the service levels.
+# Prometheus on loopback: metrics in by OTLP or by scrape, rules of the service levels.
 #   prometheus --config.file=examples/backends/prometheus.yaml --web.enable-otlp-receiver \
 #     --enable-feature=created-timestamp-zero-ingestion --web.listen-address=127.0.0.1:9090
 # Members send there by HTTP, every 10 s unless OTEL_METRIC_EXPORT_INTERVAL says otherwise (in milliseconds):
@@ -11,6 +11,13 @@ global:
 
 rule_files:
   - rules.yaml
+
+# The replicas of examples/scrape.rs. A member needs either this or OTLP, not both.
+scrape_configs:
+  - job_name: hustings
+    scrape_interval: 10s
+    static_configs:
+      - targets: ["127.0.0.1:7320", "127.0.0.1:7321", "127.0.0.1:7322"]
 
 otlp:
   # The member's name and its cluster are attributes of each metric already.

@@ -1,18 +1,25 @@
-# Alerts on elections, for members that export every 10 s, as `telemetry::init` has them do. A member that is gone has no end in
-# Prometheus: its last values stay for five minutes. So these rules ask when somebody last had contact with a leader, and not who says
-# that it leads.
+# Alerts on elections, for members that push every 10 s, as `telemetry::init` has them do, or are scraped at least once a minute.
+# - A pushed series has no end: the last values of a process stay for five minutes, also beside those of its successor. So these rules ask
+#   when somebody last had contact with a leader, leave out `raft:gone`, and join only series of one process (`ignoring`, not `on`).
+# - A scraped series is current while its target is `up`, however old its last sample is.
+# - `increase` misses what a process counted before its first sample. Where a single event matters, the count of a series that is new, or
+#   of a scraped process that has restarted, is taken as it is.
 # Each has a part in the guide that says what to do. Tested with members that are killed (tests/processes/backends/alerts.rs), and by
-# rules_test.yaml: promtool test rules examples/backends/rules_test.yaml
+# promtool test rules examples/backends/rules_*test.yaml
 groups:
   - name: hustings
     rules:
-      # 1 for the leader of the newest term, as long as it says so itself: one that was killed seems to lead on.
+      # When a process last reported, if its values are left over: a newer process of the member reports, or it has not pushed for 30 s.
+      - record: raft:gone
+        expr: (timestamp(raft_node_term) < on (raft_cluster_id, raft_group_id, raft_node_id) group_left () max by (raft_cluster_id, raft_group_id, raft_node_id) (timestamp(raft_node_term))) or (timestamp(raft_node_term) unless on (job, instance) up == 1) <= time() - 30 # seconds
+
+      # 1 for the leader of the newest term. Members of version 33b8a1e are scraped as `raft_node_status_ratio`.
       - record: raft:leads
-        expr: (raft_node_status{raft_role="leader"} == 1) and on (raft_cluster_id, raft_group_id, raft_node_id) (raft_node_term == on (raft_cluster_id, raft_group_id) group_left () max by (raft_cluster_id, raft_group_id) (raft_node_term)) and on (raft_cluster_id, raft_group_id, raft_node_id) timestamp(raft_node_term) > time() - 30 # seconds
+        expr: (raft_node_status{raft_role="leader"} or raft_node_status_ratio{raft_role="leader"}) == 1 and ignoring (raft_role) (raft_node_term unless raft:gone) == on (raft_cluster_id, raft_group_id) group_left () max by (raft_cluster_id, raft_group_id) (raft_node_term unless raft:gone)
 
       # Also with all members dead: for an hour.
       - alert: RaftNoLeader
-        expr: time() - max by (raft_cluster_id, raft_group_id) (max_over_time((timestamp(raft_leader_contact_age_seconds) - raft_leader_contact_age_seconds)[1h:5s])) > 30 # seconds
+        expr: (min by (raft_cluster_id, raft_group_id) (raft_leader_contact_age_seconds < 10 and on (job, instance) up == 1) or time() - max by (raft_cluster_id, raft_group_id) (max_over_time((timestamp(raft_leader_contact_age_seconds) - raft_leader_contact_age_seconds)[1h:5s]))) > 30 # seconds
         labels:
           severity: page
         annotations:
@@ -20,7 +27,7 @@ groups:
           runbook: src/guide/alerts.md#raftnoleader
 
       - alert: RaftNoSpare
-        expr: min by (raft_cluster_id, raft_group_id) (raft:leads * on (raft_cluster_id, raft_group_id, raft_node_id) (raft_members_in_contact - floor((raft_members_voting > 2) / 2))) < 2
+        expr: min by (raft_cluster_id, raft_group_id) (raft:leads * ignoring (raft_role) (raft_members_in_contact - floor((raft_members_voting > 2) / 2))) < 2
         for: 5m
         labels:
           severity: page
@@ -29,7 +36,7 @@ groups:
           runbook: src/guide/alerts.md#raftnospare
 
       - alert: RaftLeaderWithoutWork
-        expr: max by (raft_cluster_id, raft_group_id) (raft:leads - on (raft_cluster_id, raft_group_id, raft_node_id) raft_work_running) > 0
+        expr: max by (raft_cluster_id, raft_group_id) (raft:leads - ignoring (raft_role) raft_work_running) > 0
         for: 1m
         labels:
           severity: page
@@ -47,7 +54,7 @@ groups:
           runbook: src/guide/alerts.md#raftleadershipflaps
 
       - alert: RaftMemberSilent
-        expr: max by (raft_cluster_id, raft_group_id, raft_peer_id) (raft_peer_contact_age_seconds * on (raft_cluster_id, raft_group_id, raft_node_id) group_left () raft:leads) > 120 # seconds
+        expr: max by (raft_cluster_id, raft_group_id, raft_peer_id) (raft_peer_contact_age_seconds and ignoring (raft_role, raft_peer_id) raft:leads) > 120 # seconds
         labels:
           severity: ticket
         annotations:
@@ -55,7 +62,7 @@ groups:
           runbook: src/guide/alerts.md#raftmembersilent
 
       - alert: RaftAlarm
-        expr: sum by (raft_cluster_id, raft_group_id, raft_node_id, raft_alarm) (increase(raft_alarms_total[10m])) > 0
+        expr: sum by (raft_cluster_id, raft_group_id, raft_node_id, raft_alarm) ((raft_alarms_total and on (job, instance) (resets(raft_driver_busy_seconds_total[10m]) > 0 and on (job, instance) up)) or (last_over_time(raft_alarms_total[10m]) unless last_over_time(raft_alarms_total[5m] offset 10m)) or increase(raft_alarms_total[10m])) > 0
         labels:
           severity: ticket
         annotations:
@@ -70,9 +77,8 @@ groups:
           summary: "Elections of {{ $labels.raft_node_id }} in {{ $labels.raft_cluster_id }} end as {{ $labels.raft_election_outcome }}"
           runbook: src/guide/alerts.md#raftelectionsfail
 
-      # The first failover of a member makes its series: what is new within the hour counts as it is.
       - alert: RaftSlowFailover
-        expr: histogram_quantile(0.99, sum by (le, raft_cluster_id, raft_group_id) ((raft_workless_duration_seconds_bucket unless raft_workless_duration_seconds_bucket offset 1h) or increase(raft_workless_duration_seconds_bucket[1h]))) > 2.5
+        expr: histogram_quantile(0.99, sum by (le, raft_cluster_id, raft_group_id) ((raft_workless_duration_seconds_bucket and on (job, instance) (resets(raft_driver_busy_seconds_total[1h]) > 0 and on (job, instance) up)) or (last_over_time(raft_workless_duration_seconds_bucket[1h]) unless last_over_time(raft_workless_duration_seconds_bucket[5m] offset 1h)) or increase(raft_workless_duration_seconds_bucket[1h]))) > 2.5
         labels:
           severity: ticket
         annotations:
@@ -82,7 +88,7 @@ groups:
       # In each half minute what the member counts that missed a leader least: one that is cut off counts for itself only, and one that
       # is gone has no say.
       - alert: RaftLeaderlessBudget
-        expr: sum_over_time((min by (raft_cluster_id, raft_group_id) (increase(raft_leaderless_time_seconds_total[30s])))[1h:30s]) > 10 # seconds
+        expr: sum_over_time((min by (raft_cluster_id, raft_group_id) (increase(raft_leaderless_time_seconds_total[30s]) or (increase(raft_leaderless_time_seconds_total[3m]) / 6 and on (job, instance) up == 1)))[1h:30s]) > 10 # seconds
         labels:
           severity: ticket
         annotations:
@@ -90,7 +96,7 @@ groups:
           runbook: src/guide/alerts.md#raftleaderlessbudget
 
       - alert: RaftSlowDisk
-        expr: histogram_quantile(0.9, sum by (le, raft_cluster_id, raft_node_id) (increase(raft_hard_state_persist_duration_seconds_bucket[10m]))) > 0.1
+        expr: histogram_quantile(0.9, sum by (le, raft_cluster_id, raft_node_id) ((raft_hard_state_persist_duration_seconds_bucket and on (job, instance) (resets(raft_driver_busy_seconds_total[10m]) > 0 and on (job, instance) up)) or (last_over_time(raft_hard_state_persist_duration_seconds_bucket[10m]) unless last_over_time(raft_hard_state_persist_duration_seconds_bucket[5m] offset 10m)) or increase(raft_hard_state_persist_duration_seconds_bucket[10m]))) > 0.1
         labels:
           severity: ticket
         annotations:
@@ -98,7 +104,7 @@ groups:
           runbook: src/guide/alerts.md#raftslowdisk
 
       - alert: RaftDriverLag
-        expr: max by (raft_cluster_id, raft_node_id) (raft_driver_lag_seconds) > 0.05
+        expr: max by (raft_cluster_id, raft_node_id) (raft_driver_lag_seconds unless ignoring (raft_group_id) raft:gone) > 0.05
         for: 5m
         labels:
           severity: ticket
@@ -117,7 +123,7 @@ groups:
 
       # How long agents work on a request themselves, without the time in which they wait for others.
       - record: agent:self_time:mean
-        expr: sum by (gen_ai_agent_name) (rate(agent_self_time_seconds_sum[1m])) / (sum by (gen_ai_agent_name) (rate(agent_self_time_seconds_count[1m])) > 0)
+        expr: sum by (gen_ai_agent_name) (rate(agent_self_time_seconds_sum[1m]) or (rate(agent_self_time_seconds_sum[3m]) and on (job, instance) up == 1)) / (sum by (gen_ai_agent_name) (rate(agent_self_time_seconds_count[1m]) or (rate(agent_self_time_seconds_count[3m]) and on (job, instance) up == 1)) > 0)
 
       # Who slowed down, and not who waits for it. What is usual is what a quarter of the last hours was below; 50 ms are nothing to talk
       # about.

@@ -12,10 +12,11 @@ use super::keys::span;
 /// Elections are rare, and a missing one is always the one you need. A voter tells its part of an
 /// election if the candidate does, so that no trace is a fragment: give each member this sampler.
 ///
-/// It sees a span's name when it starts, and nothing else of use: whatever begins with `raft.` is
-/// this crate's. Rounds of heartbeats (`raft.heartbeat`) are chosen before they are made
-/// ([`heartbeats_per_trace`](crate::elector::ElectorBuilder::heartbeats_per_trace)); of those a
-/// share may be kept.
+/// It keeps every span whose name begins with `raft.`, even below a parent that is not sampled, so
+/// `hustings why` answers as it does without sampling. Only routine heartbeats can be thinned out
+/// further: rounds (`raft.heartbeat`) are chosen before they are made
+/// ([`heartbeats_per_trace`](crate::elector::ElectorBuilder::heartbeats_per_trace)), and
+/// [`heartbeats`](Self::heartbeats) keeps a share of those.
 ///
 /// ```
 /// use hustings::telemetry::ElectionSampler;
@@ -37,7 +38,8 @@ impl<S: ShouldSample + Clone + 'static> ElectionSampler<S> {
         ElectionSampler { others, heartbeats: Sampler::AlwaysOn }
     }
 
-    /// Keeps this share of the sampled heartbeats, 0 to 1. Default 1.
+    /// Keeps this share of the sampled heartbeats, 0 to 1. Default 1. A heartbeat that ends a gap
+    /// is always kept.
     #[must_use]
     pub fn heartbeats(mut self, share: f64) -> Self {
         self.heartbeats = Sampler::TraceIdRatioBased(share);
@@ -59,7 +61,7 @@ impl<S: ShouldSample + Clone + 'static> ShouldSample for ElectionSampler<S> {
             return self.others.should_sample(parent, trace, name, kind, attributes, links);
         }
         let parent = parent.filter(|parent| parent.has_active_span());
-        if name.starts_with(span::HEARTBEAT) {
+        if name.starts_with(span::HEARTBEAT) && !is_of_gap(parent, attributes) {
             // By the trace's id, so that leader and followers agree.
             return self.heartbeats.should_sample(parent, trace, name, kind, attributes, links);
         }
@@ -73,4 +75,14 @@ impl<S: ShouldSample + Clone + 'static> ShouldSample for ElectionSampler<S> {
             trace_state,
         }
     }
+}
+
+/// Whether a heartbeat's span ends a gap, or is a request of a round that this member has kept.
+fn is_of_gap(parent: Option<&Context>, attributes: &[KeyValue]) -> bool {
+    let is_kept_here = |parent: &Context| {
+        let span = parent.span();
+        span.span_context().is_sampled() && !span.span_context().is_remote()
+    };
+    attributes.iter().any(|it| it.key.as_str() == "raft.heartbeat.gap")
+        || parent.is_some_and(is_kept_here)
 }

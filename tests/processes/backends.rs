@@ -7,10 +7,12 @@ mod agents;
 mod alerts;
 mod causes;
 mod dashboard;
+mod names;
 mod night;
 mod queries;
 mod read;
 mod replay;
+mod sampling;
 mod tool;
 
 use std::collections::BTreeSet;
@@ -268,11 +270,12 @@ fn leave_as_leader(cluster: &mut Cluster, gone: &[&str]) -> String {
 }
 
 /// The collector keeps the story of two hand-overs, and here nothing else: the share of the rest is
-/// set to none. The second leader misses the first, so that its heartbeats have errors.
+/// set to none. The second leader misses the first, so that its heartbeats have errors. Only a
+/// round that ends a gap may be kept.
 #[test]
 #[ignore = "needs otelcol"]
 fn the_collector_keeps_the_story_and_no_heartbeat() {
-    let (collector, endpoint) = otelcol(&["otelcol.yaml"], "0", None);
+    let (collector, [endpoint, _]) = otelcol(&["otelcol.yaml"], "0", None);
     let file = collector.folder().join("traces.jsonl");
     let kept = || -> Vec<Span> {
         let text = std::fs::read_to_string(&file).unwrap_or_default();
@@ -305,8 +308,11 @@ fn the_collector_keeps_the_story_and_no_heartbeat() {
         let voters = spans.iter().filter(|span| span.trace == election && span.service != *leader);
         assert!(voters.count() > 0, "each member exports by itself");
     }
-    let noise: Vec<_> =
-        spans.iter().filter(|span| span.name.starts_with("raft.heartbeat")).collect();
+    let gaps = spans.iter().filter(|span| span.kind_of("raft.heartbeat.gap").is_some());
+    let gaps: BTreeSet<_> = gaps.map(|span| &span.trace).collect();
+    let is_noise =
+        |span: &&Span| span.name.starts_with("raft.heartbeat") && !gaps.contains(&span.trace);
+    let noise: Vec<_> = spans.iter().filter(is_noise).collect();
     assert!(noise.is_empty(), "{noise:?}");
 }
 
@@ -315,7 +321,8 @@ fn the_collector_keeps_the_story_and_no_heartbeat() {
 #[ignore = "needs promtool"]
 fn the_rules_pass_their_own_test() {
     let promtool = find("promtool");
-    for (what, file) in [("check", "rules.yaml"), ("test", "rules_test.yaml")] {
+    let tests = ["rules_test.yaml", "rules_restarts_test.yaml"].map(|file| ("test", file));
+    for (what, file) in [("check", "rules.yaml")].into_iter().chain(tests) {
         let mut command = std::process::Command::new(&promtool);
         let output =
             command.args([what, "rules"]).arg(config(file)).output().expect("promtool runs");
@@ -338,7 +345,7 @@ fn zipkin_shows_the_tree_by_way_of_the_collector() {
         command.arg("-Xmx256m").arg("-jar").arg(jar).env("QUERY_PORT", port(&page));
     });
     zipkin.ready(&page, "/health");
-    let (_collector, endpoint) =
+    let (_collector, [endpoint, _]) =
         otelcol(&["otelcol.yaml", "otelcol-zipkin.yaml"], "100", Some(&page));
     let by_id = |id: &str| Some(of_zipkin(&get_json(&page, &format!("/api/v2/trace/{id}"))?));
     let (first, second) = two_elections(&endpoint, None, &[], |service| {

@@ -24,6 +24,7 @@ pub(super) fn command(arguments: &[String]) -> Command {
 fn the_example_keeps_its_released_flags() {
     if process::is_child() {
         let arguments = std::env::var(ARGUMENTS).expect("set by `command`");
+        super::scraped::serve_as_member(&arguments);
         let exit = example::main_with(arguments.lines().map(str::to_owned));
         let code = (0..=u8::MAX).find(|code| ExitCode::from(*code) == exit);
         std::process::exit(code.expect("an exit code").into());

@@ -1,5 +1,7 @@
 //! What is kept where an application samples.
 
+use std::time::Duration;
+
 use hustings::message::{Reason, RequestKind};
 use hustings::observer::{HeartbeatSample, Notice, Observer, SampleKind};
 use hustings::telemetry::{ElectionSampler, Spans};
@@ -52,6 +54,27 @@ pub(crate) fn other_spans_are_left_to_the_other_sampler() {
         },
     );
     assert_eq!(exported.named("raft.election").len(), 1);
+}
+
+#[test]
+pub(crate) fn a_round_that_ends_a_gap_is_kept_with_its_requests() {
+    let exported = Exported::default();
+    let sampler = ElectionSampler::new(Sampler::AlwaysOff).heartbeats(0.0);
+    let mut spans = Spans::builder().provider(provider(&exported, sampler)).anchor(anchor).build();
+    let mut a = Player::with("a", spans.clone());
+    a.stand(10, 1);
+    for (number, gap) in [(1, None), (2, Some(Duration::from_secs(3))), (3, None)] {
+        let id = hustings::message::RequestId(100 + number);
+        for kind in [SampleKind::Round { number, gap }, SampleKind::Sent { id, to: node("b") }] {
+            let (at, who, term) = (Time(20_000), a.who.clone(), Term(5));
+            spans.notice(&Notice::Heartbeat(HeartbeatSample { at, who, term, kind }));
+        }
+    }
+    let all = exported.all();
+    let kept = all.iter().map(|span| &*span.name).filter(|name| name.starts_with("raft.heartbeat"));
+    let mut kept: Vec<_> = kept.collect();
+    kept.sort_unstable();
+    assert_eq!(kept, ["raft.heartbeat", "raft.heartbeat.request"]);
 }
 
 #[test]

@@ -20,8 +20,9 @@ const fn of_driver(metric: Metric) -> Metric {
 
 /// Every metric.
 ///
-/// A count has an annotation for a unit (`{vote}`) and not `1`: that makes a ratio of a gauge on
-/// its way to Prometheus.
+/// A count has an annotation as its unit (`{vote}`), and so has a metric whose name ends in its unit.
+/// Otherwise a Prometheus exporter appends `_ratio` or a second `_bytes`, and the scraped name differs
+/// from the pushed one.
 // tidy: a table
 pub const METRICS: &[Metric] = {
     use Instrument::{Counter, Gauge, Histogram, UpDownCounter};
@@ -119,7 +120,7 @@ pub const METRICS: &[Metric] = {
         metric(
             "raft.node.status",
             UpDownCounter,
-            "1",
+            "{node}",
             &["raft.role"],
             "1 for the role that the node has, 0 for others",
         ),
@@ -253,7 +254,7 @@ pub const METRICS: &[Metric] = {
         of_driver(metric(
             "raft.rpc.bytes",
             Counter,
-            "By",
+            "{byte}",
             &["network.io.direction"],
             "bytes of the transport, framing included",
         )),

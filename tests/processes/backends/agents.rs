@@ -18,7 +18,10 @@ pub(crate) struct Office {
 
 impl Office {
     pub(crate) fn open(prometheus: &Prometheus) -> Office {
-        opentelemetry::global::set_meter_provider(prometheus.meters());
+        match prometheus.target("agents") {
+            Some(address) => crate::processes::scraped::serve(address),
+            None => opentelemetry::global::set_meter_provider(prometheus.meters()),
+        }
         let is_open = Arc::new(AtomicBool::new(true));
         let until = Arc::clone(&is_open);
         let work = std::thread::spawn(move || {

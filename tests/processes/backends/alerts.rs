@@ -21,8 +21,18 @@ fn start(prometheus: &Prometheus) -> Cluster {
 #[test]
 #[ignore = "needs prometheus"]
 fn failovers_and_a_rolling_restart_page_nobody() {
-    let prometheus = Prometheus::start(10);
-    let mut cluster = start(&prometheus);
+    restart_all(&Prometheus::start(10));
+}
+
+#[test]
+#[ignore = "needs prometheus"]
+fn failovers_and_a_rolling_restart_of_scraped_members_page_nobody() {
+    restart_all(&Prometheus::scraping(10, &MEMBERS));
+}
+
+/// Each restart in turn changes the `service.instance.id`, as that of a pod does.
+fn restart_all(prometheus: &Prometheus) {
+    let mut cluster = start(prometheus);
     let all_in_contact = |cluster: &Cluster| {
         let leader = wait_for("a leader", || cluster.leader(&[]));
         // A new leader takes everybody for present at first.
@@ -45,13 +55,18 @@ fn failovers_and_a_rolling_restart_page_nobody() {
                 format!("raft_node_status{{raft_node_id=\"{id}\", raft_role=\"{role}\"}}");
             prometheus.answer(&of_member).map(|values| values[0])
         };
-        wait_for("its last word to be that it stopped", || {
-            (last("stopped") == Some(1.0) && last("leader") == Some(0.0)).then_some(())
+        wait_for("its series to end, or its last word to be that it stopped", || match prometheus
+            .target(id)
+        {
+            Some(_) => last("leader").is_none().then_some(()),
+            None => (last("stopped") == Some(1.0) && last("leader") == Some(0.0)).then_some(()),
         });
+        cluster.set("OTEL_RESOURCE_ATTRIBUTES", format!("service.instance.id={id}-restarted"));
         cluster.start(id);
     }
     all_in_contact(&cluster);
-    wait_for("the rules to be asked", || prometheus.answer("raft:leads"));
+    wait_for("the rules to be asked", || prometheus.answer("count(raft:leads) == 1"));
+    prometheus.assert_no_rule_failed();
     let pages = "count by (alertname) (count_over_time(ALERTS{severity=\"page\", alertstate=\"firing\"}[10m]))";
     assert_eq!(prometheus.answer(pages), None, "somebody was called for nothing");
 }
@@ -61,8 +76,17 @@ fn failovers_and_a_rolling_restart_page_nobody() {
 #[ignore = "needs prometheus"]
 fn an_outage_is_told_also_when_all_are_dead() {
     // Not quicker: a value that a busy machine delays for as long as the rules allow would end what they wait for.
-    let prometheus = Prometheus::start(10);
-    let mut cluster = start(&prometheus);
+    kill_all(&Prometheus::start(10));
+}
+
+#[test]
+#[ignore = "needs prometheus"]
+fn an_outage_of_scraped_members_is_told_also_when_all_are_dead() {
+    kill_all(&Prometheus::scraping(10, &MEMBERS));
+}
+
+fn kill_all(prometheus: &Prometheus) {
+    let mut cluster = start(prometheus);
     let leader = wait_for("a leader", || cluster.leader(&[]));
     wait_for("its work to run", || prometheus.answer("raft_work_running == 1"));
     let mut followers = MEMBERS.into_iter().filter(|id| *id != leader);
@@ -81,6 +105,7 @@ fn an_outage_is_told_also_when_all_are_dead() {
     });
     let still = r#"ALERTS{alertname="RaftNoLeader", alertstate="firing"}"#;
     assert!(prometheus.answer(still).is_some(), "nobody is left to say so");
+    prometheus.assert_no_rule_failed();
 }
 
 /// Each alert has a part in the guide.

@@ -5,15 +5,36 @@ use super::{MEMBERS, agents, tempo_search};
 use crate::processes::member::{Cluster, wait_for};
 use crate::support::backends::prometheus::Prometheus;
 use crate::support::backends::servers::{jaeger, tempo};
+use crate::support::process::passed_in_child;
 
 #[test]
 #[ignore = "needs jaeger, prometheus"]
 fn prometheus_answers_every_query_of_dashboard_and_rules() {
     let prometheus = Prometheus::start(1);
     let (_jaeger, _, [traces, _]) = jaeger();
-    let _agents = agents::Office::open(&prometheus);
     let mut cluster = Cluster::new(&MEMBERS, &traces);
-    let stopped = stage_incidents(&mut cluster, &prometheus);
+    let stopped = assert_every_query_is_answered(&mut cluster, &prometheus);
+    // What happened once, at the very first, counts.
+    let first = format!(r#"increase(raft_leader_changes_total{{raft_node_id="{stopped}"}}[1h])"#);
+    let changes = prometheus.answer(&first).expect("a series");
+    assert!(changes[0] >= 1.5, "two leaders were known: {changes:?}");
+}
+
+#[test]
+#[ignore = "needs prometheus"]
+fn prometheus_answers_every_query_when_it_scrapes() {
+    // The agents install a global meter provider.
+    if passed_in_child() {
+        return;
+    }
+    let prometheus = Prometheus::scraping(1, &["a", "b", "c", "agents"]);
+    assert_every_query_is_answered(&mut Cluster::untraced(&MEMBERS), &prometheus);
+}
+
+/// Returns the member that was suspended.
+fn assert_every_query_is_answered(cluster: &mut Cluster, prometheus: &Prometheus) -> String {
+    let _agents = agents::Office::open(prometheus);
+    let stopped = stage_incidents(cluster, prometheus);
     let mut asked = 0;
     for query in queries::all() {
         // These members have no certificates.
@@ -27,10 +48,8 @@ fn prometheus_answers_every_query_of_dashboard_and_rules() {
         }
     }
     assert!(asked > 25, "only {asked} queries were found");
-    // What happened once, at the very first, counts.
-    let first = format!(r#"increase(raft_leader_changes_total{{raft_node_id="{stopped}"}}[1h])"#);
-    let changes = prometheus.answer(&first).expect("a series");
-    assert!(changes[0] >= 1.5, "two leaders were known: {changes:?}");
+    prometheus.assert_no_rule_failed();
+    stopped
 }
 
 #[test]
@@ -53,7 +72,7 @@ fn live_tempo_answers_every_query_of_dashboard_and_guide() {
 }
 
 /// Kills a leader, starts a member with the wrong cluster name, and suspends the second leader, whose
-/// name it returns.
+/// name it returns. The killed member comes back with another `service.instance.id`.
 fn stage_incidents(cluster: &mut Cluster, prometheus: &Prometheus) -> String {
     cluster.report_to(prometheus);
     for id in MEMBERS {
@@ -88,6 +107,7 @@ fn stage_incidents(cluster: &mut Cluster, prometheus: &Prometheus) -> String {
         measures(lost)?.iter().any(|value| *value >= 2.0).then_some(())
     });
     cluster.kill(&killed);
+    cluster.set("OTEL_RESOURCE_ATTRIBUTES", "service.instance.id=restarted");
     cluster.start(&killed);
     cluster.suspend(&stopped);
     wait_for("a third leader", || cluster.leader(&[&stopped]));

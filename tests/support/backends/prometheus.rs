@@ -1,5 +1,6 @@
 //! Prometheus with the shipped configuration, whose times can be shortened.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -12,22 +13,36 @@ use opentelemetry_sdk::metrics::{PeriodicReader, SdkMeterProvider, Temporality};
 use prost::Message;
 use serde_json::Value;
 
-use super::program::{Program, addresses, config, escaped, get_json, post};
+use super::program::{Program, addresses, config, escaped, get, get_json, post};
+use crate::support::ports;
 use crate::support::process::find;
 use crate::support::waiting::poll;
+
+/// Tells a member where it is scraped: `NAME=ADDRESS` for each target, with commas between them.
+pub(crate) const TARGETS: &str = "HUSTINGS_TEST_SCRAPE_TARGETS";
 
 /// A Prometheus whose times are so many times shorter than those of the shipped files.
 pub(crate) struct Prometheus {
     _program: Program,
     address: String,
+    /// Names and addresses. Without any, members push.
+    targets: Vec<(String, String)>,
 }
 
 impl Prometheus {
     pub(crate) fn start(factor: u64) -> Prometheus {
+        Prometheus::scraping(factor, &[])
+    }
+
+    /// Scrapes a free address for each of these names, once a second.
+    pub(crate) fn scraping(factor: u64, names: &[&str]) -> Prometheus {
+        let targets: Vec<_> =
+            names.iter().map(|name| ((*name).to_owned(), ports::free())).collect();
         let program = find("prometheus");
         let [address] = addresses();
         let mut prometheus = Program::start("prometheus", &program, |command, folder| {
             write_scaled(folder, factor);
+            write_targets(folder, &targets);
             command.arg(format!("--config.file={}", folder.join("prometheus.yaml").display()));
             command.args([
                 "--web.enable-otlp-receiver",
@@ -39,11 +54,38 @@ impl Prometheus {
             command.arg(format!("--storage.tsdb.path={}", folder.join("data").display()));
         });
         prometheus.ready(&address, "/-/ready");
-        Prometheus { _program: prometheus, address }
+        Prometheus { _program: prometheus, address, targets }
     }
 
-    /// The environment that makes a process send its metrics there, four times a second.
+    /// Where that name is scraped.
+    pub(crate) fn target(&self, name: &str) -> Option<&str> {
+        self.targets.iter().find(|(known, _)| known == name).map(|(_, address)| address.as_str())
+    }
+
+    /// Fails if any evaluation of a rule has failed, as a join of duplicate series does.
+    pub(crate) fn assert_no_rule_failed(&self) {
+        let page = get(&self.address, "/metrics").expect("its own metrics");
+        let page = String::from_utf8_lossy(&page);
+        let failures =
+            page.lines().find(|line| line.starts_with("prometheus_rule_evaluation_failures_total"));
+        assert!(failures.is_some_and(|line| line.ends_with(" 0")), "{failures:?}");
+    }
+
+    /// The values of a label in the answer to a query.
+    pub(crate) fn labels(&self, query: &str, label: &str) -> Option<BTreeSet<String>> {
+        let answer = get_json(&self.address, &format!("/api/v1/query?query={}", escaped(query)))?;
+        let value = |series: &Value| series["metric"][label].as_str().map(str::to_owned);
+        let values: BTreeSet<_> =
+            answer["data"]["result"].as_array()?.iter().filter_map(value).collect();
+        Some(values).filter(|values| !values.is_empty())
+    }
+
+    /// The environment that makes a member serve its metrics, or push them four times a second.
     pub(crate) fn variables(&self) -> Vec<(&'static str, String)> {
+        if !self.targets.is_empty() {
+            let targets = self.targets.iter().map(|(name, address)| format!("{name}={address}"));
+            return vec![(TARGETS, targets.collect::<Vec<_>>().join(","))];
+        }
         let endpoint = format!("http://{}/api/v1/otlp/v1/metrics", self.address);
         vec![
             ("OTEL_EXPORTER_OTLP_METRICS_PROTOCOL", "http/protobuf".to_owned()),
@@ -105,6 +147,19 @@ fn write_scaled(folder: &Path, factor: u64) {
         let text = fs::read_to_string(config(name)).expect("a file that is shipped");
         fs::write(folder.join(name), scaled(&text, factor)).expect("a folder to write to");
     }
+}
+
+/// Replaces the targets of the shipped scrape job, and its interval.
+fn write_targets(folder: &Path, targets: &[(String, String)]) {
+    let addresses: Vec<&String> = targets.iter().map(|(_, address)| address).collect();
+    let file = folder.join("prometheus.yaml");
+    let text = fs::read_to_string(&file).expect("it was written");
+    let lines = text.lines().map(|line| match line.split_once(": ") {
+        Some((key, _)) if key.ends_with("- targets") => format!("{key}: {addresses:?}\n"),
+        Some((key, _)) if key.ends_with(" scrape_interval") => format!("{key}: 1s\n"),
+        _ => format!("{line}\n"),
+    });
+    fs::write(file, lines.collect::<String>()).expect("a folder to write to");
 }
 
 /// The text with each duration divided (`5m`, `[1h:5s]`), and each limit that is marked as `# seconds`.

@@ -45,8 +45,8 @@ pub(crate) fn tempo() -> (Program, String, String) {
     (tempo, page, format!("http://{grpc}"))
 }
 
-/// A collector that keeps that share of what went well, and where it takes traces by gRPC.
-pub(crate) fn otelcol(files: &[&str], share: &str, zipkin: Option<&str>) -> (Program, String) {
+/// A collector that keeps that share of what went well, and where it takes traces by gRPC and by HTTP.
+pub(crate) fn otelcol(files: &[&str], share: &str, zipkin: Option<&str>) -> (Program, [String; 2]) {
     let [grpc, http] = addresses();
     let collector = Program::start("otelcol", &find("otelcol"), |command, folder| {
         for file in files {
@@ -60,6 +60,8 @@ pub(crate) fn otelcol(files: &[&str], share: &str, zipkin: Option<&str>) -> (Pro
             zipkin.map(|address| ("ZIPKIN_SPANS", format!("http://{address}/api/v2/spans"))),
         );
     });
-    poll("the collector to listen", || std::net::TcpStream::connect(&grpc).ok());
-    (collector, format!("http://{grpc}"))
+    for address in [&grpc, &http] {
+        poll("the collector to listen", || std::net::TcpStream::connect(address).ok());
+    }
+    (collector, [grpc, http].map(|address| format!("http://{address}")))
 }

@@ -90,7 +90,7 @@ fn live_tempo_finds_the_requests_that_met_a_change_of_leader() {
 #[test]
 #[ignore = "needs otelcol"]
 fn the_collector_keeps_every_request_that_met_a_change_of_leader() {
-    let (collector, endpoint) = servers::otelcol(&["otelcol.yaml"], "0", None);
+    let (collector, [endpoint, _]) = servers::otelcol(&["otelcol.yaml"], "0", None);
     delegate(&endpoint);
     let file = collector.folder().join("traces.jsonl");
     let kept = wait_for("a task with two leaders", || {

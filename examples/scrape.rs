@@ -1,0 +1,52 @@
+//! Three replicas whose metrics Prometheus scrapes. `examples/backends/prometheus.yaml` has the scrape
+//! job and loads the alert rules.
+//!
+//! ```text
+//! cargo run --example scrape 0    # and 1, and 2, in terminals of their own
+//! curl 127.0.0.1:7320/metrics
+//! ```
+
+use axum::http::{StatusCode, header::CONTENT_TYPE};
+use axum::{Router, routing::get};
+use hustings::{BoxError, Elector, Leadership};
+use opentelemetry_sdk::metrics::SdkMeterProvider;
+use prometheus::{Registry, TEXT_FORMAT, TextEncoder};
+use tokio::{net::TcpListener, signal};
+
+#[tokio::main]
+async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().init();
+    let replica = std::env::args().nth(1).ok_or("which replica: 0, 1 or 2?")?;
+    let metrics = metrics()?;
+    let http = TcpListener::bind(format!("127.0.0.1:732{replica}")).await?;
+    tokio::spawn(async { axum::serve(http, metrics).await });
+
+    let elector = Elector::builder()
+        .cluster("scraped")
+        .node(format!("scraped-{replica}"))
+        .listen(format!("127.0.0.1:733{replica}"))
+        .peers((0..3).map(|n| (format!("scraped-{n}"), format!("127.0.0.1:733{n}"))))
+        .data_dir(format!("data/scraped-{replica}"))
+        .start()
+        .await?;
+    Ok(elector.while_leader_until(signal::ctrl_c(), work).await?)
+}
+
+/// Installs the global meter provider, and returns the route `/metrics` that reads it.
+pub(crate) fn metrics() -> Result<Router, BoxError> {
+    let registry = Registry::new();
+    let exporter = opentelemetry_prometheus::exporter().with_registry(registry.clone()).build()?;
+    let provider = SdkMeterProvider::builder().with_reader(exporter).build();
+    opentelemetry::global::set_meter_provider(provider);
+    let page = async move || match TextEncoder::new().encode_to_string(&registry.gather()) {
+        Ok(text) => Ok(([(CONTENT_TYPE, TEXT_FORMAT)], text)),
+        Err(error) => Err((StatusCode::INTERNAL_SERVER_ERROR, error.to_string())),
+    };
+    Ok(Router::new().route("/metrics", get(page)))
+}
+
+async fn work(lead: Leadership) -> Result<(), BoxError> {
+    tracing::info!("leading with the fencing token {}", lead.fence());
+    lead.lost().await;
+    Ok(())
+}
