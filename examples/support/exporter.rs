@@ -14,7 +14,8 @@ const ENDPOINTS: [&str; 3] = [
 
 /// The exporter, where the environment names a collector.
 pub(crate) fn from_env(example: &str) -> Result<Option<Exporter>, BoxError> {
-    match ENDPOINTS.iter().find(|name| std::env::var_os(name).is_some()) {
+    let is_set = |name| std::env::var(name).is_ok_and(|value| !value.trim().is_empty());
+    match ENDPOINTS.into_iter().find(|name| is_set(*name)) {
         Some(variable) => Exporter::start(example, variable),
         None => Ok(None),
     }

@@ -3,10 +3,14 @@
 
 mod export;
 mod init;
+mod live;
 mod outage;
+mod providers;
 mod settings;
 
 pub use init::{Exporter, Init, InitError, init};
+#[allow(unused_imports)]
+pub(crate) use live::{default_spans, export_problem};
 pub use settings::Resolved;
 
 /// Fuzz target: any settings resolve to something usable, or are refused with a reason.

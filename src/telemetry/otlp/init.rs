@@ -3,36 +3,29 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::IsTerminal as _;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::Arc;
 
+use opentelemetry::global;
 use opentelemetry::propagation::{TextMapCompositePropagator, TextMapPropagator};
 use opentelemetry::trace::TracerProvider as _;
-use opentelemetry::{KeyValue, global};
-use opentelemetry_sdk::Resource;
-use opentelemetry_sdk::metrics::SdkMeterProvider;
 use opentelemetry_sdk::propagation::{BaggagePropagator, TraceContextPropagator};
-use opentelemetry_sdk::trace::SdkTracerProvider;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::{self, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
 
-use super::export::{Closable, Courier, Destination, Elections, Losses, shut_down};
-use super::settings::{Attributes, Propagation, Resolved, Service, Unusable};
-use crate::message::Identity;
-use crate::telemetry::spans::{Provider, Spans, SpansBuilder};
-use crate::telemetry::{Metrics, TARGET};
-
-/// How long [`Exporter::shutdown`] waits for the last spans to leave.
-const SHUTDOWN_LIMIT: Duration = Duration::from_secs(3);
+use super::live::Live;
+use super::providers::Providers;
+use super::settings::{Propagation, Resolved, Secret, Service, Unusable};
+use crate::telemetry::TARGET;
+use crate::telemetry::spans::SpansBuilder;
 
 /// The settings of [`init`]. The name of the service is enough.
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct Init {
     service: Service,
-    endpoint: Option<String>,
+    endpoint: Option<Secret<String>>,
     /// In place of the variables `OTEL_EXPORTER_OTLP_*` with these ends.
     settings: BTreeMap<&'static str, String>,
     subscriber: bool,
@@ -71,9 +64,9 @@ impl Init {
     }
 
     /// Exports there, whatever the environment says: `http://host:4317`. By HTTP the paths of the
-    /// signals are appended.
+    /// signals are appended. `user:password@` before the host is sent as Basic authorization.
     pub fn endpoint(mut self, endpoint: impl Into<String>) -> Init {
-        self.endpoint = Some(endpoint.into());
+        self.endpoint = Some(Secret(endpoint.into()));
         self
     }
 
@@ -138,7 +131,7 @@ pub enum InitError {
     Setting {
         /// The variable, or `endpoint` where it was an argument.
         name: String,
-        /// Its value.
+        /// Its value, without credentials.
         value: String,
         /// What is wrong, and what works.
         reason: String,
@@ -185,59 +178,26 @@ impl From<Unusable> for InitError {
 /// for at most three seconds.
 pub struct Exporter {
     resolved: Resolved,
-    exporting: Option<Arc<Exporting>>,
-}
-
-/// The providers: one of each signal for the application, one of metrics for each node, and one of
-/// spans for each of its starts.
-struct Exporting {
-    service: Service,
-    nodes: Mutex<Nodes>,
-    traces: Option<Traces>,
-    meters: Option<Meters>,
-    courier: Courier,
-}
-
-/// Where spans go, and the application's own.
-struct Traces {
-    destination: Destination,
-    application: SdkTracerProvider,
-    /// How long a span of an election waits for others, unless a variable says it.
-    delay: Option<Duration>,
-}
-
-/// Where metrics go, and the application's own.
-struct Meters {
-    destination: Destination,
-    application: SdkMeterProvider,
-    every: Duration,
-}
-
-#[derive(Default)]
-struct Nodes {
-    closed: bool,
-    providers: BTreeMap<(String, String, u64), Tracers>,
-    meters: BTreeMap<(String, String), SdkMeterProvider>,
-}
-
-/// The spans of one start of a node, and where they are counted if they are lost.
-#[derive(Clone)]
-struct Tracers {
-    provider: SdkTracerProvider,
-    losses: Losses,
+    live: Option<Arc<Live>>,
 }
 
 /// Sets up exporting by OTLP, over gRPC or HTTP, from a thread of its own, within a runtime or
 /// without one.
 ///
-/// Reads `OTEL_EXPORTER_OTLP_ENDPOINT`, `_PROTOCOL` (`grpc`, which is the default, or
-/// `http/protobuf`), `_TIMEOUT`, `_HEADERS`, `_COMPRESSION` (`gzip`, `none`), `_CERTIFICATE`,
+/// Reads `OTEL_EXPORTER_OTLP_ENDPOINT`, `_PROTOCOL` (`grpc`, which is the default, `http/protobuf` or
+/// `http/json`), `_TIMEOUT`, `_HEADERS`, `_COMPRESSION` (`gzip`, `none`), `_CERTIFICATE`,
 /// `_CLIENT_CERTIFICATE`, `_CLIENT_KEY`, `_INSECURE`, each with `_TRACES_` and `_METRICS_` before
 /// the general one; `OTEL_SDK_DISABLED`, `OTEL_TRACES_EXPORTER`, `OTEL_METRICS_EXPORTER`,
 /// `OTEL_PROPAGATORS`, `OTEL_SERVICE_NAME`, `OTEL_RESOURCE_ATTRIBUTES`, `OTEL_BSP_*`,
-/// `OTEL_SPAN_*_LIMIT`, `OTEL_TRACES_SAMPLER`, `OTEL_METRIC_EXPORT_INTERVAL` (10 s if unset) and
-/// `OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE`. [`Exporter::resolved`] says what came of them,
-/// a log line too.
+/// `OTEL_*_LIMIT`, `OTEL_TRACES_SAMPLER`, `OTEL_METRIC_EXPORT_INTERVAL` (10 s if unset) and
+/// `OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE`. An empty variable is unset, and the letter
+/// case of keywords does not matter. [`Exporter::resolved`] says what came of them, a log line too.
+///
+/// OTLP over HTTP follows `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY`. OTLP over gRPC
+/// connects directly, and warns if a proxy is set for the collector.
+///
+/// An endpoint without a scheme is plaintext, with a warning, unless certificates are set or
+/// `OTEL_EXPORTER_OTLP_INSECURE` is `false`.
 ///
 /// `https` addresses need the feature `otlp-tls`. Without `OTEL_EXPORTER_OTLP_CERTIFICATE` the
 /// system's certificates are trusted; files are read once, here.
@@ -248,78 +208,24 @@ struct Tracers {
 /// and log lines go to standard error: those that `RUST_LOG` chooses, or else WARN and ERROR.
 /// [`Exporter::spans_for`] gives each node's election spans a provider of their own.
 ///
-/// A collector that is away, slow or silent delays nothing: spans wait in a bounded queue, and are
-/// lost when it is full.
+/// A collector that is away, slow or silent delays nothing. Spans wait in a queue of 8 MiB and are
+/// retried. When it is full, heartbeats and the application's spans are dropped first, then signs of
+/// life, and elections last. Every loss is logged, and counted in `raft.telemetry.dropped`.
 ///
 /// # Errors
 /// [`InitError`]; nothing was installed.
 pub fn init(service: impl Into<Init>) -> Result<Exporter, InitError> {
     let init = service.into();
-    let resolved =
-        Resolved::from(init.service.clone(), init.endpoint.as_deref(), |name| init.variable(name))?;
-    let mut guard = Exporter { exporting: exporting(&resolved)?.map(Arc::new), resolved };
+    let endpoint = init.endpoint.as_ref().map(|endpoint| endpoint.0.as_str());
+    let resolved = Resolved::from(init.service.clone(), endpoint, |name| init.variable(name))?;
+    let live = Live::register(Providers::start(&resolved)?, resolved.off);
+    let mut guard = Exporter { live: Some(live), resolved };
     guard.install(init.subscriber);
     tracing::info!(name: "raft.telemetry.resolved", target: TARGET, "{}", guard.resolved);
     for note in guard.resolved.notes() {
         tracing::warn!(name: "raft.telemetry.setting", target: TARGET, "{note}");
     }
     Ok(guard)
-}
-
-/// The providers for what is exported at all.
-fn exporting(resolved: &Resolved) -> Result<Option<Exporting>, InitError> {
-    let traces =
-        resolved.traces.clone().map(|route| Destination::of("spans", route)).transpose()?;
-    let metrics =
-        resolved.metrics.clone().map(|route| Destination::of("metrics", route)).transpose()?;
-    if traces.is_none() && metrics.is_none() {
-        return Ok(None);
-    }
-    let courier = Courier::start()?;
-    let resource = resource(resolved.service.of_application(process));
-    let failed = |to: &Destination, error: &opentelemetry_otlp::ExporterBuildError| {
-        InitError::Exporter { endpoint: to.route.endpoint.clone(), reason: error.to_string() }
-    };
-    let traces = traces.map(|to| {
-        let application =
-            courier.provider(&to, resource.clone(), None).map_err(|error| failed(&to, &error))?;
-        Ok::<_, InitError>(Traces {
-            destination: to,
-            application,
-            delay: resolved.election_delay(),
-        })
-    });
-    let every = resolved.metrics_every();
-    let meters = metrics
-        .map(|to| {
-            let application = courier
-                .meters(&to, resource.clone(), every)
-                .map_err(|error| failed(&to, &error))?;
-            Ok::<_, InitError>(Meters { destination: to, application, every })
-        })
-        .transpose()?;
-    let (service, nodes) = (resolved.service.clone(), Mutex::default());
-    Ok(Some(Exporting { service, nodes, traces: traces.transpose()?, meters, courier }))
-}
-
-fn resource(attributes: Attributes) -> Resource {
-    let attributes = attributes.into_iter().map(|(key, value)| KeyValue::new(key, value));
-    Resource::builder().with_attributes(attributes).build()
-}
-
-/// `planner-0:1`: tells a person which replica it is, and two on one machine apart.
-fn process() -> String {
-    format!("{}:{}", host(), std::process::id())
-}
-
-#[cfg(unix)]
-fn host() -> String {
-    rustix::system::uname().nodename().to_string_lossy().into_owned()
-}
-
-#[cfg(not(unix))]
-fn host() -> String {
-    std::env::var("COMPUTERNAME").unwrap_or_else(|_| "localhost".to_owned())
 }
 
 impl Exporter {
@@ -334,44 +240,34 @@ impl Exporter {
     /// `service.instance.id`, too. If all replicas shall share one name, as the conventions ask, set
     /// `OTEL_SERVICE_NAME`. The builder takes the peers' addresses too.
     pub fn spans_for(&self, cluster: &str, node: &str) -> SpansBuilder {
-        let exporting = self.exporting.clone();
-        let prefix = self.resolved.service.prefix(cluster);
-        let (cluster, node) = (cluster.to_owned(), node.to_owned());
-        let meters = exporting.as_ref().and_then(|exporting| exporting.meters(&cluster, &node));
-        let metrics = meters.map_or_else(Metrics::new, Metrics::with_provider);
-        let counted = metrics.clone();
-        let provider = move |who: &Identity| -> Option<Provider> {
-            let tracers = exporting.as_ref()?.tracers(&cluster, &node, who)?;
-            tracers.losses.count_in(&who.group, counted.drops(&who.group));
-            Some(Arc::new(tracers.provider))
-        };
-        Spans::builder().providers(provider).metrics(metrics).service_prefix(prefix)
+        Providers::spans_for(self.providers(), cluster, node)
     }
 
     /// Sends what is left, and waits at most three seconds for it. Returns whether everything has
-    /// left. Spans that are still open are lost: stop the nodes first.
+    /// left; a warning says how many spans have not. Spans that are still open are lost: stop the nodes first.
     pub fn shutdown(mut self) -> bool {
         self.close()
     }
 
     fn close(&mut self) -> bool {
-        self.exporting.take().is_none_or(|exporting| {
-            let before = exporting.lost();
-            // The SDK calls a shutdown complete whose last export failed.
-            shut_down(exporting.close(), SHUTDOWN_LIMIT) && exporting.lost() == before
-        })
+        let providers = self.live.take().and_then(|live| live.providers.clone());
+        providers.is_none_or(|providers| providers.shut_down())
+    }
+
+    fn providers(&self) -> Option<Arc<Providers>> {
+        self.live.as_ref()?.providers.clone()
     }
 
     fn install(&mut self, subscriber: bool) {
         // Where nothing is exported, contexts still travel, and log lines are still written.
-        let traces = self.exporting.as_ref().and_then(|exporting| exporting.traces.as_ref());
-        if let Some(meters) =
-            self.exporting.as_ref().and_then(|exporting| exporting.meters.as_ref())
-        {
-            global::set_meter_provider(meters.application.clone());
+        let providers = self.providers();
+        let traces = providers.as_ref().and_then(|all| all.traces.as_ref()).map(|(_, own)| own);
+        let meters = providers.as_ref().and_then(|all| all.meters.as_ref()).map(|(_, own)| own);
+        if let Some(meters) = meters {
+            global::set_meter_provider(meters.clone());
         }
         if let Some(traces) = traces {
-            global::set_tracer_provider(traces.application.clone());
+            global::set_tracer_provider(traces.clone());
         }
         let propagators = self.resolved.propagators.iter().map(|propagation| match propagation {
             Propagation::TraceContext => {
@@ -383,13 +279,11 @@ impl Exporter {
         if !subscriber {
             return;
         }
-        let tracer =
-            traces.map(|traces| traces.application.tracer(self.resolved.service().to_owned()));
+        let tracer = traces.map(|traces| traces.tracer(self.resolved.service().to_owned()));
         let exported = tracer
             .map(|tracer| tracing_opentelemetry::layer().with_tracer(tracer).with_filter(quiet()));
         // They are measured where they are not exported, too.
-        let measured = self.exporting.as_ref().and_then(|exporting| exporting.meters.as_ref());
-        let measured = measured.map(|_| layer::Identity::new().with_filter(agents()));
+        let measured = meters.map(|_| layer::Identity::new().with_filter(agents()));
         let filter =
             EnvFilter::builder().with_default_directive(LevelFilter::WARN.into()).from_env_lossy();
         let colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
@@ -446,87 +340,6 @@ impl fmt::Debug for Exporter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Guard").field("resolved", &self.resolved).finish_non_exhaustive()
     }
-}
-
-impl Exporting {
-    /// How many spans were lost.
-    fn lost(&self) -> u64 {
-        self.traces.as_ref().map_or(0, |traces| traces.destination.lost())
-    }
-
-    /// The provider of that start of that node. One of an earlier start has nothing more to say.
-    fn tracers(&self, cluster: &str, node: &str, who: &Identity) -> Option<Tracers> {
-        let Traces { destination, delay, .. } = self.traces.as_ref()?;
-        let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
-        if nodes.closed {
-            return None;
-        }
-        let key = (cluster.to_owned(), node.to_owned(), who.incarnation.0);
-        if let Some(tracers) = nodes.providers.get(&key) {
-            return Some(tracers.clone());
-        }
-        let resource = resource(self.service.of_node(cluster, node));
-        let losses = Losses::default();
-        let elections = Elections { delay: *delay, losses: losses.clone() };
-        let built = self.courier.provider(destination, resource, Some(elections));
-        let provider =
-            built.inspect_err(|error| tell(&destination.route.endpoint, node, error)).ok()?;
-        let tracers = Tracers { provider, losses };
-        let earlier: Vec<_> =
-            nodes.providers.keys().filter(|k| k.0 == key.0 && k.1 == key.1).cloned().collect();
-        let earlier: Vec<_> = earlier
-            .iter()
-            .filter_map(|key| nodes.providers.remove(key))
-            .map(|tracers| Closable::Tracers(tracers.provider))
-            .collect();
-        nodes.providers.insert(key, tracers.clone());
-        drop(nodes);
-        if !earlier.is_empty() {
-            // This is the node's thread: it waits for nothing.
-            shut_down(earlier, Duration::ZERO);
-        }
-        Some(tracers)
-    }
-
-    /// What measures that node.
-    fn meters(&self, cluster: &str, node: &str) -> Option<SdkMeterProvider> {
-        let Meters { destination, application, every } = self.meters.as_ref()?;
-        let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
-        if nodes.closed {
-            return None;
-        }
-        let meters =
-            nodes.meters.entry((cluster.to_owned(), node.to_owned())).or_insert_with(|| {
-                let resource = resource(self.service.of_node(cluster, node));
-                // Where the application's could be built, this one can.
-                let own = self.courier.meters(destination, resource, *every);
-                own.unwrap_or_else(|_| application.clone())
-            });
-        Some(meters.clone())
-    }
-
-    /// Every provider, to be shut down.
-    fn close(&self) -> Vec<Closable> {
-        let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
-        nodes.closed = true;
-        let of_nodes =
-            std::mem::take(&mut nodes.providers).into_values().map(|tracers| tracers.provider);
-        let application = self.traces.iter().map(|traces| traces.application.clone());
-        let tracers = of_nodes.chain(application).map(Closable::Tracers);
-        let meters = std::mem::take(&mut nodes.meters).into_values();
-        let application = self.meters.iter().map(|meters| meters.application.clone());
-        tracers.chain(meters.chain(application).map(Closable::Meters)).collect()
-    }
-}
-
-fn tell(endpoint: &str, node: &str, error: &opentelemetry_otlp::ExporterBuildError) {
-    tracing::warn!(
-        name: "raft.telemetry.exporter_missing",
-        target: TARGET,
-        node,
-        endpoint,
-        "the elections of this node leave no trace: {error}"
-    );
 }
 
 #[cfg(test)]

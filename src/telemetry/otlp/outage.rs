@@ -54,6 +54,11 @@ impl Outage {
         Some(Damage { lasted, lost: self.lost })
     }
 
+    /// Items were lost, which belongs to the outage if there is one.
+    pub(super) fn add(&mut self, items: u64) {
+        self.lost += if self.since.is_some() { items } else { 0 };
+    }
+
     /// An export succeeded. Returns what is over, if it was warned of. Failures that nobody was
     /// told of yet stay for the next warning.
     pub(super) fn succeed(&mut self, now: Instant) -> Option<Damage> {

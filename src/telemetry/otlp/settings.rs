@@ -3,13 +3,20 @@
 use std::fmt;
 use std::time::Duration;
 
+use opentelemetry_sdk::metrics::Temporality;
+
+mod credentials;
 mod environment;
+mod proxy;
 mod route;
 mod service;
+mod tracing;
 
+pub(super) use credentials::Secret;
 pub(super) use environment::{Environment, Unusable};
 pub(super) use route::{Protocol, Route, Signal};
 pub(super) use service::{Attributes, Service};
+pub(super) use tracing::Tracing;
 
 /// Milliseconds between two exports of metrics, unless the environment says otherwise. Not the
 /// usual minute: an alert would learn too late that nobody leads.
@@ -25,16 +32,15 @@ pub struct Resolved {
     pub(super) metrics: Option<Route>,
     pub(super) service: Service,
     pub(super) propagators: Vec<Propagation>,
-    /// Milliseconds between two exports of spans, where it is said.
-    delay: Option<u64>,
+    /// The setting that switches the export of spans off.
+    pub(super) off: Option<&'static str>,
+    pub(super) tracing: Tracing,
+    pub(super) temporality: Temporality,
     /// Milliseconds between two exports of metrics, where it is said.
     interval: Option<u64>,
     /// What was asked for and cannot be had, and why nothing is exported.
     pub(super) notes: Vec<String>,
 }
-
-/// How long a span of an election waits for others before it is exported.
-const ELECTION_DELAY: Duration = Duration::from_millis(200);
 
 /// The propagators that are built in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,13 +50,15 @@ pub(super) enum Propagation {
 }
 
 impl Resolved {
-    /// Where spans go: an address, by HTTP with the whole path. `None` where none are exported.
+    /// Where spans go: an address, by HTTP with the whole path, without credentials or query.
+    /// `None` where none are exported.
     #[must_use]
     pub fn endpoint(&self) -> Option<&str> {
         self.traces.as_ref().map(|route| route.endpoint.as_str())
     }
 
-    /// Where metrics go: an address, by HTTP with the whole path. `None` where none are exported.
+    /// Where metrics go: an address, by HTTP with the whole path, without credentials or query.
+    /// `None` where none are exported.
     #[must_use]
     pub fn metrics_endpoint(&self) -> Option<&str> {
         self.metrics.as_ref().map(|route| route.endpoint.as_str())
@@ -73,9 +81,9 @@ impl Resolved {
         self.notes.iter().map(String::as_str)
     }
 
-    /// How long a span of an election waits for others, unless a variable says it for all spans.
-    pub(super) fn election_delay(&self) -> Option<Duration> {
-        self.delay.is_none().then_some(ELECTION_DELAY)
+    /// Whether metrics go to a collector only because traces do.
+    pub(super) fn metrics_follow_traces(&self) -> bool {
+        [&self.traces, &self.metrics].iter().all(|route| route.as_ref().is_some_and(|r| r.shared))
     }
 
     pub(super) fn from(
@@ -93,14 +101,24 @@ impl Resolved {
             exports.then(|| Route::of(signal, endpoint, &mut env)).transpose()
         };
         let (traces, metrics) = (route(Signal::Traces)?, route(Signal::Metrics)?);
-        let delay = env.number("OTEL_BSP_SCHEDULE_DELAY", "a number of milliseconds", 5_000);
-        let interval =
-            env.number("OTEL_METRIC_EXPORT_INTERVAL", "a number of milliseconds", METRICS_EVERY);
-        if traces.is_some() || metrics.is_some() {
-            check_what_the_sdk_reads(&mut env);
+        if let Some(warning) = route::plaintext_warning(traces.iter().chain(&metrics)) {
+            env.note(warning);
         }
+        let interval =
+            env.positive("OTEL_METRIC_EXPORT_INTERVAL", "a number of milliseconds", METRICS_EVERY);
+        let (tracing, temporality) = (Tracing::from(&mut env), temporality(&mut env));
+        let logs =
+            env.set("OTEL_LOGS_EXPORTER").filter(|value| !value.eq_ignore_ascii_case("none"));
+        if let Some(other) = logs.filter(|_| !disabled) {
+            env.note(format!(
+                "OTEL_LOGS_EXPORTER={other} is not built in: logs are left to tracing subscribers"
+            ));
+        }
+        let off = if disabled { "OTEL_SDK_DISABLED=true" } else { "OTEL_TRACES_EXPORTER=none" };
         Ok(Resolved {
-            delay: delay.filter(|_| traces.is_some()),
+            off: traces.is_none().then_some(off),
+            tracing,
+            temporality,
             interval: interval.filter(|_| metrics.is_some()),
             traces,
             metrics,
@@ -119,56 +137,35 @@ fn exports(signal: Signal, env: &mut Environment<'_>) -> bool {
         env.note(format!("{name}=none"));
         return false;
     }
-    for other in exporters.split(',').map(str::trim).filter(|exporter| *exporter != "otlp") {
+    let is_other = |name: &&str| !name.is_empty() && !name.eq_ignore_ascii_case("otlp");
+    for other in exporters.split(',').map(str::trim).filter(is_other) {
         env.note(format!("{name}={other} is not built in (otlp and none are): otlp is used"));
     }
     true
 }
 
-/// The SDK reads these by itself, and says nothing of a value that it cannot use.
-fn check_what_the_sdk_reads(env: &mut Environment<'_>) {
-    env.number("OTEL_BSP_MAX_QUEUE_SIZE", "a number of spans", 2_048);
-    env.number("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", "a number of spans", 512);
-    for (name, default) in [("ATTRIBUTE", 128), ("EVENT", 128), ("LINK", 128)] {
-        env.number(&format!("OTEL_SPAN_{name}_COUNT_LIMIT"), "a number", default);
-    }
-    let ratio = env.set("OTEL_TRACES_SAMPLER_ARG").and_then(|text| text.parse::<f64>().ok());
-    let sampler = env.set("OTEL_TRACES_SAMPLER");
-    match sampler.as_deref() {
-        None
-        | Some("always_on" | "always_off" | "parentbased_always_on" | "parentbased_always_off") => {}
-        Some("traceidratio" | "parentbased_traceidratio") if ratio.is_some_and(|r| (0.0..=1.0).contains(&r)) => {}
-        Some(name @ ("traceidratio" | "parentbased_traceidratio")) => {
-            let argument = env.set("OTEL_TRACES_SAMPLER_ARG").unwrap_or_default();
-            env.note(format!(
-                "OTEL_TRACES_SAMPLER={name} with OTEL_TRACES_SAMPLER_ARG={argument}: a share from 0.0 to 1.0 works; all are kept"
-            ));
-        }
-        Some(other) => env.note(format!(
-            "OTEL_TRACES_SAMPLER={other} is not built in (always_on, always_off, traceidratio and each with parentbased_ \
-             are): parentbased_always_on is used"
-        )),
-    }
-    let temporality = "OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE";
-    env.one_of(temporality, &["cumulative", "delta", "lowmemory"], "cumulative");
-    if let Some(other) = env.set("OTEL_LOGS_EXPORTER").filter(|value| value != "none") {
+fn temporality(env: &mut Environment<'_>) -> Temporality {
+    let name = "OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE";
+    let Some(value) = env.set(name) else { return Temporality::Cumulative };
+    value.parse().unwrap_or_else(|()| {
         env.note(format!(
-            "OTEL_LOGS_EXPORTER={other} is not built in: logs are left to tracing subscribers"
+            "{name}={value} is not known (cumulative, delta, lowmemory are): cumulative is used"
         ));
-    }
+        Temporality::Cumulative
+    })
 }
 
 fn propagators(env: &mut Environment<'_>) -> Vec<Propagation> {
     let wanted = env.set("OTEL_PROPAGATORS").unwrap_or_else(|| "tracecontext,baggage".to_owned());
     let mut propagators = Vec::new();
     for name in wanted.split(',').map(str::trim) {
-        let propagation = match name {
+        let propagation = match name.to_ascii_lowercase().as_str() {
             "tracecontext" => Propagation::TraceContext,
             "baggage" => Propagation::Baggage,
-            "none" => continue,
-            other => {
+            "none" | "" => continue,
+            _ => {
                 env.note(format!(
-                    "OTEL_PROPAGATORS: {other} is not built in (tracecontext, baggage and none are)"
+                    "OTEL_PROPAGATORS: {name} is not built in (tracecontext, baggage and none are)"
                 ));
                 continue;
             }
@@ -183,7 +180,10 @@ fn propagators(env: &mut Environment<'_>) -> Vec<Propagation> {
 impl fmt::Display for Resolved {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.traces, &self.metrics) {
-            (Some(traces), Some(metrics)) if traces == metrics => {
+            (Some(traces), Some(metrics))
+                if traces.endpoint == metrics.endpoint
+                    && traces.to_string() == metrics.to_string() =>
+            {
                 write!(f, "traces and metrics go to {} ({traces})", traces.endpoint)?;
             }
             (Some(traces), Some(metrics)) if traces.to_string() == metrics.to_string() => {
@@ -205,7 +205,7 @@ impl fmt::Display for Resolved {
             (None, None) => f.write_str("nothing is exported")?,
         }
         write!(f, ", service {}", self.service())?;
-        if let Some(delay) = self.delay {
+        if let Some(delay) = self.tracing.delay.filter(|_| self.traces.is_some()) {
             write!(f, ", traces every {delay} ms")?;
         }
         if let Some(interval) = self.interval {

@@ -1,97 +1,214 @@
-//! The log lines about exports that fail.
+//! The log lines about exports that fail, and the count of what is lost.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
 
-use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
+use opentelemetry::KeyValue;
+use opentelemetry::metrics::Counter;
 
-use super::http::Reason;
+use super::answer::Accepted;
 use crate::telemetry::TARGET;
 use crate::telemetry::otlp::outage::Outage;
+use crate::telemetry::otlp::settings::{Route, Secret};
 
-/// Tells what becomes of one signal on its way to one collector, for all providers together.
+/// Longer text from a collector is cut.
+const REASON_CHARS_MAX: usize = 300;
+
+/// Reports what becomes of one signal on its way to one collector, for all providers together.
 #[derive(Debug)]
-pub(super) struct News {
+pub(in crate::telemetry::otlp) struct News {
     signal: &'static str,
     endpoint: String,
-    outage: Mutex<Outage>,
-    lost: AtomicU64,
+    /// A collector may quote a credential that it refuses.
+    secrets: Secret<Vec<String>>,
+    state: Mutex<State>,
     not_taken: AtomicBool,
-    /// By HTTP the exporter says no more than that it failed; this says why.
-    reason: Reason,
+    /// `raft.telemetry.dropped` of the application, for losses that belong to no group.
+    counter: OnceLock<Counter<u64>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// Each of these three limits the rate of one kind of line.
+    outage: Outage,
+    losses: Outage,
+    warnings: Outage,
+    lost: u64,
+    /// Losses that no line has reported yet, and the newest reason.
+    unreported: Option<(u64, String)>,
+    /// Why the newest export did not arrive in full.
+    problem: Option<String>,
+}
+
+impl State {
+    fn lose(&mut self, count: u64, reason: &str) {
+        if count > 0 {
+            self.lost = self.lost.saturating_add(count);
+            let before = self.unreported.take().map_or(0, |(before, _)| before);
+            self.unreported = Some((before.saturating_add(count), reason.to_owned()));
+        }
+    }
 }
 
 impl News {
-    pub(super) fn new(signal: &'static str, endpoint: &str) -> News {
+    pub(super) fn new(signal: &'static str, route: &Route) -> News {
         News {
             signal,
-            endpoint: endpoint.to_owned(),
-            outage: Mutex::default(),
-            lost: AtomicU64::new(0),
+            endpoint: route.endpoint.clone(),
+            secrets: route.secrets.clone(),
+            state: Mutex::default(),
             not_taken: AtomicBool::new(false),
-            reason: Reason::default(),
+            counter: OnceLock::new(),
         }
     }
 
-    pub(super) fn reason(&self) -> &Reason {
-        &self.reason
+    pub(in crate::telemetry::otlp) fn count_in(&self, counter: Counter<u64>) {
+        let _ = self.counter.set(counter);
+    }
+
+    /// Counts a loss that belongs to no group.
+    pub(super) fn count(&self, item: &'static str, count: u64) {
+        if let Some(counter) = self.counter.get().filter(|_| count > 0) {
+            counter.add(count, &[KeyValue::new("raft.telemetry.item", item)]);
+        }
     }
 
     /// How many items were lost so far.
-    pub(super) fn lost(&self) -> u64 {
-        self.lost.load(Ordering::Relaxed)
+    pub(in crate::telemetry::otlp) fn lost(&self) -> u64 {
+        self.state().lost
     }
 
-    /// Jaeger and Tempo take traces only: who sends both there has lost nothing, and hears of it
-    /// once.
-    pub(super) fn is_not_taken(&self, result: &OTelSdkResult) -> bool {
-        let Err(OTelSdkError::InternalFailure(error)) = result else { return false };
-        let not_taken =
-            error.ends_with("gRPC code: Unimplemented") || error.ends_with("status code: 404");
-        if not_taken && !self.not_taken.swap(true, Ordering::Relaxed) {
-            let signal = self.signal;
+    /// Why the newest export did not arrive in full.
+    pub(super) fn problem(&self) -> Option<String> {
+        let problem = self.state().problem.clone()?;
+        Some(format!("export to {} fails: {problem}", self.endpoint))
+    }
+
+    /// Jaeger and Tempo take traces only: sending both there loses nothing, and is logged once.
+    pub(super) fn not_taken(&self) {
+        let (signal, endpoint) = (self.signal, self.endpoint.as_str());
+        if !self.not_taken.swap(true, Ordering::Relaxed) {
             tracing::info!(
                 name: "raft.telemetry.not_taken",
                 target: TARGET,
-                endpoint = self.endpoint.as_str(),
+                endpoint,
                 signal,
-                "{} takes no {signal}: none are exported",
-                self.endpoint
+                "{endpoint} takes no {signal}: none are exported"
             );
         }
-        not_taken
     }
 
-    /// Tells of an export of so many items, if there is something new to say.
-    pub(super) fn tell(&self, result: &OTelSdkResult, items: u64) {
-        let mut outage = self.outage.lock().unwrap_or_else(PoisonError::into_inner);
+    /// Logs nothing yet, because a span may end inside a `tracing` subscriber.
+    pub(super) fn lose(&self, count: u64, reason: &str) {
+        let mut state = self.state();
+        state.outage.add(count);
+        state.lose(count, reason);
+    }
+
+    /// An export failed, which `lost` items do not survive, while `waiting` ones are retried.
+    pub(super) fn failed(&self, reason: &str, lost: u64, waiting: usize) {
         let (signal, endpoint) = (self.signal, self.endpoint.as_str());
-        let Err(error) = result else {
-            if let Some(over) = outage.succeed(Instant::now()) {
-                // At the level of what it ends, so that the same people read it.
-                tracing::warn!(
-                    name: "raft.telemetry.export_resumed",
-                    target: TARGET,
-                    endpoint,
-                    signal,
-                    lost = over.lost,
-                    "{signal} are exported to {endpoint} again (after {over})"
-                );
-            }
+        let reason = self.printable(reason);
+        let mut state = self.state();
+        state.problem = Some(reason.clone());
+        state.lose(lost, &reason);
+        let lasts = state.outage.fail(Instant::now(), lost);
+        drop(state);
+        if let Some(lasts) = lasts {
+            let retried = if waiting > 0 { format!(", {waiting} queued") } else { String::new() };
+            tracing::warn!(
+                name: "raft.telemetry.export_failed",
+                target: TARGET,
+                endpoint,
+                signal,
+                lost = lasts.lost,
+                waiting,
+                "{signal} cannot be exported to {endpoint}: {reason} (for {lasts}{retried})"
+            );
+        }
+        self.report_losses();
+    }
+
+    /// The collector took an export, or a part of it.
+    pub(super) fn accepted(&self, accepted: &Accepted) {
+        let (signal, endpoint, now) = (self.signal, self.endpoint.as_str(), Instant::now());
+        let message = self.printable(&accepted.message);
+        let rejected = (accepted.rejected > 0).then(|| match message.as_str() {
+            "" => "rejected by the collector".to_owned(),
+            why => format!("rejected by the collector: {why}"),
+        });
+        let mut state = self.state();
+        let over = state.outage.succeed(now);
+        let warns =
+            rejected.is_none() && !message.is_empty() && state.warnings.fail(now, 0).is_some();
+        state.problem.clone_from(&rejected);
+        drop(state);
+        if let Some(over) = over {
+            // At the level of what it ends, so that the same people read it.
+            tracing::warn!(
+                name: "raft.telemetry.export_resumed",
+                target: TARGET,
+                endpoint,
+                signal,
+                lost = over.lost,
+                "{signal} are exported to {endpoint} again (after {over})"
+            );
+        }
+        if warns {
+            tracing::warn!(
+                name: "raft.telemetry.export_warning",
+                target: TARGET,
+                endpoint,
+                signal,
+                "{endpoint} accepted {signal} with a warning: {message}"
+            );
+        }
+        if let Some(rejected) = rejected {
+            self.lose(accepted.rejected, &rejected);
+        }
+        self.report_losses();
+    }
+
+    /// The last line: whatever the rate limit has held back, and what was still queued.
+    pub(in crate::telemetry::otlp) fn close(&self, abandoned: u64) {
+        if abandoned > 0 {
+            let problem = self.state().problem.clone();
+            let problem = problem.unwrap_or_else(|| "no response in time".to_owned());
+            self.lose(abandoned, &format!("still queued at shutdown: {problem}"));
+        }
+        self.state().losses = Outage::default();
+        self.report_losses();
+    }
+
+    fn report_losses(&self) {
+        let mut state = self.state();
+        if state.unreported.is_none() || state.losses.fail(Instant::now(), 0).is_none() {
             return;
-        };
-        self.lost.fetch_add(items, Ordering::Relaxed);
-        let Some(lasts) = outage.fail(Instant::now(), items) else { return };
-        let reason = self.reason.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let reason = reason.unwrap_or_else(|| error.to_string());
+        }
+        let Some((lost, reason)) = state.unreported.take() else { return };
+        let (signal, endpoint, total) = (self.signal, self.endpoint.as_str(), state.lost);
+        drop(state);
+        let items = if signal == "metrics" { "data points" } else { signal };
         tracing::warn!(
-            name: "raft.telemetry.export_failed",
+            name: "raft.telemetry.export_lost",
             target: TARGET,
             endpoint,
             signal,
-            lost = lasts.lost,
-            "{signal} cannot be exported to {endpoint}: {reason} (for {lasts})"
+            lost,
+            total,
+            "{lost} {items} for {endpoint} were lost ({total} since the start): {reason}"
         );
+    }
+
+    /// One line of limited length, without credentials.
+    fn printable(&self, text: &str) -> String {
+        let hide = |text: String, secret: &String| text.replace(secret, "***");
+        let text = self.secrets.0.iter().fold(text.to_owned(), hide);
+        text.chars().take(REASON_CHARS_MAX).map(|c| if c.is_control() { ' ' } else { c }).collect()
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

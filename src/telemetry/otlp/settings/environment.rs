@@ -1,5 +1,7 @@
 //! Variables, and what is wrong with their values.
 
+use std::fmt::Display;
+
 /// A setting that leaves no way to export. Nothing is guessed in its place.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in super::super) struct Unusable {
@@ -42,13 +44,27 @@ impl<'a> Environment<'a> {
     }
 
     /// A number, where it is set and is one; else the default holds.
-    pub(super) fn number(&mut self, name: &str, what: &str, default: u64) -> Option<u64> {
+    pub(super) fn number(&mut self, name: &str, what: &str, default: impl Display) -> Option<u64> {
         let value = self.set(name)?;
         let number = value.parse().ok();
         if number.is_none() {
             self.note(format!("{name}={value} is not {what}: {default} is used"));
         }
         number
+    }
+
+    /// The same where 0 makes no sense.
+    pub(super) fn positive(
+        &mut self,
+        name: &str,
+        what: &str,
+        default: impl Display,
+    ) -> Option<u64> {
+        let number = self.number(name, what, &default)?;
+        if number == 0 {
+            self.note(format!("{name}=0 must be at least 1: {default} is used"));
+        }
+        (number > 0).then_some(number)
     }
 
     /// `true` or `false`, where it is set and is one.
@@ -59,15 +75,6 @@ impl<'a> Environment<'a> {
             self.note(format!("{name}={value} is neither true nor false: it is left out"));
         }
         truth
-    }
-
-    /// One word of a few.
-    pub(super) fn one_of(&mut self, name: &str, words: &[&str], default: &str) {
-        let Some(value) = self.set(name) else { return };
-        if !words.contains(&value.to_ascii_lowercase().as_str()) {
-            let words = words.join(", ");
-            self.note(format!("{name}={value} is not known ({words} are): {default} is used"));
-        }
     }
 
     pub(super) fn into_notes(self) -> Vec<String> {

@@ -1,13 +1,16 @@
 //! How one signal leaves: where to, in which protocol, and under whose certificates.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-use hyper::Uri;
+use http::{HeaderMap, HeaderName, Uri};
 
+use super::credentials::{self, Secret, redacted};
 use super::environment::{Environment, Unusable};
+use super::proxy::{Proxy, proxy};
 
-/// How long one batch may take, with all its attempts.
+/// How long one attempt to export may take.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 
 /// What is exported.
@@ -41,18 +44,28 @@ pub(in super::super) enum Protocol {
     Grpc,
     /// Protobuf by HTTP/1.1.
     Http,
+    /// JSON by HTTP/1.1.
+    HttpJson,
 }
 
 /// How one signal leaves.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in super::super) struct Route {
     pub(in super::super) protocol: Protocol,
-    /// With its scheme; by HTTP with the whole path.
+    /// For people: with its scheme, by HTTP with the whole path, and without credentials.
     pub(in super::super) endpoint: String,
+    /// For requests: with its query, and without user and password.
+    pub(in super::super) uri: Secret<Uri>,
+    /// Whether it comes from the endpoint for all signals.
+    pub(super) shared: bool,
+    /// The endpoint as it was written, if it has no scheme and its being plaintext deserves a warning.
+    unwittingly_plaintext: Option<String>,
+    pub(in super::super) proxy: Option<Proxy>,
     pub(in super::super) timeout: Duration,
     pub(in super::super) gzip: bool,
-    /// Names of headers: their values are often secrets.
-    headers: Vec<String>,
+    pub(in super::super) headers: Secret<HeaderMap>,
+    /// The credentials in the headers and the endpoint.
+    pub(in super::super) secrets: Secret<Vec<String>>,
     /// A file of certificates to trust in place of the system's, with the variable that says so.
     pub(in super::super) trusted: Option<(String, String)>,
     /// The files of a certificate and its key to show, each with its variable.
@@ -70,16 +83,31 @@ impl Route {
         let trusted = env.of_signal(signal.name(), "CERTIFICATE");
         let identity = identity(signal, env)?;
         let of_certificates = trusted.is_some() || identity.is_some();
-        let (endpoint, secure) = endpoint(signal, protocol, given, of_certificates, env)?;
+        let Endpoint { uri, userinfo, shared, schemeless, insecure } =
+            endpoint(signal, protocol, given, of_certificates, env)?;
+        let secure = uri.scheme_str() == Some("https");
+        let mut endpoint = redacted(&uri.to_string());
+        if protocol == Protocol::Grpc && uri.path() == "/" {
+            endpoint.truncate(endpoint.trim_end_matches('/').len());
+        }
         if !chosen {
             hint_at_protocol(protocol, &endpoint, env);
         }
+        let (timeout, gzip) = (timeout(signal, env), gzip(signal, env));
+        let headers = credentials::headers(signal, userinfo.as_deref(), env);
+        let (userinfo, query) = (userinfo.unwrap_or_default(), uri.query().unwrap_or_default());
+        let warns = !secure && (insecure.is_none() || !headers.is_empty() || !query.is_empty());
         let mut route = Route {
             protocol,
             endpoint,
-            timeout: timeout(signal, env),
-            gzip: gzip(signal, env),
-            headers: headers(signal, env),
+            shared,
+            unwittingly_plaintext: schemeless.filter(|_| warns),
+            proxy: proxy(&uri, protocol, env)?,
+            timeout,
+            gzip,
+            secrets: Secret(credentials::secrets(&headers, &userinfo, query)),
+            headers: Secret(headers),
+            uri: Secret(uri),
             trusted,
             identity,
         };
@@ -94,6 +122,15 @@ impl Route {
         self.endpoint.starts_with("https://")
     }
 
+    pub(in super::super) fn has_secure_proxy(&self) -> bool {
+        self.proxy.as_ref().is_some_and(|proxy| proxy.url.0.starts_with("https://"))
+    }
+
+    pub(in super::super) fn unusable(&self, reason: &str) -> Unusable {
+        let (name, value) = ("endpoint".to_owned(), self.endpoint.clone());
+        Unusable { name, value, reason: reason.to_owned() }
+    }
+
     fn forget_certificates(&mut self, env: &mut Environment<'_>) {
         let identity = self.identity.take().into_iter().flatten();
         for (name, _) in self.trusted.take().into_iter().chain(identity) {
@@ -105,15 +142,40 @@ impl Route {
     }
 }
 
+/// One warning for all endpoints that are plaintext because they have no scheme.
+pub(super) fn plaintext_warning<'a>(routes: impl Iterator<Item = &'a Route>) -> Option<String> {
+    let (mut endpoints, mut carried) = (BTreeSet::new(), BTreeSet::new());
+    for route in routes {
+        let Some(endpoint) = &route.unwittingly_plaintext else { continue };
+        endpoints.insert(endpoint.as_str());
+        carried.extend(route.headers.0.keys().map(|name| format!("header {name}")));
+        carried.extend(route.uri.0.query().map(|_| "the query".to_owned()));
+    }
+    let endpoints = Vec::from_iter(endpoints).join(" and ");
+    let carried = match Vec::from_iter(carried).join(", ") {
+        none if none.is_empty() => none,
+        list => format!(", and so are its credentials ({list})"),
+    };
+    (!endpoints.is_empty()).then(|| {
+        format!(
+            "{endpoints} has no scheme, so the export is plaintext{carried}: for TLS write https:// or \
+             set OTEL_EXPORTER_OTLP_INSECURE=false; to keep plaintext write http://"
+        )
+    })
+}
+
 /// The protocol, and whether somebody chose it.
 fn protocol(signal: Signal, env: &mut Environment<'_>) -> (Protocol, bool) {
-    match env.of_signal(signal.name(), "PROTOCOL") {
-        None => (Protocol::Grpc, false),
-        Some((_, value)) if value == "grpc" => (Protocol::Grpc, true),
-        Some((_, value)) if value == "http/protobuf" => (Protocol::Http, true),
-        Some((name, value)) => {
+    let Some((name, value)) = env.of_signal(signal.name(), "PROTOCOL") else {
+        return (Protocol::Grpc, false);
+    };
+    match value.to_ascii_lowercase().as_str() {
+        "grpc" => (Protocol::Grpc, true),
+        "http/protobuf" => (Protocol::Http, true),
+        "http/json" => (Protocol::HttpJson, true),
+        _ => {
             env.note(format!(
-                "{name}={value} is not built in (grpc and http/protobuf are): grpc is used"
+                "{name}={value} is not built in (grpc, http/protobuf and http/json are): grpc is used"
             ));
             (Protocol::Grpc, false)
         }
@@ -141,14 +203,23 @@ fn identity(
     }
 }
 
-/// The address, and whether it is reached by TLS.
+struct Endpoint {
+    uri: Uri,
+    userinfo: Option<String>,
+    shared: bool,
+    /// The setting without credentials, if it has no scheme.
+    schemeless: Option<String>,
+    /// `OTEL_EXPORTER_OTLP_INSECURE`.
+    insecure: Option<bool>,
+}
+
 fn endpoint(
     signal: Signal,
     protocol: Protocol,
     given: Option<&str>,
     of_certificates: bool,
     env: &mut Environment<'_>,
-) -> Result<(String, bool), Unusable> {
+) -> Result<Endpoint, Unusable> {
     let own = format!("OTEL_EXPORTER_OTLP_{}_ENDPOINT", signal.name());
     let found = match given {
         Some(given) => Some(("endpoint".to_owned(), given.trim().to_owned())),
@@ -158,23 +229,35 @@ fn endpoint(
         let port = if protocol == Protocol::Grpc { 4317 } else { 4318 };
         ("endpoint".to_owned(), format!("http://localhost:{port}"))
     });
-    // Without a scheme it is a host and a port, as people write them.
-    let mut address = value.clone();
-    if !value.contains("://") {
-        let insecure = env.of_signal(signal.name(), "INSECURE").map(|(name, _)| name);
-        let insecure = insecure.and_then(|name| env.truth(&name)).unwrap_or(!of_certificates);
-        address = format!("{}://{value}", if insecure { "http" } else { "https" });
-    }
     let unusable = |reason: &str| Unusable {
         name: name.clone(),
-        value: value.clone(),
+        value: redacted(&value),
         reason: format!("{reason}: http://HOST:PORT and https://HOST:PORT work"),
     };
-    let uri: Uri = address.parse().map_err(|_| unusable("is not an address"))?;
-    let scheme = uri.scheme_str().unwrap_or_default();
-    if !["http", "https"].contains(&scheme) {
+    let insecure = env.of_signal(signal.name(), "INSECURE").and_then(|(name, _)| env.truth(&name));
+    // Without a scheme it is a host and a port, as people write them.
+    let written = value.split_once("://").filter(|(scheme, _)| !scheme.contains([':', '/', '?']));
+    let implied = if insecure.unwrap_or(!of_certificates) { "http" } else { "https" };
+    let (scheme, rest) = written.unwrap_or((implied, &value));
+    let scheme = scheme.to_ascii_lowercase();
+    if !scheme.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+        return Err(unusable("is not an address"));
+    }
+    if !["http", "https"].contains(&scheme.as_str()) {
         return Err(unusable(&format!("{scheme}:// cannot be spoken")));
     }
+    let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+    let (userinfo, host) = authority.rsplit_once('@').unwrap_or(("", authority));
+    let (path, query) = rest.split_at(rest.find(['?', '#']).unwrap_or(rest.len()));
+    // The variable of one signal holds the whole address; one for all signals is where their paths
+    // begin.
+    let shared = name != own;
+    let address = if protocol != Protocol::Grpc && shared && !host.is_empty() {
+        format!("{scheme}://{host}{}/{}{query}", path.trim_end_matches('/'), signal.path())
+    } else {
+        format!("{scheme}://{host}{rest}")
+    };
+    let uri: Uri = address.parse().map_err(|_| unusable("is not an address"))?;
     if uri.host().is_none_or(str::is_empty) {
         return Err(unusable("names no host"));
     }
@@ -183,19 +266,16 @@ fn endpoint(
     if uri.port_u16().is_none() && !authority.ends_with(uri.host().unwrap_or_default()) {
         return Err(unusable("names no port behind its colon"));
     }
-    // The variable of one signal holds the whole address; one for all signals is where their paths
-    // begin.
-    if protocol == Protocol::Http && name != own {
-        address = format!("{}/{}", address.trim_end_matches('/'), signal.path());
-    }
-    Ok((address, scheme == "https"))
+    let userinfo = Some(userinfo.to_owned()).filter(|userinfo| !userinfo.is_empty());
+    let schemeless = written.is_none().then(|| redacted(&value));
+    Ok(Endpoint { uri, userinfo, shared, schemeless, insecure })
 }
 
 /// The commonest mistake: the right host and the wrong port.
 fn hint_at_protocol(protocol: Protocol, endpoint: &str, env: &mut Environment<'_>) {
     let Ok(uri) = endpoint.parse::<Uri>() else { return };
     let why = match uri.port_u16() {
-        _ if protocol == Protocol::Http => return,
+        _ if protocol != Protocol::Grpc => return,
         Some(4318) => "4318 is the port of OTLP over HTTP",
         _ if uri.path().len() > 1 => "gRPC has no use for a path",
         _ => return,
@@ -204,7 +284,10 @@ fn hint_at_protocol(protocol: Protocol, endpoint: &str, env: &mut Environment<'_
 }
 
 fn timeout(signal: Signal, env: &mut Environment<'_>) -> Duration {
-    let Some((name, _)) = env.of_signal(signal.name(), "TIMEOUT") else { return TIMEOUT_DEFAULT };
+    let of_batches =
+        || Some("OTEL_BSP_EXPORT_TIMEOUT".to_owned()).filter(|_| signal == Signal::Traces);
+    let name = env.of_signal(signal.name(), "TIMEOUT").map(|(name, _)| name);
+    let Some(name) = name.or_else(of_batches) else { return TIMEOUT_DEFAULT };
     match env.number(&name, "a number of milliseconds", 10_000) {
         Some(0) => {
             env.note(format!("{name}=0 would lose everything: 10000 is used"));
@@ -226,29 +309,13 @@ fn gzip(signal: Signal, env: &mut Environment<'_>) -> bool {
     }
 }
 
-/// The exporter reads them by itself, and says nothing of what it leaves out.
-fn headers(signal: Signal, env: &mut Environment<'_>) -> Vec<String> {
-    let Some((name, value)) = env.of_signal(signal.name(), "HEADERS") else { return Vec::new() };
-    let mut headers = Vec::new();
-    for (at, pair) in value.split_terminator(',').enumerate() {
-        match pair.split_once('=') {
-            Some((key, _)) if !key.trim().is_empty() => headers.push(key.trim().to_owned()),
-            // Its text may be a secret.
-            _ => env.note(format!(
-                "{name}: entry {} is not of the form key=value, and is left out",
-                at + 1
-            )),
-        }
-    }
-    headers
-}
-
 /// What is said of it beside its address.
 impl fmt::Display for Route {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.protocol {
             Protocol::Grpc => "OTLP over gRPC",
             Protocol::Http => "OTLP over HTTP",
+            Protocol::HttpJson => "OTLP over HTTP, JSON",
         })?;
         if self.gzip {
             f.write_str(", gzip")?;
@@ -256,8 +323,12 @@ impl fmt::Display for Route {
         if self.timeout != TIMEOUT_DEFAULT {
             write!(f, ", at most {} ms", self.timeout.as_millis())?;
         }
-        if !self.headers.is_empty() {
-            write!(f, ", headers {}", self.headers.join(" "))?;
+        if !self.headers.0.is_empty() {
+            let names: Vec<_> = self.headers.0.keys().map(HeaderName::as_str).collect();
+            write!(f, ", headers {}", names.join(" "))?;
+        }
+        if let Some(proxy) = &self.proxy {
+            write!(f, ", through the proxy {}", proxy.shown)?;
         }
         if let Some((_, file)) = &self.trusted {
             write!(f, ", trusts {file}")?;

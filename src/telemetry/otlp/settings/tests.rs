@@ -24,8 +24,9 @@ fn nothing_set_means_a_local_collector() {
 
 #[test]
 fn a_trace_of_an_election_leaves_at_once_unless_a_variable_says_when() {
-    assert_eq!(resolved(&[]).election_delay(), Some(ELECTION_DELAY));
-    assert_eq!(resolved(&[("OTEL_BSP_SCHEDULE_DELAY", "5000")]).election_delay(), None);
+    assert_eq!(resolved(&[]).tracing.delay(true), Duration::from_millis(200));
+    let set = resolved(&[("OTEL_BSP_SCHEDULE_DELAY", "5000")]);
+    assert_eq!(set.tracing.delay(true), Duration::from_secs(5));
 }
 
 #[test]
@@ -154,7 +155,7 @@ fn it_can_be_switched_off_and_says_by_what() {
 fn what_cannot_be_had_is_said_with_what_can() {
     let odd = resolved(&[
         ("OTEL_TRACES_EXPORTER", "zipkin"),
-        ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json"),
+        ("OTEL_EXPORTER_OTLP_PROTOCOL", "thrift"),
         ("OTEL_EXPORTER_OTLP_COMPRESSION", "zstd"),
         ("OTEL_EXPORTER_OTLP_TIMEOUT", "10s"),
         ("OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE", "none"),
@@ -171,11 +172,11 @@ fn what_cannot_be_had_is_said_with_what_can() {
         odd.to_string(),
         "traces and metrics go to http://localhost:4317 (OTLP over gRPC), service other, traces every 200 ms; \
          OTEL_TRACES_EXPORTER=zipkin is not built in (otlp and none are): otlp is used; \
-         OTEL_EXPORTER_OTLP_PROTOCOL=http/json is not built in (grpc and http/protobuf are): grpc is used; \
+         OTEL_EXPORTER_OTLP_PROTOCOL=thrift is not built in (grpc, http/protobuf and http/json are): grpc is used; \
          OTEL_EXPORTER_OTLP_TIMEOUT=10s is not a number of milliseconds: 10000 is used; \
          OTEL_EXPORTER_OTLP_COMPRESSION=zstd is not built in (gzip and none are): none is used; \
          OTEL_METRIC_EXPORT_INTERVAL=5s is not a number of milliseconds: 10000 is used; \
-         OTEL_BSP_MAX_QUEUE_SIZE=many is not a number of spans: 2048 is used; \
+         OTEL_BSP_MAX_QUEUE_SIZE=many is not a number of spans: 8 MiB is used; \
          OTEL_TRACES_SAMPLER=xray is not built in (always_on, always_off, traceidratio and each with parentbased_ are): \
          parentbased_always_on is used; \
          OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE=none is not known (cumulative, delta, lowmemory are): \
@@ -257,4 +258,110 @@ fn the_environment_has_the_last_word_on_who_exports() {
     let attributes = "service.name=agents, service.instance.id=7f ,service.version=,team=x";
     let told = identities(service, &[("OTEL_RESOURCE_ATTRIBUTES", attributes)]);
     assert_eq!(told, ["name=agents instance.id=7f version=1.0"; 2]);
+}
+
+const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
+const HTTP: (&str, &str) = ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf");
+
+#[test]
+fn keywords_are_read_in_any_case_and_with_spaces() {
+    let lower = [
+        ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json"),
+        ("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip"),
+        ("OTEL_EXPORTER_OTLP_INSECURE", "false"),
+        ("OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE", "delta"),
+        ("OTEL_TRACES_EXPORTER", "otlp"),
+        ("OTEL_LOGS_EXPORTER", "none"),
+        ("OTEL_PROPAGATORS", "baggage,"),
+        ("OTEL_TRACES_SAMPLER", "parentbased_always_off"),
+    ];
+    let typed = lower.map(|(name, value)| (name, format!(" {}\r", value.to_uppercase())));
+    let typed: Vec<_> = typed.iter().map(|(name, value)| (*name, value.as_str())).collect();
+    assert_eq!(resolved(&typed), resolved(&lower));
+    assert_eq!(resolved(&typed).notes, [""; 0]);
+    assert_eq!(resolved(&lower.map(|(name, _)| (name, ""))), resolved(&[]));
+    assert_eq!(resolved(&[(ENDPOINT, "HTTPS://a:1")]).endpoint(), Some("https://a:1"));
+}
+
+#[test]
+fn the_limits_of_spans_go_before_the_general_ones() {
+    let general = [("OTEL_ATTRIBUTE_COUNT_LIMIT", "7"), ("OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT", "9")];
+    let own =
+        [("OTEL_LINK_ATTRIBUTE_COUNT_LIMIT", "2"), ("OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT", "3")];
+    assert_eq!(resolved(&general).tracing.value_length_max, Some(9));
+    let both = resolved(&[general, own].concat()).tracing;
+    let limits = both.limits();
+    assert_eq!(both.value_length_max, Some(3));
+    assert_eq!(
+        (
+            limits.max_attributes_per_span,
+            limits.max_attributes_per_link,
+            limits.max_events_per_span
+        ),
+        (7, 2, 128)
+    );
+}
+
+#[test]
+fn an_endpoint_without_a_scheme_gives_one_warning_that_names_its_credentials() {
+    let notes = resolved(&[HTTP, (ENDPOINT, "a:1")]).notes;
+    assert!(
+        notes.len() == 1 && notes[0].starts_with("a:1 has no scheme, so the export is plaintext: ")
+    );
+    let notes =
+        resolved(&[(ENDPOINT, "me:pw@a:1"), ("OTEL_EXPORTER_OTLP_TRACES_HEADERS", "key=1")]).notes;
+    assert_eq!(notes.len(), 1);
+    assert!(
+        notes[0].contains("so are its credentials (header authorization, header key)"),
+        "{notes:?}"
+    );
+    for insecure in ["true", "false"] {
+        let chosen = resolved(&[(ENDPOINT, "a:1"), ("OTEL_EXPORTER_OTLP_INSECURE", insecure)]);
+        assert_eq!(chosen.notes, [""; 0]);
+    }
+}
+
+#[test]
+fn no_credential_is_printed_whether_the_setting_is_valid_or_not() {
+    for url in [
+        "http://me:s3cret@a:1",
+        "me:s3cret@a:1/?key=s3cret",
+        "https://s3cret@a/otlp?key=s3cret#s3cret",
+        "http://me:s3@cret s3cret@a:1",
+        "http://me:s3cret/x@a:1",
+        "http://me:1/s3cret@a:1",
+        "http://me:1?s3cret@a:1",
+        "http://a:1/?key=x@s3cret",
+        "me:s3cret://x@a:1",
+        "\"http://me:s3cret@a:1\"",
+        "htp://me:s3cret@a:1",
+        "http://me:s3cret@a:port",
+    ] {
+        for variable in [ENDPOINT, "HTTP_PROXY"] {
+            for protocol in ["grpc", "http/json"] {
+                let headers = ("OTEL_EXPORTER_OTLP_HEADERS", "key=s3cret,Bearer s3cret==");
+                let all = [(variable, url), (ENDPOINT, "http://a:1"), (HTTP.0, protocol), headers];
+                let result = tried(&all);
+                let shown = format!("{result:?} {:?}", result.as_ref().map(ToString::to_string));
+                assert!(!shown.contains("s3cret"), "{shown}");
+            }
+        }
+    }
+}
+
+#[test]
+fn http_uses_the_proxy_and_grpc_says_that_it_does_not() {
+    let (remote, set) = ((ENDPOINT, "http://a.example:1"), ("http_proxy", "p:3128"));
+    let proxy = |variables: &[(&str, &str)]| {
+        let route = resolved(&[&[HTTP], variables].concat()).traces.unwrap();
+        route.proxy.map(|proxy| proxy.shown)
+    };
+    assert_eq!(proxy(&[remote, set, ("HTTP_PROXY", "")]).as_deref(), Some("http://p:3128"));
+    assert_eq!(proxy(&[remote, set, ("NO_PROXY", "b, .example")]), None);
+    assert_eq!(proxy(&[(ENDPOINT, "http://10.0.0.1:1"), set, ("no_proxy", "*")]), None);
+    assert_eq!(proxy(&[remote, ("HTTPS_PROXY", "p:3128")]), None);
+    assert_eq!(proxy(&[set]), None, "another host cannot reach localhost");
+    let notes = resolved(&[remote, set]).notes;
+    assert!(notes.len() == 1 && notes[0].starts_with("http_proxy is not used"), "{notes:?}");
+    assert_eq!(resolved(&[remote, set, ("NO_PROXY", "a.example")]).notes, [""; 0]);
 }

@@ -1,0 +1,211 @@
+//! What a collector's response means, by the OTLP specification.
+
+use std::error::Error;
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use http::header::{CONTENT_TYPE, RETRY_AFTER};
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
+use prost::Message as _;
+use serde_json::Value;
+use tonic::{Code, Status};
+use tonic_types::StatusExt as _;
+
+/// The longest `Retry-After` or `RetryInfo` that is honoured in full.
+const THROTTLE_MAX: Duration = Duration::from_secs(600);
+
+/// A request that the collector took, perhaps in part.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Accepted {
+    pub(super) rejected: u64,
+    pub(super) message: String,
+}
+
+/// A request that the collector did not take.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Failure {
+    pub(super) kind: Kind,
+    pub(super) reason: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// May be sent again, at the earliest after this time.
+    Retryable(Duration),
+    /// No response in time. May be sent again.
+    Timeout,
+    /// Smaller requests may pass.
+    TooLarge,
+    /// The collector has no such service or path.
+    NotFound,
+    /// Must not be sent again.
+    Permanent,
+}
+
+pub(super) type Answer = Result<Accepted, Failure>;
+
+impl Accepted {
+    pub(super) fn partly(rejected: i64, message: String) -> Accepted {
+        Accepted { rejected: u64::try_from(rejected).unwrap_or(0), message }
+    }
+
+    /// The responses for spans and for metrics have the same field numbers.
+    fn from_protobuf(body: &[u8]) -> Option<Accepted> {
+        let partial = ExportTraceServiceResponse::decode(body).ok()?.partial_success?;
+        Some(Accepted::partly(partial.rejected_spans, partial.error_message))
+    }
+
+    /// In protobuf's JSON a 64-bit integer is a string or a number, and a field has two spellings.
+    fn from_json(body: &[u8]) -> Option<Accepted> {
+        fn field<'a>(object: &'a Value, names: &[&str]) -> Option<&'a Value> {
+            names.iter().find_map(|name| object.get(name))
+        }
+        let response: Value = serde_json::from_slice(body).ok()?;
+        let partial = field(&response, &["partialSuccess", "partial_success"])?;
+        let counts =
+            ["rejectedSpans", "rejected_spans", "rejectedDataPoints", "rejected_data_points"];
+        let rejected = field(partial, &counts)
+            .and_then(|count| count.as_i64().or_else(|| count.as_str()?.parse().ok()));
+        let message = field(partial, &["errorMessage", "error_message"]).and_then(Value::as_str);
+        Some(Accepted::partly(rejected.unwrap_or(0), message.unwrap_or_default().to_owned()))
+    }
+}
+
+impl Failure {
+    /// The connection failed.
+    pub(super) fn of_transport(error: &(dyn Error + 'static)) -> Failure {
+        Failure { kind: Kind::Retryable(Duration::ZERO), reason: chain(error) }
+    }
+}
+
+pub(super) fn of_http(response: &http::Response<Bytes>) -> Answer {
+    let header = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
+    let (status, body) = (response.status(), response.body());
+    let reason = format!("the collector answers {status}");
+    let kind = match status.as_u16() {
+        200..300 if header(CONTENT_TYPE).is_some_and(|kind| kind.starts_with("text/html")) => {
+            if body.is_empty() {
+                return Ok(Accepted::default());
+            }
+            let reason = "the response is a web page: check the endpoint's port and path".into();
+            return Err(Failure { kind: Kind::Permanent, reason });
+        }
+        200..300 => {
+            let partial = Accepted::from_json(body).or_else(|| Accepted::from_protobuf(body));
+            return Ok(partial.unwrap_or_default());
+        }
+        429 | 502..=504 => {
+            Kind::Retryable(header(RETRY_AFTER).and_then(retry_after).unwrap_or_default())
+        }
+        413 => Kind::TooLarge,
+        // As the OpenTelemetry Collector reports its `max_request_body_size`.
+        400 if says_too_large(&String::from_utf8_lossy(body)) => Kind::TooLarge,
+        404 => Kind::NotFound,
+        _ => Kind::Permanent,
+    };
+    Err(Failure { kind, reason })
+}
+
+/// Seconds, or a date.
+fn retry_after(value: &str) -> Option<Duration> {
+    let date = || httpdate::parse_http_date(value).ok()?.duration_since(SystemTime::now()).ok();
+    Some(value.parse().ok().map(Duration::from_secs).or_else(date)?.min(THROTTLE_MAX))
+}
+
+pub(super) fn of_grpc(status: &Status) -> Failure {
+    // Only a status that tonic made of a broken connection has a source.
+    if let Some(source) = status.source() {
+        return Failure::of_transport(source);
+    }
+    let throttle = status.get_details_retry_info();
+    let throttle = throttle.map(|info| info.retry_delay.unwrap_or_default().min(THROTTLE_MAX));
+    let kind = match (status.code(), throttle) {
+        (Code::ResourceExhausted | Code::OutOfRange, None) if says_too_large(status.message()) => {
+            Kind::TooLarge
+        }
+        (Code::ResourceExhausted, Some(delay)) => Kind::Retryable(delay),
+        (
+            Code::Cancelled
+            | Code::DeadlineExceeded
+            | Code::Aborted
+            | Code::OutOfRange
+            | Code::Unavailable
+            | Code::DataLoss,
+            delay,
+        ) => Kind::Retryable(delay.unwrap_or_default()),
+        (Code::Unimplemented, _) => Kind::NotFound,
+        _ => Kind::Permanent,
+    };
+    let reason = format!("the collector answers {:?} {}", status.code(), status.message());
+    Failure { kind, reason: reason.trim_end().to_owned() }
+}
+
+fn says_too_large(message: &str) -> bool {
+    ["larger than max", "too large", "exceeds maximum"].iter().any(|text| message.contains(text))
+}
+
+/// An error with its causes.
+pub(super) fn chain(error: &(dyn Error + 'static)) -> String {
+    let mut text = error.to_string();
+    for cause in std::iter::successors(error.source(), |&error| error.source()) {
+        let cause = cause.to_string();
+        if !text.contains(&cause) {
+            text = format!("{text}: {cause}");
+        }
+    }
+    text
+}
+
+/// The pause before the next attempt, after `failures` in a row: 100 ms, doubling up to 5 s, less a
+/// random part so that members do not retry in step.
+pub(super) fn backoff(failures: u32) -> Duration {
+    let pause = Duration::from_millis(100 << failures.saturating_sub(1).min(6));
+    pause.min(Duration::from_secs(5)).mul_f64(rand::random_range(0.75..=1.0))
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic_types::ErrorDetails;
+
+    use super::*;
+
+    fn http(status: u16, header: (&str, &str), body: &'static str) -> Answer {
+        let response = http::Response::builder().status(status).header(header.0, header.1);
+        of_http(&response.body(Bytes::from(body)).unwrap())
+    }
+
+    #[test]
+    fn only_four_http_statuses_are_retried() {
+        let wait = Kind::Retryable(Duration::from_secs(7));
+        let retried = |status: &u16| {
+            http(*status, ("retry-after", "7"), "").is_err_and(|failure| failure.kind == wait)
+        };
+        assert_eq!((200..600).filter(retried).collect::<Vec<_>>(), [429, 502, 503, 504]);
+        let date = httpdate::fmt_http_date(SystemTime::now() + Duration::from_secs(86_400));
+        assert_eq!(retry_after(&date), Some(THROTTLE_MAX));
+        let page = http(200, ("content-type", "text/html"), "<html>");
+        assert_eq!(page.unwrap_err().kind, Kind::Permanent);
+    }
+
+    #[test]
+    fn resource_exhausted_is_retried_only_with_retry_info() {
+        let delay = Duration::from_secs(2);
+        let details = ErrorDetails::with_retry_info(Some(delay));
+        let throttled = Status::with_error_details(Code::ResourceExhausted, "", details);
+        assert_eq!(of_grpc(&throttled).kind, Kind::Retryable(delay));
+        assert_eq!(of_grpc(&Status::resource_exhausted("quota")).kind, Kind::Permanent);
+        let large = Status::resource_exhausted("grpc: received message larger than max (5 vs. 4)");
+        assert_eq!(of_grpc(&large).kind, Kind::TooLarge);
+    }
+
+    #[test]
+    fn a_partial_success_in_json_is_read_in_each_spelling() {
+        for body in [
+            r#"{"partialSuccess":{"rejectedSpans":"3","errorMessage":"old"}}"#,
+            r#"{"partial_success":{"rejected_data_points":3,"error_message":"old"}}"#,
+        ] {
+            let answer = http(200, ("content-type", "application/json"), body);
+            assert_eq!(answer, Ok(Accepted::partly(3, "old".to_owned())));
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! One attempt to export, and what the collector said.
+//!
+//! `opentelemetry-otlp` reports neither a partial success nor whether a failure may be retried. Over
+//! HTTP it makes the request, and the response is read on its way back. Its gRPC exporter has no such
+//! hook, so gRPC calls the generated clients that it wraps.
+
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use http::{HeaderMap, Request, Response, Uri};
+use opentelemetry_http::{Bytes, HttpClient, HttpError};
+use opentelemetry_otlp::{Compression, RetryPolicy, WithExportConfig, WithHttpConfig};
+use opentelemetry_proto::tonic::collector::metrics::v1::metrics_service_client::MetricsServiceClient;
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::TraceServiceClient;
+use opentelemetry_proto::transform::trace::tonic::group_spans_by_resource_and_scope;
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::error::OTelSdkResult;
+use opentelemetry_sdk::metrics::data::ResourceMetrics;
+use opentelemetry_sdk::metrics::exporter::PushMetricExporter as _;
+use opentelemetry_sdk::trace::{SpanData, SpanExporter as _};
+use tonic::codec::CompressionEncoding::Gzip;
+use tonic::metadata::MetadataMap;
+use tonic::transport::{Channel, Endpoint};
+
+use super::answer::{self, Accepted, Answer, Failure, Kind};
+use super::{Destination, tls};
+use crate::telemetry::otlp::settings::{Protocol, Route, Secret, Unusable};
+
+const USER_AGENT: &str = concat!("hustings/", env!("CARGO_PKG_VERSION"));
+
+/// How a collector is reached.
+#[derive(Debug)]
+pub(super) enum Transport {
+    Grpc(Secret<Box<Endpoint>>),
+    Http(Secret<reqwest::Client>),
+}
+
+impl Transport {
+    pub(super) fn of(route: &Route) -> Result<Transport, Unusable> {
+        let unusable = |error: &(dyn std::error::Error + 'static)| {
+            route.unusable(&format!("cannot be used: {}", answer::chain(error)))
+        };
+        if route.protocol == Protocol::Grpc {
+            let endpoint = Endpoint::from(route.uri.0.clone()).user_agent(USER_AGENT);
+            let endpoint = endpoint.map_err(|error| unusable(&error))?;
+            return Ok(Transport::Grpc(Secret(Box::new(tls::grpc(endpoint, route)?))));
+        }
+        // A redirect would turn the POST into a GET, or take the headers to another host.
+        let mut client =
+            reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none());
+        if let Some(proxy) = &route.proxy {
+            let proxy = reqwest::Proxy::all(&proxy.url.0);
+            client = client.proxy(proxy.map_err(|error| unusable(&error.without_url()))?);
+        }
+        let client = tls::http(client, route)?.build().map_err(|error| unusable(&error))?;
+        Ok(Transport::Http(Secret(client)))
+    }
+}
+
+/// Sends one request at a time. Its futures must be polled within the courier's runtime.
+#[derive(Debug)]
+pub(super) struct Client {
+    pub(super) to: Arc<Destination>,
+    channel: Mutex<Option<Channel>>,
+}
+
+impl Client {
+    pub(super) fn new(to: &Arc<Destination>) -> Client {
+        Client { to: Arc::clone(to), channel: Mutex::default() }
+    }
+
+    pub(super) async fn spans(&self, resource: &Resource, spans: Vec<SpanData>) -> Answer {
+        self.attempt(async {
+            match &self.to.transport {
+                Transport::Grpc(endpoint) => {
+                    let mut client = TraceServiceClient::new(self.channel(&endpoint.0));
+                    if self.to.route.gzip {
+                        client = client.send_compressed(Gzip).accept_compressed(Gzip);
+                    }
+                    let resource_spans = group_spans_by_resource_and_scope(spans, &resource.into());
+                    let request = self.request(ExportTraceServiceRequest { resource_spans });
+                    let response = client.export(request).await.map_err(|e| answer::of_grpc(&e))?;
+                    let partial = response.into_inner().partial_success.unwrap_or_default();
+                    Ok(Accepted::partly(partial.rejected_spans, partial.error_message))
+                }
+                Transport::Http(client) => {
+                    let builder = opentelemetry_otlp::SpanExporter::builder().with_http();
+                    let (builder, post) = Post::under(builder, client, &self.to.route);
+                    let mut exporter = builder.build().map_err(permanent)?;
+                    exporter.set_resource(resource);
+                    post.answer(exporter.export(spans).await)
+                }
+            }
+        })
+        .await
+    }
+
+    pub(super) async fn metrics(&self, metrics: &ResourceMetrics) -> Answer {
+        self.attempt(async {
+            match &self.to.transport {
+                Transport::Grpc(endpoint) => {
+                    let mut client = MetricsServiceClient::new(self.channel(&endpoint.0));
+                    if self.to.route.gzip {
+                        client = client.send_compressed(Gzip).accept_compressed(Gzip);
+                    }
+                    let request = self.request(metrics.into());
+                    let response = client.export(request).await.map_err(|e| answer::of_grpc(&e))?;
+                    let partial = response.into_inner().partial_success.unwrap_or_default();
+                    Ok(Accepted::partly(partial.rejected_data_points, partial.error_message))
+                }
+                Transport::Http(client) => {
+                    let builder = opentelemetry_otlp::MetricExporter::builder().with_http();
+                    let (builder, post) = Post::under(builder, client, &self.to.route);
+                    post.answer(builder.build().map_err(permanent)?.export(metrics).await)
+                }
+            }
+        })
+        .await
+    }
+
+    async fn attempt(&self, export: impl Future<Output = Answer>) -> Answer {
+        let limit = self.to.route.timeout;
+        tokio::time::timeout(limit, export).await.unwrap_or_else(|_| {
+            // The host may be gone without closing the connection.
+            *self.channel.lock().unwrap_or_else(PoisonError::into_inner) = None;
+            let reason = format!("no response in {} ms", limit.as_millis());
+            Err(Failure { kind: Kind::Timeout, reason })
+        })
+    }
+
+    fn channel(&self, endpoint: &Endpoint) -> Channel {
+        let mut channel = self.channel.lock().unwrap_or_else(PoisonError::into_inner);
+        let connect = || endpoint.clone().connect_timeout(self.to.route.timeout).connect_lazy();
+        channel.get_or_insert_with(connect).clone()
+    }
+
+    fn request<T>(&self, message: T) -> tonic::Request<T> {
+        let metadata = MetadataMap::from_headers(self.to.route.headers.0.clone());
+        tonic::Request::from_parts(metadata, http::Extensions::new(), message)
+    }
+}
+
+fn permanent(error: impl std::fmt::Display) -> Failure {
+    Failure { kind: Kind::Permanent, reason: error.to_string() }
+}
+
+/// One HTTP request of `opentelemetry-otlp`. The address and the headers are added here, because that
+/// crate logs its endpoint and takes an empty variable for a set one.
+#[derive(Debug)]
+struct Post {
+    client: Secret<reqwest::Client>,
+    uri: Secret<Uri>,
+    headers: Secret<HeaderMap>,
+    answer: Mutex<Option<Answer>>,
+}
+
+impl Post {
+    fn under<B>(builder: B, client: &Secret<reqwest::Client>, route: &Route) -> (B, Arc<Post>)
+    where
+        B: WithExportConfig + WithHttpConfig,
+    {
+        let (client, uri, headers) = (client.clone(), route.uri.clone(), route.headers.clone());
+        let post = Arc::new(Post { client, uri, headers, answer: Mutex::default() });
+        let builder = builder
+            .with_endpoint("/")
+            .with_protocol(match route.protocol {
+                Protocol::HttpJson => opentelemetry_otlp::Protocol::HttpJson,
+                _ => opentelemetry_otlp::Protocol::HttpBinary,
+            })
+            .with_retry_policy(RetryPolicy::disabled())
+            .with_shared_http_client(Arc::clone(&post) as Arc<dyn HttpClient>);
+        (if route.gzip { builder.with_compression(Compression::Gzip) } else { builder }, post)
+    }
+
+    /// Without an answer, the request could not be encoded.
+    fn answer(&self, exported: OTelSdkResult) -> Answer {
+        let answer = self.answer.lock().unwrap_or_else(PoisonError::into_inner).take();
+        answer.unwrap_or_else(|| exported.map(|()| Accepted::default()).map_err(permanent))
+    }
+}
+
+impl HttpClient for Post {
+    fn send_bytes<'life0, 'async_trait>(
+        &'life0 self,
+        mut request: Request<Bytes>,
+    ) -> Pin<Box<dyn Future<Output = Result<Response<Bytes>, HttpError>> + Send + 'async_trait>>
+    where
+        'life0: 'async_trait,
+        Self: 'async_trait,
+    {
+        *request.uri_mut() = self.uri.0.clone();
+        request.headers_mut().extend(self.headers.0.clone());
+        Box::pin(async move {
+            let answer = match self.client.0.send_bytes(request).await {
+                Ok(response) => answer::of_http(&response),
+                Err(error) => Err(match error.downcast::<reqwest::Error>() {
+                    Ok(error) => Failure::of_transport(&error.without_url()),
+                    Err(other) => permanent(other),
+                }),
+            };
+            *self.answer.lock().unwrap_or_else(PoisonError::into_inner) = Some(answer);
+            // The caller has nothing to add, and would log a loss where a retry follows.
+            Ok(Response::default())
+        })
+    }
+}

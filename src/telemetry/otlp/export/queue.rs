@@ -1,0 +1,199 @@
+//! The spans that no collector has acknowledged yet, within a bound on their memory.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use opentelemetry::{Array, KeyValue, Value};
+use opentelemetry_sdk::trace::SpanData;
+
+use crate::telemetry::keys::span;
+
+pub(super) const QUEUE_BYTES_MAX: usize = 8 << 20;
+/// Well below the 4 MiB that gRPC servers accept by default.
+const BATCH_BYTES_MAX: usize = 1 << 20;
+
+/// Spans are sent in this order, and evicted in the opposite one; the oldest first in both.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rank {
+    Election,
+    /// Evidence too, but it never stops coming: in a long outage it would displace every election.
+    SignOfLife,
+    /// Heartbeats, and the application's spans.
+    Routine,
+}
+
+impl Rank {
+    fn of(name: &str) -> Rank {
+        if !name.starts_with("raft.") || name.starts_with(span::HEARTBEAT) {
+            Rank::Routine
+        } else if name == span::ALIVE {
+            Rank::SignOfLife
+        } else {
+            Rank::Election
+        }
+    }
+}
+
+/// A span's rank, and its number in order of arrival.
+type Place = (Rank, u64);
+
+/// Spans that are being sent. They stay queued until they are settled.
+pub(super) type Batch = Vec<(Place, Arc<SpanData>)>;
+
+#[derive(Debug)]
+struct Entry {
+    lane: usize,
+    span: Arc<SpanData>,
+    bytes: usize,
+    in_flight: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    entries: BTreeMap<Place, Entry>,
+    arrived: u64,
+    bytes: usize,
+    routine: usize,
+    /// `OTEL_BSP_MAX_QUEUE_SIZE`.
+    routine_max: Option<usize>,
+}
+
+impl Queue {
+    pub(super) fn new(routine_max: Option<usize>) -> Queue {
+        Queue { routine_max, ..Queue::default() }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Returns the spans that are lost to make room, with their lanes. A span that is evicted in flight
+    /// may still arrive, so it is not among them: see [`Queue::release`].
+    pub(super) fn push(&mut self, lane: usize, mut span: SpanData) -> Vec<(usize, Arc<SpanData>)> {
+        span.attributes.shrink_to_fit();
+        let (rank, bytes, span) = (Rank::of(&span.name), weight(&span), Arc::new(span));
+        if bytes > QUEUE_BYTES_MAX {
+            return vec![(lane, span)];
+        }
+        self.arrived += 1;
+        self.bytes += bytes;
+        self.routine += usize::from(rank == Rank::Routine);
+        self.entries.insert((rank, self.arrived), Entry { lane, span, bytes, in_flight: false });
+        let mut lost = Vec::new();
+        while self.bytes > QUEUE_BYTES_MAX || self.routine_max.is_some_and(|max| self.routine > max)
+        {
+            let Some(entry) = self.next_to_evict().and_then(|place| self.remove(place)) else {
+                break;
+            };
+            if !entry.in_flight {
+                lost.push((entry.lane, entry.span));
+            }
+        }
+        lost
+    }
+
+    /// The next spans of a lane, and whether it has more.
+    pub(super) fn batch(&mut self, lane: usize, spans_max: usize) -> (Batch, bool) {
+        let (mut batch, mut bytes) = (Batch::new(), 0);
+        for (place, entry) in self.entries.iter_mut().filter(|(_, entry)| entry.lane == lane) {
+            bytes += entry.bytes;
+            if !batch.is_empty() && (batch.len() >= spans_max || bytes > BATCH_BYTES_MAX) {
+                return (batch, true);
+            }
+            entry.in_flight = true;
+            batch.push((*place, Arc::clone(&entry.span)));
+        }
+        (batch, false)
+    }
+
+    /// The batch will not be sent again.
+    pub(super) fn settle(&mut self, batch: &Batch) {
+        for (place, _) in batch {
+            self.remove(*place);
+        }
+    }
+
+    /// The batch must be sent again. Returns those of its spans that were evicted meanwhile.
+    pub(super) fn release(&mut self, mut batch: Batch) -> Batch {
+        batch.retain(|(place, _)| {
+            self.entries.get_mut(place).map(|entry| entry.in_flight = false).is_none()
+        });
+        batch
+    }
+
+    fn next_to_evict(&self) -> Option<Place> {
+        let (&(lowest, _), _) = self.entries.last_key_value()?;
+        self.entries.range((lowest, 0)..).next().map(|(place, _)| *place)
+    }
+
+    fn remove(&mut self, place: Place) -> Option<Entry> {
+        let entry = self.entries.remove(&place)?;
+        self.bytes -= entry.bytes;
+        self.routine -= usize::from(place.0 == Rank::Routine);
+        Some(entry)
+    }
+}
+
+/// About the memory that a queued span takes. Shared and static strings count in full.
+fn weight(span: &SpanData) -> usize {
+    let events = span.events.iter().map(|e| size_of_val(e) + e.name.len() + pairs(&e.attributes));
+    let links = span.links.iter().map(|link| size_of_val(link) + pairs(&link.attributes));
+    let status = match &span.status {
+        opentelemetry::trace::Status::Error { description } => description.len(),
+        _ => 0,
+    };
+    let fixed = size_of::<SpanData>() + size_of::<(Place, Entry)>();
+    fixed + span.name.len() + status + pairs(&span.attributes) + events.chain(links).sum::<usize>()
+}
+
+fn pairs(attributes: &[KeyValue]) -> usize {
+    let heap = |value: &Value| match value {
+        Value::String(text) => text.as_str().len(),
+        Value::Array(Array::String(texts)) => {
+            texts.iter().map(|text| size_of_val(text) + text.as_str().len()).sum()
+        }
+        Value::Array(Array::Bool(values)) => values.len(),
+        Value::Array(Array::I64(values)) => size_of_val(values.as_slice()),
+        Value::Array(Array::F64(values)) => size_of_val(values.as_slice()),
+        _ => 0,
+    };
+    attributes.iter().map(|p| size_of_val(p) + p.key.as_str().len() + heap(&p.value)).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use opentelemetry_sdk::testing::trace::new_test_export_span_data;
+
+    use super::*;
+
+    /// Eight of these fill the queue.
+    fn large(name: &'static str) -> SpanData {
+        let attributes = vec![KeyValue::new("text", "x".repeat(QUEUE_BYTES_MAX / 8 - 2_000))];
+        SpanData { name: name.into(), attributes, ..new_test_export_span_data() }
+    }
+
+    #[test]
+    fn routine_spans_are_evicted_first_then_signs_of_life_then_the_oldest_elections() {
+        let mut queue = Queue::default();
+        let first = ["raft.election.won", "raft.alive", "raft.heartbeat.request", "task"];
+        let names = first.into_iter().chain(["raft.transition"; 8]).chain(["late task"]);
+        let lost: Vec<_> = names.flat_map(|name| queue.push(0, large(name))).collect();
+        assert_eq!(
+            lost.iter().map(|(_, span)| &*span.name).collect::<Vec<_>>(),
+            ["raft.heartbeat.request", "task", "raft.alive", "raft.election.won", "late task"]
+        );
+        assert!(queue.bytes <= QUEUE_BYTES_MAX && queue.len() == 8);
+    }
+
+    #[test]
+    fn a_span_evicted_in_flight_is_lost_only_if_its_export_fails() {
+        let mut queue = Queue::new(Some(1));
+        assert!(queue.push(0, large("first")).is_empty());
+        let (batch, _) = queue.batch(0, 512);
+        assert!(queue.push(0, large("second")).is_empty());
+        assert_eq!(queue.release(batch).len(), 1);
+        let (batch, _) = queue.batch(0, 512);
+        assert!(queue.release(batch).is_empty());
+        assert_eq!(queue.push(0, large("third")).len(), 1);
+    }
+}

@@ -1,0 +1,325 @@
+//! Delivers spans: each provider's go into the shared queue, and a task sends them until the collector
+//! takes or refuses them. Ending a span takes a short lock, and never waits for the network.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use opentelemetry::{Array, Context, StringValue, Value};
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
+use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider, Span, SpanData, SpanProcessor};
+use tokio::sync::Notify;
+
+use super::answer::{Failure, Kind, backoff};
+use super::client::Client;
+use super::queue::{Batch, Queue};
+use super::{Courier, Destination};
+use crate::telemetry::ElectionSampler;
+use crate::telemetry::metrics::Drops;
+use crate::telemetry::otlp::settings::Tracing;
+use crate::types::GroupId;
+
+const FULL: &str = "the export queue is full";
+/// The longest backoff while a flush or the shutdown waits.
+const HURRIED_BACKOFF_MAX: Duration = Duration::from_millis(250);
+const FLUSH_LIMIT: Duration = Duration::from_secs(3);
+
+/// The spans of all providers on their way to one collector.
+#[derive(Debug)]
+pub(in crate::telemetry::otlp) struct Outbox {
+    pub(in crate::telemetry::otlp) to: Arc<Destination>,
+    settings: Tracing,
+    state: Mutex<State>,
+    settled: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    queue: Queue,
+    lanes: Vec<LaneState>,
+    /// How many callers wait for the queue to drain.
+    flushes: usize,
+    closed: bool,
+}
+
+#[derive(Debug, Default)]
+struct LaneState {
+    wake: Arc<Notify>,
+    /// When the next batch leaves; `None` if no span waits for one.
+    due: Option<Instant>,
+    /// Spans that came since the last batch.
+    fresh: usize,
+    /// Spans that are neither acknowledged nor counted as lost.
+    unsettled: usize,
+    /// Where the losses of each group are counted.
+    drops: BTreeMap<String, Arc<Drops>>,
+}
+
+/// The spans of one provider. A request holds one resource, so each provider has its own sender.
+#[derive(Debug, Clone)]
+pub(in crate::telemetry::otlp) struct Lane {
+    outbox: Arc<Outbox>,
+    index: usize,
+}
+
+impl Outbox {
+    pub(in crate::telemetry::otlp) fn new(to: Arc<Destination>, settings: Tracing) -> Arc<Outbox> {
+        let state = State { queue: Queue::new(settings.routine_max), ..State::default() };
+        Arc::new(Outbox { to, settings, state: Mutex::new(state), settled: Condvar::new() })
+    }
+
+    /// A provider that exports here in the background. `sampler` decides on all but elections.
+    pub(in crate::telemetry::otlp) fn provider(
+        self: &Arc<Self>,
+        courier: &Courier,
+        resource: Resource,
+        sampler: Sampler,
+    ) -> (SdkTracerProvider, Lane) {
+        let mut state = self.state();
+        let lane = Lane { outbox: Arc::clone(self), index: state.lanes.len() };
+        state.lanes.push(LaneState::default());
+        drop(state);
+        courier.handle.spawn(lane.clone().deliver(resource.clone()));
+        let provider = SdkTracerProvider::builder()
+            .with_resource(resource)
+            .with_sampler(ElectionSampler::new(sampler))
+            .with_span_limits(self.settings.limits())
+            .with_span_processor(lane.clone());
+        (provider.build(), lane)
+    }
+
+    /// Why spans do not arrive at present.
+    pub(in crate::telemetry::otlp) fn problem(&self) -> Option<String> {
+        let (problem, lost) = (self.to.news.problem()?, self.to.news.lost());
+        Some(format!("{problem} ({} spans queued, {lost} lost)", self.state().queue.len()))
+    }
+
+    /// Sends what is queued now, and returns whether all of it was settled within `limit`.
+    pub(in crate::telemetry::otlp) fn flush(&self, limit: Duration) -> bool {
+        let mut state = self.state();
+        state.flushes += 1;
+        state.lanes.iter().for_each(|lane| lane.wake.notify_one());
+        let busy = |state: &mut State| state.lanes.iter().any(|lane| lane.unsettled > 0);
+        let waited = self.settled.wait_timeout_while(state, limit, busy);
+        let (mut state, waited) = waited.unwrap_or_else(PoisonError::into_inner);
+        state.flushes -= 1;
+        !waited.timed_out()
+    }
+
+    /// Gives up what is left, and logs how much that is.
+    pub(in crate::telemetry::otlp) fn close(&self) {
+        let mut state = self.state();
+        state.closed = true;
+        state.queue = Queue::default();
+        state.lanes.iter().for_each(|lane| lane.wake.notify_one());
+        let left = state.lanes.iter_mut().map(|lane| std::mem::take(&mut lane.unsettled));
+        let left = left.sum::<usize>() as u64;
+        drop(state);
+        self.to.news.close(left);
+    }
+
+    /// Adds a lost span to `raft.telemetry.dropped`.
+    fn count(&self, lane: &LaneState, span: &SpanData) {
+        let group = span.attributes.iter().find(|pair| pair.key.as_str() == "raft.group.id");
+        match group.and_then(|group| lane.drops.get(&*group.value.as_str())) {
+            Some(drops) => drop(drops.exports.fetch_add(1, Ordering::Relaxed)),
+            None => self.to.news.count("export", 1),
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Lane {
+    /// What is lost of that group is counted there.
+    pub(in crate::telemetry::otlp) fn count_in(&self, group: &GroupId, drops: Arc<Drops>) {
+        self.outbox.state().lanes[self.index].drops.insert(group.as_str().to_owned(), drops);
+    }
+
+    async fn deliver(self, resource: Resource) {
+        let (client, news) = (Client::new(&self.outbox.to), &self.outbox.to.news);
+        let size_max = self.outbox.settings.batch_max;
+        let (mut size, mut failures) = (size_max, 0_u32);
+        let mut retry = None;
+        while let Some(batch) = self.next_batch(size, retry.take()).await {
+            let spans = batch.iter().map(|(_, span)| SpanData::clone(span)).collect();
+            let answer = client.spans(&resource, spans).await;
+            if self.outbox.state().closed {
+                return;
+            }
+            let (throttle, reason) = match answer {
+                Ok(mut accepted) => {
+                    accepted.rejected = accepted.rejected.min(batch.len() as u64);
+                    self.settle(&batch, accepted.rejected, || news.accepted(&accepted));
+                    (size, failures) = (size.saturating_mul(2).min(size_max), 0);
+                    continue;
+                }
+                Err(Failure { kind: Kind::TooLarge, .. }) if batch.len() > 1 => {
+                    size = batch.len() / 2;
+                    self.release(batch);
+                    continue;
+                }
+                Err(Failure { kind: Kind::Retryable(throttle), reason }) => (throttle, reason),
+                Err(Failure { kind: Kind::Timeout, reason }) => {
+                    // A slow link may never carry this much in time.
+                    size = batch.len().div_ceil(2);
+                    (Duration::ZERO, reason)
+                }
+                Err(Failure { reason, .. }) => {
+                    let lost = batch.len() as u64;
+                    self.settle(&batch, lost, || news.failed(&reason, lost, 0));
+                    continue;
+                }
+            };
+            let waiting = self.release(batch);
+            news.failed(&reason, 0, waiting);
+            failures = failures.saturating_add(1);
+            retry = Some(Retry { failed: Instant::now(), throttle, backoff: backoff(failures) });
+        }
+    }
+
+    /// Waits until a batch is due. `None` after the shutdown.
+    async fn next_batch(&self, size: usize, retry: Option<Retry>) -> Option<Batch> {
+        loop {
+            let (wake, at) = {
+                let mut guard = self.outbox.state();
+                let State { queue, lanes, flushes, closed } = &mut *guard;
+                if *closed {
+                    return None;
+                }
+                let (lane, now, hurried) = (&mut lanes[self.index], Instant::now(), *flushes > 0);
+                let at = match retry {
+                    Some(retry) => Some(retry.at(hurried)),
+                    None => lane.due.map(|due| if hurried { now } else { due }),
+                };
+                if at.is_some_and(|at| at <= now) && lane.due.is_some() {
+                    let (batch, more) = queue.batch(self.index, size);
+                    (lane.due, lane.fresh) = (more.then_some(now), 0);
+                    if !batch.is_empty() {
+                        return Some(batch);
+                    }
+                }
+                (Arc::clone(&lane.wake), at.filter(|_| lane.due.is_some()))
+            };
+            match at {
+                Some(at) => drop(tokio::time::timeout_at(at.into(), wake.notified()).await),
+                None => wake.notified().await,
+            }
+        }
+    }
+
+    /// The collector has answered for good. It does not say which spans it rejected, so the first `lost`
+    /// ones stand for them. `report` runs before a flush can return.
+    fn settle(&self, batch: &Batch, lost: u64, report: impl FnOnce()) {
+        let mut state = self.outbox.state();
+        state.queue.settle(batch);
+        for ((_, span), _) in batch.iter().zip(0..lost) {
+            self.outbox.count(&state.lanes[self.index], span);
+        }
+        drop(state);
+        report();
+        let mut state = self.outbox.state();
+        let lane = &mut state.lanes[self.index];
+        lane.unsettled = lane.unsettled.saturating_sub(batch.len());
+        self.outbox.settled.notify_all();
+    }
+
+    /// The batch will be sent again. Returns how many spans are queued.
+    fn release(&self, batch: Batch) -> usize {
+        let mut state = self.outbox.state();
+        if !state.closed {
+            for (_, span) in state.queue.release(batch) {
+                self.evict(&mut state.lanes[self.index], &span);
+            }
+        }
+        state.lanes[self.index].due = Some(Instant::now());
+        self.outbox.settled.notify_all();
+        state.queue.len()
+    }
+
+    fn evict(&self, lane: &mut LaneState, span: &SpanData) {
+        lane.unsettled -= 1;
+        self.outbox.count(lane, span);
+        self.outbox.to.news.lose(1, FULL);
+    }
+}
+
+/// When to try again.
+#[derive(Clone, Copy)]
+struct Retry {
+    failed: Instant,
+    /// What the collector asked for, which holds during a flush too.
+    throttle: Duration,
+    backoff: Duration,
+}
+
+impl Retry {
+    fn at(self, hurried: bool) -> Instant {
+        let backoff = if hurried { self.backoff.min(HURRIED_BACKOFF_MAX) } else { self.backoff };
+        self.failed + backoff.max(self.throttle)
+    }
+}
+
+impl SpanProcessor for Lane {
+    fn on_start(&self, _: &mut Span, _: &Context) {}
+
+    fn on_end(&self, mut span: SpanData) {
+        let settings = &self.outbox.settings;
+        if !span.span_context.is_sampled() {
+            return;
+        }
+        if let Some(chars) = settings.value_length_max {
+            truncate(&mut span, chars);
+        }
+        let (now, delay) = (Instant::now(), settings.delay(span.name.starts_with("raft.")));
+        let mut state = self.outbox.state();
+        if state.closed {
+            return;
+        }
+        let lane = &mut state.lanes[self.index];
+        lane.unsettled += 1;
+        lane.fresh += 1;
+        let full = lane.fresh >= settings.batch_max.min(settings.routine_max.unwrap_or(usize::MAX));
+        let evicted = state.queue.push(self.index, span);
+        let due = if full || !evicted.is_empty() { now } else { now + delay };
+        for (index, span) in &evicted {
+            self.evict(&mut state.lanes[*index], span);
+        }
+        let lane = &mut state.lanes[self.index];
+        if lane.due.is_none_or(|earlier| due < earlier) {
+            lane.due = Some(due);
+            lane.wake.notify_one();
+        }
+    }
+
+    fn force_flush(&self) -> OTelSdkResult {
+        self.outbox.flush(FLUSH_LIMIT).then_some(()).ok_or(OTelSdkError::Timeout(FLUSH_LIMIT))
+    }
+
+    /// Queued spans outlive their provider.
+    fn shutdown_with_timeout(&self, _: Duration) -> OTelSdkResult {
+        Ok(())
+    }
+}
+
+/// Applies the limit on the length of attribute values, which the SDK lacks.
+fn truncate(span: &mut SpanData, chars: usize) {
+    let cut = |text: &mut StringValue| {
+        if let Some((end, _)) = text.as_str().char_indices().nth(chars) {
+            *text = text.as_str()[..end].to_owned().into();
+        }
+    };
+    let of_events = span.events.events.iter_mut().flat_map(|event| &mut event.attributes);
+    let of_links = span.links.links.iter_mut().flat_map(|link| &mut link.attributes);
+    for pair in span.attributes.iter_mut().chain(of_events).chain(of_links) {
+        match &mut pair.value {
+            Value::String(text) => cut(text),
+            Value::Array(Array::String(texts)) => texts.iter_mut().for_each(cut),
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! The exporters that `init` has started in this process.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use super::providers::Providers;
+use crate::telemetry::SpansBuilder;
+
+/// Oldest first. The last one that exports spans has installed the global provider.
+static STARTED: Mutex<Vec<Weak<Live>>> = Mutex::new(Vec::new());
+
+/// An exporter until its shutdown.
+pub(super) struct Live {
+    pub(super) providers: Option<Arc<Providers>>,
+    /// The setting that switches the export of spans off.
+    off: Option<&'static str>,
+}
+
+impl Live {
+    pub(super) fn register(
+        providers: Option<Arc<Providers>>,
+        off: Option<&'static str>,
+    ) -> Arc<Live> {
+        let live = Arc::new(Live { providers, off });
+        let mut started = started();
+        started.retain(|earlier| earlier.strong_count() > 0);
+        started.push(Arc::downgrade(&live));
+        live
+    }
+
+    fn problem(&self) -> Option<String> {
+        let off = self.off.map(|setting| format!("export is switched off by {setting}"));
+        off.or_else(|| self.providers.as_ref()?.traces.as_ref()?.0.problem())
+    }
+}
+
+/// Why spans do not arrive at present, in one line without credentials. `None` if they do, or if
+/// `init` was never called.
+#[allow(dead_code)]
+pub(crate) fn export_problem() -> Option<String> {
+    let started = started().clone();
+    let live: Vec<_> = started.iter().filter_map(Weak::upgrade).collect();
+    if live.is_empty() && !started.is_empty() {
+        return Some(
+            "the Exporter was shut down or dropped: keep it until the program ends".into(),
+        );
+    }
+    live.iter().rev().find_map(|live| live.problem())
+}
+
+/// What [`Exporter::spans_for`](super::Exporter::spans_for) gives for the newest live exporter of spans.
+#[allow(dead_code)]
+pub(crate) fn default_spans(cluster: &str, node: &str) -> Option<SpansBuilder> {
+    let started = started().clone();
+    let mut all = started.iter().rev().filter_map(|live| live.upgrade()?.providers.clone());
+    let providers = all.find(|providers| providers.traces.is_some())?;
+    Some(Providers::spans_for(Some(providers), cluster, node))
+}
+
+fn started() -> MutexGuard<'static, Vec<Weak<Live>>> {
+    STARTED.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use opentelemetry::trace::{Tracer as _, TracerProvider as _};
+
+    use super::super::settings::{Resolved, Service};
+    use super::*;
+
+    fn live(endpoint: &str, variable: &str, value: &str) -> Live {
+        let variable = |name: &str| (name == variable).then(|| value.to_owned());
+        let settings = Resolved::from(Service::new("planner"), Some(endpoint), variable).unwrap();
+        Live { providers: Providers::start(&settings).unwrap(), off: settings.off }
+    }
+
+    #[test]
+    fn the_problem_is_the_setting_or_the_failure_without_credentials() {
+        // Bound and not listening, so connections fail.
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let address = socket.local_addr().unwrap();
+        let endpoint = format!("http://me:s3cret@{address}");
+        let off = live(&endpoint, "OTEL_SDK_DISABLED", "true").problem();
+        assert_eq!(off.unwrap(), "export is switched off by OTEL_SDK_DISABLED=true");
+
+        let failing = live(&endpoint, "OTEL_METRICS_EXPORTER", "none");
+        assert_eq!(failing.problem(), None);
+        let (outbox, provider) = failing.providers.as_ref().unwrap().traces.as_ref().unwrap();
+        drop(provider.tracer("test").start("raft.vote"));
+        let problem = (0..6_000).find_map(|_| {
+            assert!(!outbox.flush(Duration::from_millis(10)));
+            failing.problem()
+        });
+        let problem = problem.unwrap();
+        assert!(problem.starts_with(&format!("export to http://{address} fails: ")), "{problem}");
+        assert!(problem.ends_with("(1 spans queued, 0 lost)"), "{problem}");
+    }
+}

@@ -1,0 +1,167 @@
+//! The providers of one exporter: one of each signal for the application, and one for each node.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use opentelemetry::KeyValue;
+use opentelemetry::metrics::MeterProvider as _;
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::metrics::SdkMeterProvider;
+use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
+
+use super::InitError;
+use super::export::{Courier, Destination, Lane, Outbox};
+use super::settings::{Attributes, Resolved};
+use crate::message::Identity;
+use crate::telemetry::Metrics;
+use crate::telemetry::spans::{Provider, Spans, SpansBuilder};
+
+/// How long a shutdown waits for the last spans and metrics to leave.
+const SHUTDOWN_LIMIT: Duration = Duration::from_secs(3);
+/// Spans go first for at most this long, so that the last metrics count those that are rejected.
+const SPANS_FIRST: Duration = Duration::from_millis(500);
+
+pub(super) struct Providers {
+    settings: Resolved,
+    nodes: Mutex<Nodes>,
+    pub(super) traces: Option<(Arc<Outbox>, SdkTracerProvider)>,
+    pub(super) meters: Option<(Arc<Destination>, SdkMeterProvider)>,
+    courier: Courier,
+}
+
+/// By cluster and node.
+#[derive(Default)]
+struct Nodes {
+    closed: bool,
+    tracers: BTreeMap<(String, String), (SdkTracerProvider, Lane)>,
+    meters: BTreeMap<(String, String), SdkMeterProvider>,
+}
+
+impl Providers {
+    /// `None` if nothing is exported.
+    pub(super) fn start(settings: &Resolved) -> Result<Option<Arc<Providers>>, InitError> {
+        let traces = settings.traces.clone().map(|route| Destination::of("spans", route));
+        let metrics = settings.metrics.clone().map(|route| Destination::of("metrics", route));
+        let (traces, metrics) = (traces.transpose()?, metrics.transpose()?);
+        if traces.is_none() && metrics.is_none() {
+            return Ok(None);
+        }
+        let courier = Courier::start()?;
+        let resource = resource(settings.service.of_application(process));
+        let meters = metrics.as_ref().map(|to| {
+            let provider = courier.meters(to, resource.clone(), settings);
+            let meter = provider.meter("hustings.exporter");
+            let dropped = meter.u64_counter("raft.telemetry.dropped").with_unit("{item}").build();
+            traces.iter().chain([to]).for_each(|to| to.news.count_in(dropped.clone()));
+            (Arc::clone(to), provider)
+        });
+        let traces = traces.map(|to| {
+            let outbox = Outbox::new(to, settings.tracing.clone());
+            let (provider, _) = outbox.provider(&courier, resource, settings.tracing.sampler());
+            (outbox, provider)
+        });
+        let (settings, nodes) = (settings.clone(), Mutex::default());
+        Ok(Some(Arc::new(Providers { settings, nodes, traces, meters, courier })))
+    }
+
+    /// The spans and metrics of a node, under its own providers.
+    pub(super) fn spans_for(
+        providers: Option<Arc<Providers>>,
+        cluster: &str,
+        node: &str,
+    ) -> SpansBuilder {
+        let key = (cluster.to_owned(), node.to_owned());
+        let prefix = providers.as_ref().map(|providers| providers.settings.service.prefix(cluster));
+        let meters = providers.as_ref().and_then(|providers| providers.node_meters(&key));
+        let metrics = meters.map_or_else(Metrics::new, Metrics::with_provider);
+        let counted = metrics.clone();
+        let provider = move |who: &Identity| -> Option<Provider> {
+            let (provider, lane) = providers.as_ref()?.node_tracers(&key)?;
+            lane.count_in(&who.group, counted.drops(&who.group));
+            Some(Arc::new(provider))
+        };
+        let builder = Spans::builder().providers(provider).metrics(metrics);
+        builder.service_prefix(prefix.unwrap_or_default())
+    }
+
+    /// Sends what is left, and returns whether all of that arrived in time.
+    pub(super) fn shut_down(&self) -> bool {
+        let until = Instant::now() + SHUTDOWN_LIMIT;
+        let rest = || until.saturating_duration_since(Instant::now());
+        let before = self.lost();
+        let nodes =
+            std::mem::replace(&mut *self.nodes(), Nodes { closed: true, ..Nodes::default() });
+        if let Some((outbox, application)) = &self.traces {
+            for provider in nodes.tracers.values().map(|(own, _)| own).chain([application]) {
+                let _ = provider.shutdown();
+            }
+            outbox.flush(SPANS_FIRST);
+        }
+        let application = self.meters.iter().map(|(_, provider)| provider.clone());
+        let (done, finished) = mpsc::channel();
+        let mut meters = 0;
+        for provider in nodes.meters.into_values().chain(application) {
+            let done = done.clone();
+            // The SDK waits for longer than it is told to.
+            let close = move || done.send(provider.shutdown().is_ok());
+            let _ = thread::Builder::new().name("hustings-otlp-close".to_owned()).spawn(close);
+            meters += 1;
+        }
+        if let Some((outbox, _)) = &self.traces {
+            outbox.flush(rest());
+            outbox.close();
+        }
+        let failed = (0..meters).filter(|_| finished.recv_timeout(rest()) != Ok(true)).count();
+        self.meters.iter().for_each(|(to, _)| to.news.close(0));
+        failed == 0 && self.lost() == before
+    }
+
+    fn lost(&self) -> u64 {
+        let traces = self.traces.iter().map(|(outbox, _)| &outbox.to);
+        traces.chain(self.meters.iter().map(|(to, _)| to)).map(|to| to.news.lost()).sum()
+    }
+
+    fn node_tracers(&self, key: &(String, String)) -> Option<(SdkTracerProvider, Lane)> {
+        let (outbox, _) = self.traces.as_ref()?;
+        let mut nodes = Some(self.nodes()).filter(|nodes| !nodes.closed)?;
+        let build = || outbox.provider(&self.courier, self.resource_of(key), Sampler::AlwaysOn);
+        Some(nodes.tracers.entry(key.clone()).or_insert_with(build).clone())
+    }
+
+    fn node_meters(&self, key: &(String, String)) -> Option<SdkMeterProvider> {
+        let (to, _) = self.meters.as_ref()?;
+        let mut nodes = Some(self.nodes()).filter(|nodes| !nodes.closed)?;
+        let build = || self.courier.meters(to, self.resource_of(key), &self.settings);
+        Some(nodes.meters.entry(key.clone()).or_insert_with(build).clone())
+    }
+
+    fn resource_of(&self, (cluster, node): &(String, String)) -> Resource {
+        resource(self.settings.service.of_node(cluster, node))
+    }
+
+    fn nodes(&self) -> MutexGuard<'_, Nodes> {
+        self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn resource(attributes: Attributes) -> Resource {
+    let attributes = attributes.into_iter().map(|(key, value)| KeyValue::new(key, value));
+    Resource::builder().with_attributes(attributes).build()
+}
+
+/// `planner-0:1`: tells a person which replica it is, and two on one machine apart.
+fn process() -> String {
+    format!("{}:{}", host(), std::process::id())
+}
+
+#[cfg(unix)]
+fn host() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
+}
+
+#[cfg(not(unix))]
+fn host() -> String {
+    std::env::var("COMPUTERNAME").unwrap_or_else(|_| "localhost".to_owned())
+}

@@ -1,0 +1,92 @@
+//! Credentials in headers and URLs: sent, and never printed.
+
+use std::fmt;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderName, HeaderValue};
+use percent_encoding::percent_decode_str;
+
+use super::environment::Environment;
+use super::route::Signal;
+
+/// A value that `Debug` does not show.
+#[derive(Clone, PartialEq, Eq)]
+pub(in super::super) struct Secret<T>(pub(in super::super) T);
+
+impl<T> fmt::Debug for Secret<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("***")
+    }
+}
+
+/// A URL, valid or not, without anything that may be a password or a query.
+pub(super) fn redacted(url: &str) -> String {
+    let scheme = url.split_once("://").map(|(scheme, _)| scheme);
+    let scheme = scheme.filter(|scheme| scheme.bytes().all(|byte| byte.is_ascii_alphanumeric()));
+    let (scheme, rest) = url.split_at(scheme.map_or(0, |scheme| scheme.len() + 3));
+    let end = rest.find(['?', '#']).unwrap_or(rest.len());
+    match rest.rfind('@') {
+        None => format!("{scheme}{}", &rest[..end]),
+        Some(at) if at < end => format!("{scheme}***{}", &rest[at..end]),
+        Some(_) => format!("{scheme}***"),
+    }
+}
+
+/// The headers of a signal's variable, and `userinfo` as Basic authorization.
+pub(super) fn headers(
+    signal: Signal,
+    userinfo: Option<&str>,
+    env: &mut Environment<'_>,
+) -> HeaderMap {
+    let mut headers = HeaderMap::new();
+    let (name, list) = env.of_signal(signal.name(), "HEADERS").unwrap_or_default();
+    for (at, entry) in list.split(',').enumerate().filter(|(_, entry)| !entry.trim().is_empty()) {
+        let header = entry.split_once('=').and_then(|(key, value)| {
+            let key = HeaderName::try_from(key.trim()).ok()?;
+            let value: Vec<u8> = percent_decode_str(value.trim()).collect();
+            Some((key, sensitive(&value).filter(|value| !value.is_empty())?))
+        });
+        if header.is_none_or(|(key, value)| headers.try_insert(key, value).is_err()) {
+            // Its text may be a secret.
+            let entry = at + 1;
+            env.note(format!(
+                "{name}: entry {entry} is not of the form key=value, and is left out"
+            ));
+        }
+    }
+    if let Some(userinfo) = userinfo {
+        if headers.contains_key(AUTHORIZATION) {
+            env.note(format!(
+                "the endpoint's user and password are not used: {name} sets authorization"
+            ));
+            return headers;
+        }
+        let colon = if userinfo.contains(':') { "" } else { ":" };
+        let pair: Vec<u8> = percent_decode_str(userinfo).chain(colon.bytes()).collect();
+        let basic = sensitive(format!("Basic {}", STANDARD.encode(pair)).as_bytes());
+        headers.extend(basic.map(|value| (AUTHORIZATION, value)));
+    }
+    headers
+}
+
+fn sensitive(value: &[u8]) -> Option<HeaderValue> {
+    let mut value = HeaderValue::from_bytes(value).ok()?;
+    value.set_sensitive(true);
+    Some(value)
+}
+
+/// The texts to hide where a collector quotes them, longest first. Very short ones would match anywhere.
+pub(super) fn secrets(headers: &HeaderMap, userinfo: &str, query: &str) -> Vec<String> {
+    let values = headers.values().filter_map(|value| value.to_str().ok()?.rsplit(' ').next());
+    let of_query = query.split('&').map(|pair| pair.split_once('=').map_or(pair, |pair| pair.1));
+    let mut secrets: Vec<String> = values
+        .chain(userinfo.splitn(2, ':'))
+        .chain(of_query)
+        .flat_map(|text| [text.to_owned(), percent_decode_str(text).decode_utf8_lossy().into()])
+        .filter(|text| text.len() >= 4)
+        .collect();
+    secrets.sort_by_key(|text| std::cmp::Reverse(text.len()));
+    secrets
+}

@@ -1,0 +1,69 @@
+//! `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY`, also in lower case.
+
+use std::net::IpAddr;
+
+use http::Uri;
+use hyper_util::client::proxy::matcher::Matcher;
+
+use super::credentials::{Secret, redacted};
+use super::environment::{Environment, Unusable};
+use super::route::Protocol;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in super::super) struct Proxy {
+    /// With its scheme and its credentials.
+    pub(in super::super) url: Secret<String>,
+    pub(super) shown: String,
+}
+
+/// The proxy through which `collector` is reached.
+pub(super) fn proxy(
+    collector: &Uri,
+    protocol: Protocol,
+    env: &mut Environment<'_>,
+) -> Result<Option<Proxy>, Unusable> {
+    let first = |names: &[&str]| {
+        let mut names = names.iter().flat_map(|name| [(*name).to_owned(), name.to_lowercase()]);
+        names.find_map(|name| env.set(&name).map(|value| (name, value)))
+    };
+    let names: &[&str] = match (protocol, collector.scheme_str()) {
+        // Other gRPC clients read any of them.
+        (Protocol::Grpc, _) => &["HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY"],
+        (_, Some("https")) => &["HTTPS_PROXY", "ALL_PROXY"],
+        _ => &["HTTP_PROXY", "ALL_PROXY"],
+    };
+    let Some((name, value)) = first(names) else { return Ok(None) };
+    let exempt = first(&["NO_PROXY"]).map(|(_, list)| list).unwrap_or_default();
+    let matcher = Matcher::builder().all("http://proxy").no(exempt.as_str()).build();
+    if exempt.split(',').any(|entry| entry.trim() == "*") || matcher.intercept(collector).is_none()
+    {
+        return Ok(None);
+    }
+    let url = if value.contains("://") { value.clone() } else { format!("http://{value}") };
+    let parsed = reqwest::Url::parse(&url).ok();
+    let parsed = parsed.filter(|url| ["http", "https"].contains(&url.scheme()));
+    // A proxy on another host cannot reach this host's loopback interface.
+    let is_local = parsed.as_ref().is_some_and(|url| is_loopback(url.host_str()));
+    if is_loopback(collector.host()) && !is_local {
+        return Ok(None);
+    }
+    if protocol == Protocol::Grpc {
+        env.note(format!(
+            "{name} is not used: OTLP over gRPC connects directly \
+             (OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf uses the proxy; \
+             listing the collector in NO_PROXY ends this warning)"
+        ));
+        return Ok(None);
+    }
+    let Some(parsed) = parsed else {
+        let reason =
+            "is not an HTTP proxy: http://HOST:PORT works, or list the collector in NO_PROXY";
+        return Err(Unusable { name, value: redacted(&value), reason: reason.to_owned() });
+    };
+    Ok(Some(Proxy { shown: redacted(&url), url: Secret(parsed.into()) }))
+}
+
+fn is_loopback(host: Option<&str>) -> bool {
+    let host = host.unwrap_or_default().trim_matches(['[', ']']);
+    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
