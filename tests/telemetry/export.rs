@@ -6,8 +6,11 @@
 mod certificates;
 mod crew;
 mod failing;
+mod jaeger;
 mod measure;
+mod outage;
 mod receiver;
+mod variables;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -30,6 +33,12 @@ const LIMIT: Duration = Duration::from_secs(60);
 enum By {
     Grpc,
     Http,
+}
+
+impl By {
+    fn receiver(self) -> Receiver {
+        if self == By::Grpc { Receiver::grpc(None) } else { Receiver::http(None) }
+    }
 }
 
 fn to(address: &str, by: By) -> Init {

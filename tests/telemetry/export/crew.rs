@@ -7,9 +7,10 @@ use hustings::config::Timing;
 use hustings::elector::{Cause, Elector};
 use hustings::event::Event;
 use hustings::observer::{Gauges, HeartbeatSample, Notice, Observer, SampleKind};
-use hustings::telemetry::Exporter;
+use hustings::telemetry::{Exporter, Spans};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::NodeId;
+use opentelemetry_sdk::trace::SdkTracerProvider;
 use tokio::runtime::Runtime;
 
 use super::wait_for;
@@ -57,6 +58,15 @@ impl Crew {
     }
 
     pub(crate) fn start_with(guard: Option<&Exporter>, heartbeat: Duration) -> Crew {
+        Crew::start_copying(guard, heartbeat, None)
+    }
+
+    /// Each member makes its spans a second time, for `copy`.
+    pub(crate) fn start_copying(
+        guard: Option<&Exporter>,
+        heartbeat: Duration,
+        copy: Option<&SdkTracerProvider>,
+    ) -> Crew {
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         let network = MemoryNetwork::new(5);
@@ -76,6 +86,10 @@ impl Crew {
                 builder =
                     builder.telemetry(guard.spans_for("planner", member(at).as_str()).build());
             }
+            if let Some(copy) = copy {
+                let spans = Spans::builder().provider(copy.clone()).without_metrics();
+                builder = builder.observer(spans.build());
+            }
             electors.push(runtime.block_on(builder.start()).expect("it starts"));
             witnesses.push(witness);
         }
@@ -91,6 +105,15 @@ impl Crew {
                 .all(|elector| elector.view().leader == Some(member(led)))
                 .then_some(())
         });
+    }
+
+    /// Hands the leadership over, until a transfer succeeds.
+    pub(crate) fn elect_another(&self) {
+        wait_for("a transfer", || {
+            let leader = self.electors.iter().find(|e| e.view().cause == Cause::Established)?;
+            self.runtime.block_on(leader.transfer_to(None)).ok()
+        });
+        self.wait_for_leader();
     }
 
     /// Waits until two followers have heard so many heartbeats more, and gives the times between

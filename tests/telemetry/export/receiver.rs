@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
@@ -13,21 +13,22 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use opentelemetry_proto::tonic::collector::metrics::v1::{
-    ExportMetricsServiceRequest, ExportMetricsServiceResponse,
-};
+use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::{
-    ExportTraceServiceRequest, ExportTraceServiceResponse,
+    ExportTracePartialSuccess, ExportTraceServiceRequest, ExportTraceServiceResponse,
 };
 use opentelemetry_proto::tonic::common::v1::AnyValue;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::metrics::v1::NumberDataPoint;
 use opentelemetry_proto::tonic::metrics::v1::metric::Data;
 use opentelemetry_proto::tonic::metrics::v1::number_data_point::Value::AsInt;
+use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
+use tonic::{Code, Status};
+use tonic_types::{ErrorDetails, StatusExt};
 
 use super::certificates::Authority;
 
@@ -37,6 +38,25 @@ pub(crate) struct Post {
     pub(crate) path: String,
     pub(crate) host: String,
     pub(crate) content_type: String,
+    pub(crate) uri: String,
+    pub(crate) headers: hyper::HeaderMap,
+    pub(crate) of_metrics: bool,
+    pub(crate) at: Instant,
+}
+
+/// How requests are answered.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) enum Mode {
+    #[default]
+    Up,
+    /// Asks for a retry after so many seconds.
+    Unavailable(u64),
+    /// Never answers.
+    Hanging,
+    /// A partial success that rejects so many items of each request.
+    Rejecting(i64),
+    /// Refuses requests for spans with more bytes.
+    Limited(usize),
 }
 
 /// What becomes of a signal that is not taken.
@@ -57,11 +77,13 @@ enum Signal {
 #[derive(Default)]
 struct Got {
     refusal: Option<(Signal, Refusal)>,
+    mode: Mode,
     posts: Vec<Post>,
+    whole_spans: Vec<Span>,
     /// Service and name.
     spans: Vec<(String, String)>,
     metrics: Vec<String>,
-    /// The newest count of spans that could not be exported, by group.
+    /// The newest count of spans that could not be exported, by group; "" for the application.
     lost: BTreeMap<String, i64>,
 }
 
@@ -96,6 +118,14 @@ impl Receiver {
         let receiver = Receiver::start(grpc, None);
         lock(&receiver.store).refusal = Some((signal, refusal));
         receiver
+    }
+
+    pub(crate) fn set(&self, mode: Mode) {
+        lock(&self.store).mode = mode;
+    }
+
+    pub(crate) fn whole_spans(&self) -> Vec<Span> {
+        lock(&self.store).whole_spans.clone()
     }
 
     pub(crate) fn address(&self) -> String {
@@ -180,23 +210,44 @@ async fn take(
         value.unwrap_or_default().to_owned()
     };
     let path = request.uri().path().to_owned();
-    let post =
-        Post { path: path.clone(), host: header("host"), content_type: header("content-type") };
+    let of_metrics = path.ends_with("metrics") || path.ends_with("MetricsService/Export");
+    let json = header("content-type") == "application/json";
+    let post = Post {
+        path,
+        host: header("host"),
+        content_type: header("content-type"),
+        uri: request.uri().to_string(),
+        headers: request.headers().clone(),
+        of_metrics,
+        at: Instant::now(),
+    };
     let Ok(body) = request.into_body().collect().await else {
         return Ok(Response::new(Answer::of(None, Vec::new())));
     };
     let body = body.to_bytes();
     // A gRPC message stands behind a flag and its length.
     let message = if grpc { body.get(5..).unwrap_or_default() } else { &body };
-    let of_metrics = path.ends_with("/v1/metrics") || path.ends_with("MetricsService/Export");
     let signal = if of_metrics { Signal::Metrics } else { Signal::Spans };
     let late = !of_metrics && lock(&store).refusal.is_some();
     if late {
         // Spans are still under way when metrics are refused.
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
+    let mode = {
+        let mut got = lock(&store);
+        got.posts.push(post);
+        got.mode
+    };
+    match mode {
+        Mode::Hanging => std::future::pending().await,
+        Mode::Unavailable(seconds) => return Ok(unavailable(grpc, seconds)),
+        Mode::Limited(bytes) if !of_metrics && message.len() > bytes => {
+            let status = Status::resource_exhausted("grpc: received message larger than max");
+            return Ok(failure(grpc, &status, Response::builder().status(413)));
+        }
+        _ => {}
+    }
     let mut got = lock(&store);
-    got.posts.push(post);
     let kind = if grpc { "application/grpc" } else { "application/x-protobuf" };
     let response = Response::builder().header("content-type", kind);
     if let Some((_, refusal)) = got.refusal.filter(|(refused, _)| *refused == signal) {
@@ -209,15 +260,48 @@ async fn take(
             .body(Answer::of(grpc.then_some(by_grpc), Vec::new()))
             .expect("a response"));
     }
-    let answer = if of_metrics {
-        got.measure(&ExportMetricsServiceRequest::decode(message).expect("metrics"));
-        ExportMetricsServiceResponse::default().encode_to_vec()
-    } else {
-        got.trace(ExportTraceServiceRequest::decode(message).expect("spans"));
-        ExportTraceServiceResponse::default().encode_to_vec()
-    };
+    match (of_metrics, json) {
+        (true, true) => {}
+        (true, false) => {
+            got.measure(&ExportMetricsServiceRequest::decode(message).expect("metrics"))
+        }
+        (false, true) => got.trace(serde_json::from_slice(message).expect("spans")),
+        (false, false) => got.trace(ExportTraceServiceRequest::decode(message).expect("spans")),
+    }
+    let answer =
+        if let Mode::Rejecting(count) = mode { rejection(count, json) } else { Vec::new() };
     drop(got);
     Ok(response.body(Answer::of(grpc.then_some("0"), answer)).expect("a response"))
+}
+
+/// It quotes a credential, as some servers do. In protobuf, metrics have the same field numbers.
+fn rejection(rejected_spans: i64, json: bool) -> Vec<u8> {
+    let error_message = "too old\nfor s3cret".to_owned();
+    if json {
+        let partial = serde_json::json!({"rejectedSpans": rejected_spans.to_string(), "errorMessage": error_message});
+        return serde_json::json!({"partialSuccess": partial}).to_string().into_bytes();
+    }
+    let partial_success = Some(ExportTracePartialSuccess { rejected_spans, error_message });
+    ExportTraceServiceResponse { partial_success }.encode_to_vec()
+}
+
+fn unavailable(grpc: bool, seconds: u64) -> Response<Answer> {
+    let details = ErrorDetails::with_retry_info(Some(Duration::from_secs(seconds)));
+    let status = Status::with_error_details(Code::Unavailable, "restarting", details);
+    failure(grpc, &status, Response::builder().status(503).header("retry-after", seconds))
+}
+
+fn failure(
+    grpc: bool,
+    by_grpc: &Status,
+    by_http: hyper::http::response::Builder,
+) -> Response<Answer> {
+    let empty = Answer::of(None, Vec::new());
+    if grpc {
+        by_grpc.clone().into_http::<()>().map(|()| empty)
+    } else {
+        by_http.body(empty).expect("a response")
+    }
 }
 
 impl Got {
@@ -231,7 +315,10 @@ impl Got {
                 other => panic!("a service has a name: {other:?}"),
             };
             let spans = resource.scope_spans.into_iter().flat_map(|scope| scope.spans);
-            self.spans.extend(spans.map(|span| (service.clone(), span.name)));
+            for span in spans {
+                self.spans.push((service.clone(), span.name.clone()));
+                self.whole_spans.push(span);
+            }
         }
     }
 
@@ -252,10 +339,8 @@ impl Got {
             other => panic!("{key} is a text: {other:?}"),
         };
         let (item, group) = (text("raft.telemetry.item"), text("raft.group.id"));
-        if let (Some("export"), Some(group), Some(AsInt(count))) =
-            (item.as_deref(), group, point.value)
-        {
-            self.lost.insert(group, count);
+        if let (Some("export"), Some(AsInt(count))) = (item.as_deref(), point.value) {
+            self.lost.insert(group.unwrap_or_default(), count);
         }
     }
 }
