@@ -27,7 +27,7 @@ pub struct Init {
     service: Service,
     endpoint: Option<Secret<String>>,
     /// In place of the variables `OTEL_EXPORTER_OTLP_*` with these ends.
-    settings: BTreeMap<&'static str, String>,
+    settings: Secret<BTreeMap<&'static str, String>>,
     subscriber: bool,
 }
 
@@ -37,7 +37,7 @@ impl Init {
         Init {
             service: Service::new(&service.into()),
             endpoint: None,
-            settings: BTreeMap::new(),
+            settings: Secret(BTreeMap::new()),
             subscriber: true,
         }
     }
@@ -72,22 +72,22 @@ impl Init {
 
     /// Speaks OTLP over HTTP, whatever `OTEL_EXPORTER_OTLP_PROTOCOL` says.
     pub fn over_http(mut self) -> Init {
-        self.settings.insert("PROTOCOL", "http/protobuf".to_owned());
+        self.settings.0.insert("PROTOCOL", "http/protobuf".to_owned());
         self
     }
 
     /// Trusts the certificates in that PEM file, and no others, whatever
     /// `OTEL_EXPORTER_OTLP_CERTIFICATE` says.
     pub fn trust(mut self, file: impl Into<String>) -> Init {
-        self.settings.insert("CERTIFICATE", file.into());
+        self.settings.0.insert("CERTIFICATE", file.into());
         self
     }
 
     /// Shows that certificate, with that key, to a collector that asks for one, whatever
     /// `OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE` and `_CLIENT_KEY` say. PEM files.
     pub fn identity(mut self, certificate: impl Into<String>, key: impl Into<String>) -> Init {
-        self.settings.insert("CLIENT_CERTIFICATE", certificate.into());
-        self.settings.insert("CLIENT_KEY", key.into());
+        self.settings.0.insert("CLIENT_CERTIFICATE", certificate.into());
+        self.settings.0.insert("CLIENT_KEY", key.into());
         self
     }
 
@@ -102,11 +102,11 @@ impl Init {
     /// A variable, as set here or else by the environment.
     fn variable(&self, name: &str) -> Option<String> {
         if let Some(end) = name.strip_prefix("OTEL_EXPORTER_OTLP_") {
-            if let Some(value) = self.settings.get(end) {
+            if let Some(value) = self.settings.0.get(end) {
                 return Some(value.clone());
             }
             let general = end.strip_prefix("TRACES_").or(end.strip_prefix("METRICS_"));
-            if general.is_some_and(|general| self.settings.contains_key(general)) {
+            if general.is_some_and(|general| self.settings.0.contains_key(general)) {
                 return None;
             }
         }

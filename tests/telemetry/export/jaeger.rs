@@ -63,7 +63,7 @@ fn assert_survive(elections: u32, outage: Duration) {
         poll("Jaeger", || Some(stored(&page)).filter(|f| *f == wanted || Instant::now() > until));
     assert_eq!(found, wanted, "{}", log::all());
     let count: usize = found.values().sum();
-    let _ = writeln!(std::io::stderr(), "{count} spans, resumed in {resumed:?}\n{}", log::all());
+    let _ = writeln!(std::io::stderr(), "{count} spans, resumed in {resumed:?}");
 }
 
 /// How many there are of each name, but for heartbeats.

@@ -46,7 +46,9 @@ pub(super) fn headers(
         let header = entry.split_once('=').and_then(|(key, value)| {
             let key = HeaderName::try_from(key.trim()).ok()?;
             let value: Vec<u8> = percent_decode_str(value.trim()).collect();
-            Some((key, sensitive(&value).filter(|value| !value.is_empty())?))
+            // A bare token in base64 ends with `=` or `==`, and must not pass for a name.
+            let has_value = value.iter().any(|byte| *byte != b'=');
+            Some((key, sensitive(&value).filter(|_| has_value)?))
         });
         if header.is_none_or(|(key, value)| headers.try_insert(key, value).is_err()) {
             // Its text may be a secret.

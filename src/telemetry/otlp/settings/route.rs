@@ -81,6 +81,7 @@ impl Route {
     ) -> Result<Route, Unusable> {
         let (protocol, chosen) = protocol(signal, env);
         let trusted = env.of_signal(signal.name(), "CERTIFICATE");
+        refuse_inline_pem(signal, env)?;
         let identity = identity(signal, env)?;
         let of_certificates = trusted.is_some() || identity.is_some();
         let Endpoint { uri, userinfo, shared, schemeless, insecure } =
@@ -180,6 +181,16 @@ fn protocol(signal: Signal, env: &mut Environment<'_>) -> (Protocol, bool) {
             (Protocol::Grpc, false)
         }
     }
+}
+
+/// A key in place of its file's name must not reach an error message.
+fn refuse_inline_pem(signal: Signal, env: &Environment<'_>) -> Result<(), Unusable> {
+    let files = ["CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"];
+    let mut files = files.into_iter().filter_map(|what| env.of_signal(signal.name(), what));
+    files.find(|(_, value)| value.contains("-----BEGIN")).map_or(Ok(()), |(name, _)| {
+        let reason = "holds PEM text: the name of a file works".to_owned();
+        Err(Unusable { name, value: "***".to_owned(), reason })
+    })
 }
 
 fn identity(

@@ -339,7 +339,7 @@ fn no_credential_is_printed_whether_the_setting_is_valid_or_not() {
     ] {
         for variable in [ENDPOINT, "HTTP_PROXY"] {
             for protocol in ["grpc", "http/json"] {
-                let headers = ("OTEL_EXPORTER_OTLP_HEADERS", "key=s3cret,Bearer s3cret==");
+                let headers = ("OTEL_EXPORTER_OTLP_HEADERS", "key=s3cret,Bearer s3cret==,s3cret==");
                 let all = [(variable, url), (ENDPOINT, "http://a:1"), (HTTP.0, protocol), headers];
                 let result = tried(&all);
                 let shown = format!("{result:?} {:?}", result.as_ref().map(ToString::to_string));
@@ -347,6 +347,12 @@ fn no_credential_is_printed_whether_the_setting_is_valid_or_not() {
             }
         }
     }
+}
+
+#[test]
+fn a_key_in_place_of_its_file_is_refused_and_not_printed() {
+    let key = ("OTEL_EXPORTER_OTLP_CLIENT_KEY", "-----BEGIN s3cret");
+    assert_eq!(tried(&[key]).unwrap_err().value, "***");
 }
 
 #[test]
