@@ -263,7 +263,7 @@ async fn take(
     match (of_metrics, json) {
         (true, true) => {}
         (true, false) => {
-            got.measure(&ExportMetricsServiceRequest::decode(message).expect("metrics"))
+            got.measure(&ExportMetricsServiceRequest::decode(message).expect("metrics"));
         }
         (false, true) => got.trace(serde_json::from_slice(message).expect("spans")),
         (false, false) => got.trace(ExportTraceServiceRequest::decode(message).expect("spans")),
