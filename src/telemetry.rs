@@ -19,8 +19,8 @@
 //!
 //! # Who the agent is
 //!
-//! Attributes that say which program acts (`gen_ai.agent.id`, `gen_ai.agent.name`,
-//! `gen_ai.agent.version`, `service.instance.id`) belong on the *resource* of the application's
+//! Attributes that say which program acts (`gen_ai.main_agent.*`, `gen_ai.agent.*`,
+//! `service.instance.id`) belong on the *resource* of the application's
 //! provider: set them there, once, or by `OTEL_RESOURCE_ATTRIBUTES`. They never stand on the spans
 //! of an election, which say which *node* acts (`raft.node.id`, `raft.node.incarnation`): an agent
 //! may be served by many nodes, and a node's election is not an agent's act. With one provider for

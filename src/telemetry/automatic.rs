@@ -114,7 +114,12 @@ impl Propagator for Automatic {
     }
 }
 
+/// After `telemetry::init`, each member gets providers of its own, as from `Exporter::spans_for`.
 fn default_builder(_who: &Identity) -> SpansBuilder {
+    #[cfg(feature = "otlp")]
+    if let Some(builder) = super::otlp::default_spans(_who.cluster.as_str(), _who.node.as_str()) {
+        return builder;
+    }
     Spans::builder()
 }
 

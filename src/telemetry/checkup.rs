@@ -95,7 +95,11 @@ impl Checkup {
 
 impl TelemetryProbe for Checkup {
     fn status(&self) -> TelemetryStatus {
-        match self.found() {
+        let found = self.found();
+        if let Some(problem) = exporter_problem(self.origin, found) {
+            return TelemetryStatus::not_exported("exporter", problem);
+        }
+        match found {
             Found::Nothing => TelemetryStatus::unknown("no span has been started yet"),
             Found::NoProvider => TelemetryStatus::not_exported("no_provider", no_provider()),
             Found::NotSampled => TelemetryStatus::not_exported("not_sampled", NOT_SAMPLED),
@@ -109,6 +113,15 @@ impl TelemetryProbe for Checkup {
     }
 }
 
+/// What keeps the exporter of `telemetry::init` from delivering, if the spans go there.
+fn exporter_problem(_origin: Origin, _found: Found) -> Option<String> {
+    #[cfg(feature = "otlp")]
+    if _origin != Origin::Given {
+        return super::otlp::export_problem(_origin != Origin::Init && _found != Found::NoProvider);
+    }
+    None
+}
+
 fn no_provider() -> String {
     format!(
         "no global tracer provider of opentelemetry {OPENTELEMETRY_VERSION} is installed: call \
@@ -119,8 +132,10 @@ fn no_provider() -> String {
 
 /// A warning where OpenTelemetry is evidently in use, and otherwise a hint.
 fn log_missing_provider(origin: Origin) {
-    let (opentelemetry, fix) = (OPENTELEMETRY_VERSION, no_provider());
-    match sign_of_opentelemetry(origin) {
+    let problem = exporter_problem(origin, Found::NoProvider);
+    let sign = sign_of_opentelemetry(origin, problem.is_some());
+    let (opentelemetry, fix) = (OPENTELEMETRY_VERSION, problem.unwrap_or_else(no_provider));
+    match sign {
         Some(sign) => tracing::warn!(
             name: "raft.telemetry.provider_missing", target: TARGET, opentelemetry,
             "elections are not exported, although {sign}; {fix}"
@@ -132,7 +147,7 @@ fn log_missing_provider(origin: Origin) {
     }
 }
 
-fn sign_of_opentelemetry(origin: Origin) -> Option<&'static str> {
+fn sign_of_opentelemetry(origin: Origin, had_exporter: bool) -> Option<&'static str> {
     let variable = |name| std::env::var(name).unwrap_or_default().trim().to_ascii_lowercase();
     let is_set = |name| !variable(name).is_empty();
     if variable("OTEL_SDK_DISABLED") == "true" || variable("OTEL_TRACES_EXPORTER") == "none" {
@@ -140,6 +155,8 @@ fn sign_of_opentelemetry(origin: Origin) -> Option<&'static str> {
     } else if origin == Origin::Given {
         // A no-op provider is how an application turns tracing off.
         None
+    } else if had_exporter {
+        Some("`telemetry::init` was called")
     } else if origin == Origin::Global {
         Some("the elector was given `Spans`")
     } else if is_set("OTEL_EXPORTER_OTLP_ENDPOINT") || is_set("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")

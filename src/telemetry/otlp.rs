@@ -9,7 +9,6 @@ mod providers;
 mod settings;
 
 pub use init::{Exporter, Init, InitError, init};
-#[allow(unused_imports)]
 pub(crate) use live::{default_spans, export_problem};
 pub use settings::Resolved;
 

@@ -269,3 +269,44 @@ fn an_endpoint_without_a_provider_warns_unless_tracing_is_disabled() {
         assert!(output.status.success(), "{output:?}");
     }
 }
+
+#[cfg(feature = "otlp")]
+mod with_init {
+    use hustings::telemetry::{Exporter, Init, init};
+
+    use super::*;
+    use crate::support::waiting::until_told;
+
+    /// The socket is bound and does not listen, so connections fail.
+    fn failing_exporter() -> (Exporter, tokio::net::TcpSocket) {
+        subscribe(None);
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let endpoint = format!("http://{}", socket.local_addr().unwrap());
+        (init(Init::new("planner").endpoint(endpoint).without_subscriber()).unwrap(), socket)
+    }
+
+    #[tokio::test]
+    async fn the_status_names_a_collector_that_fails() {
+        if process::passed_in_child() {
+            return;
+        }
+        let (_exporter, socket) = failing_exporter();
+        let members = electors::members(&MemoryNetwork::new(1), 1).await;
+        let status = until_told("an export has failed", async || {
+            members[0].status().await.telemetry.filter(|status| status.state == "exporter")
+        })
+        .await;
+        let address = socket.local_addr().unwrap();
+        assert!(status.message.contains(&format!("{address} fails")), "{status:?}");
+    }
+
+    isolated! {
+        fn an_exporter_that_was_dropped_warns() {
+            drop(failing_exporter());
+            assert_eq!(elect(|builder| builder).state, "exporter");
+            assert_eq!(lines("keep it until the program ends").len(), 1);
+            assert!(lines("keep it until the program ends")[0].contains(" WARN "));
+        }
+    }
+}

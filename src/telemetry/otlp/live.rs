@@ -34,12 +34,12 @@ impl Live {
 }
 
 /// Why spans do not arrive at present, in one line without credentials. `None` if they do, or if
-/// `init` was never called.
-#[allow(dead_code)]
-pub(crate) fn export_problem() -> Option<String> {
+/// `init` was never called. If spans are recorded although every exporter is gone, they are another
+/// provider's.
+pub(crate) fn export_problem(are_recorded: bool) -> Option<String> {
     let started = started().clone();
     let live: Vec<_> = started.iter().filter_map(Weak::upgrade).collect();
-    if live.is_empty() && !started.is_empty() {
+    if live.is_empty() && !started.is_empty() && !are_recorded {
         return Some(
             "the Exporter was shut down or dropped: keep it until the program ends".into(),
         );
@@ -48,7 +48,6 @@ pub(crate) fn export_problem() -> Option<String> {
 }
 
 /// What [`Exporter::spans_for`](super::Exporter::spans_for) gives for the newest live exporter of spans.
-#[allow(dead_code)]
 pub(crate) fn default_spans(cluster: &str, node: &str) -> Option<SpansBuilder> {
     let started = started().clone();
     let mut all = started.iter().rev().filter_map(|live| live.upgrade()?.providers.clone());
