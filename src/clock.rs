@@ -99,6 +99,16 @@ impl Clock {
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
     }
 
+    /// The wall clock, to compare with that of another member. A simulated node has none: its
+    /// clock begins anywhere and drifts on purpose.
+    pub(crate) fn comparable_wall(&self) -> Option<Duration> {
+        #[cfg(feature = "sim")]
+        if self.simulated.is_some() {
+            return None;
+        }
+        Some(self.since_epoch())
+    }
+
     /// An unpredictable number.
     pub(crate) fn random(&self) -> u64 {
         #[cfg(feature = "sim")]

@@ -44,7 +44,9 @@ pub use work::RunningWork;
 /// `tokio::runtime::Handle` of its own.
 ///
 /// An event that announces a request is observed before the request leaves, if a [`Propagator`] is
-/// set: the request waits for it, for at most a tenth of the election timeout.
+/// set and [is tracing](Propagator::is_tracing): the request waits for it, for at most a tenth of
+/// the election timeout. With a propagator, the other events of an election come up to 5 ms late,
+/// so that observers take no CPU time from the election.
 pub trait Observer: Send + 'static {
     /// Receives an event.
     fn observe(&mut self, event: &Event);
@@ -118,4 +120,12 @@ pub trait Propagator: Send + 'static {
 
     /// The context of this node's newest election in the group. A leader sends it to its followers.
     fn election(&mut self, group: &GroupId) -> TraceContext;
+
+    /// Whether requests of the group get a context at present. While this is `false` they leave
+    /// at once, without one. The first requests of an election or a hand-over still wait, so that
+    /// a propagator that has begun to trace misses none of it. Asked again for each request that
+    /// an event or a heartbeat sample announces.
+    fn is_tracing(&mut self, _group: &GroupId) -> bool {
+        true
+    }
 }

@@ -135,8 +135,8 @@ impl HeartbeatSampler {
         if let Some(sent) = self.unpick(reply.id) {
             let round_trip = now.since(sent);
             let way_back = round_trip.saturating_sub(reply.processing_time) / 2;
-            clock_offset =
-                shown.map(|shown| ClockOffset::between(clock.since_epoch(), shown + way_back));
+            let clocks = clock.comparable_wall().zip(shown);
+            clock_offset = clocks.map(|(own, shown)| ClockOffset::between(own, shown + way_back));
             error = way_back;
             let kind = SampleKind::Answered {
                 id: reply.id,

@@ -5,6 +5,10 @@
 //! leaves with the context that the propagator gives it: the request's own task waits for the
 //! observers to get there, and for no longer than [`context_max`]. Then it leaves without a
 //! context, and so do the others until the observers have caught up.
+//!
+//! Building spans takes CPU time that an election needs, too. So during an election what no request
+//! waits for is held back, for at most [`HOLD_MAX`]. And while the propagator records nothing, only
+//! the requests that begin an election or a hand-over wait, to learn whether that is still so.
 
 mod thread;
 
@@ -18,18 +22,21 @@ use super::lease_cell::LeaseCell;
 use super::members::establishes;
 use crate::clock::{self, Clock};
 use crate::config::Timing;
-use crate::event::{Event, EventKind};
-use crate::message::{Request, RequestId};
+use crate::event::{Ballot, Event, EventKind};
+use crate::message::{Request, RequestId, RequestKind};
 use crate::node::Output;
 use crate::observer::{
     CollectiveState, ConditionNews, DriverGauges, Gauges, MemberReport, Notice, Observer,
     Propagator, UserCommand,
 };
 use crate::types::{GroupId, Time, TraceContext};
-use thread::{ElectionContext, ObserverThread};
+use thread::{ObserverThread, Published, Tracing};
 
 /// How long a heartbeat waits for its trace context: its answer holds the lease.
 const HEARTBEAT_CONTEXT_MAX: Duration = Duration::from_millis(2);
+/// How long the events of an election are held back: longer than an election takes within a
+/// data center.
+const HOLD_MAX: Duration = Duration::from_millis(5);
 /// How many items may wait before heartbeat samples and states of the group are dropped, and
 /// counted.
 const SAMPLES_WAITING_MAX: usize = 4096;
@@ -45,6 +52,22 @@ pub(super) fn context_max(is_heartbeat: bool, timing: &Timing) -> Duration {
     if is_heartbeat { HEARTBEAT_CONTEXT_MAX } else { timing.election_timeout_min / 10 }
 }
 
+/// Whether that request, of a step with these events, is the first of an election or a hand-over.
+/// Their traces must be whole also if tracing was turned on a moment ago.
+pub(super) fn begins_trace(request: &Request, events: &[Event]) -> bool {
+    matches!(request.body.kind(), RequestKind::TimeoutNow | RequestKind::Resign)
+        || events.iter().any(|event| matches!(event.kind, EventKind::ElectionStarted { .. }))
+}
+
+/// Whether an election is under way after that event.
+fn is_of_election(event: &Event) -> bool {
+    match event.kind {
+        EventKind::Elected { .. } => false,
+        EventKind::RequestAnswered { kind, .. } if Ballot::of(kind).is_some() => true,
+        _ => event.leader.is_none(),
+    }
+}
+
 /// Something for the observers, for the propagator, or for the log.
 enum Item {
     Event(Event),
@@ -52,6 +75,8 @@ enum Item {
     /// Sets the trace context of the election that led to this lease.
     Introduce(usize, Arc<LeaseCell>),
     Ask(Ask),
+    /// Asks whether the propagator has begun to trace that group.
+    Refresh(usize),
     /// A log line that belongs to no event.
     Log(Box<dyn FnOnce() + Send>),
 }
@@ -99,7 +124,12 @@ pub(super) struct Observers {
     driver_gauges: Arc<DriverGauges>,
     /// Without one there are no contexts to ask for.
     has_propagator: bool,
-    elections: Vec<(Arc<ElectionContext>, TraceContext)>,
+    /// For each group what the observers' thread publishes, and the last copy of it.
+    tracing: Vec<(Arc<Published>, Tracing)>,
+    /// When the oldest event among the items happened.
+    oldest: Option<Time>,
+    /// Whether the newest event among the items is of an election that goes on.
+    is_held: bool,
     clock: Clock,
     ended: oneshot::Receiver<()>,
 }
@@ -115,8 +145,8 @@ impl Observers {
         let (feed, queue) = mpsc::unbounded_channel();
         let (end, ended) = oneshot::channel();
         let groups: Vec<_> =
-            groups.map(|group| (group, Arc::new(ElectionContext::default()))).collect();
-        let elections = groups.iter().map(|(_, cell)| (cell.clone(), TraceContext::NONE)).collect();
+            groups.map(|group| (group, Arc::new(Published::default()))).collect();
+        let tracing = groups.iter().map(|(_, cell)| (cell.clone(), Tracing::default())).collect();
         let has_propagator = propagator.is_some();
         let thread =
             ObserverThread { observers, propagator, groups, driver_gauges: driver_gauges.clone() };
@@ -131,7 +161,9 @@ impl Observers {
             items: Vec::new(),
             driver_gauges,
             has_propagator,
-            elections,
+            tracing,
+            oldest: None,
+            is_held: false,
             clock,
             ended,
         })
@@ -146,6 +178,8 @@ impl Observers {
         group.members.record_output(out);
         for event in &out.events {
             self.show(|| Item::Event(event.clone()));
+            self.oldest.get_or_insert(now);
+            self.is_held = self.has_propagator && is_of_election(event);
             if establishes(event) {
                 let state = group.members.tell(now, &group.node);
                 self.show(|| Item::Notice(Notice::Collective(Box::new(state))));
@@ -225,10 +259,20 @@ impl Observers {
     }
 
     /// Asks for the contexts of a request, which follow once the observers have seen everything so
-    /// far. `None` without a propagator, or while the observers are late: then the request leaves
+    /// far. `None` without a propagator, while it records nothing unless the request
+    /// [begins a trace](begins_trace), or while the observers are late: then the request leaves
     /// without.
-    pub(super) fn ask(&mut self, group: usize, request: RequestId) -> Option<Awaited> {
+    pub(super) fn ask(
+        &mut self,
+        group: usize,
+        request: RequestId,
+        begins_trace: bool,
+    ) -> Option<Awaited> {
         if !self.has_propagator {
+            return None;
+        }
+        if !begins_trace && self.tracing(group).is_off {
+            self.show_sample(|| Item::Refresh(group));
             return None;
         }
         if self.driver_gauges.observers().is_late() {
@@ -243,7 +287,11 @@ impl Observers {
 
     /// The trace context of the group's newest election, as far as it is known. Never waits.
     pub(super) fn election(&mut self, group: usize) -> TraceContext {
-        let Some((cell, known)) = self.elections.get_mut(group) else { return TraceContext::NONE };
+        self.tracing(group).election
+    }
+
+    fn tracing(&mut self, group: usize) -> Tracing {
+        let Some((cell, known)) = self.tracing.get_mut(group) else { return Tracing::default() };
         if let Ok(newest) = cell.try_lock() {
             *known = *newest;
         }
@@ -257,13 +305,18 @@ impl Observers {
         }
     }
 
-    /// Whether something has yet to be handed over.
-    pub(super) fn have_more(&self) -> bool {
-        !self.items.is_empty()
+    /// When the items are to be handed over.
+    pub(super) fn deadline(&self) -> Time {
+        match self.oldest {
+            _ if self.items.is_empty() => Time::NEVER,
+            Some(oldest) if self.is_held => oldest + HOLD_MAX,
+            _ => Time::ZERO,
+        }
     }
 
     /// Hands everything over to the observers' thread.
     pub(super) fn hand_over(&mut self) {
+        (self.oldest, self.is_held) = (None, false);
         if self.items.is_empty() {
             return;
         }

@@ -191,6 +191,7 @@ impl Driver {
         while self.groups.iter().any(Option::is_some) {
             self.show_observers().await;
             let mut deadline = self.io.deadlines.first().min(self.reconnect.deadline());
+            deadline = deadline.min(self.io.observers.deadline());
             if self.io.deadlines.has_line() {
                 deadline = deadline.min(self.io.clock.now() + LINE_LOOK);
             }
@@ -220,7 +221,8 @@ impl Driver {
     /// Hands the observers what there is to show. To wake them may cost this thread its turn: what
     /// is on its way leaves first.
     async fn show_observers(&mut self) {
-        if self.io.observers.have_more() {
+        let deadline = self.io.observers.deadline();
+        if deadline != Time::NEVER && deadline <= self.io.clock.now() {
             for _ in 0..LEAVING_TURNS {
                 tokio::task::yield_now().await;
             }
@@ -324,8 +326,7 @@ impl Driver {
             {
                 group.io.hear_addresses(&request.from.node, told);
             }
-            let (group_index, is_traced) = (group.group.index, context.is_valid());
-            let call = group.io.open_request(OpenRequest { group: group_index, reply, is_traced });
+            let call = group.io.open_request(OpenRequest { group: group.group.index, reply });
             group.receive(Input::Request { call, request, context, peer })
         });
     }

@@ -9,6 +9,7 @@ use super::group::Group;
 use super::io::Io;
 use super::mailbox::Mail;
 use super::members::members;
+use super::observers::begins_trace;
 use super::writer::Job;
 use crate::event::{Event, EventKind, Role};
 use crate::message::{ReplyBody, RequestBody};
@@ -137,7 +138,12 @@ impl GroupMut<'_> {
             group.advertisement.attach(&mut request);
             // A heartbeat that nobody looks at has no context, and waits for none.
             let is_unseen = is_heartbeat && !group.heartbeats.is_picked(request.id);
-            let contexts = if is_unseen { None } else { io.observers.ask(group.index, request.id) };
+            let contexts = match is_unseen {
+                true => None,
+                false => {
+                    io.observers.ask(group.index, request.id, begins_trace(&request, &out.events))
+                }
+            };
             io.calls.send(&group.asker, request, contexts, (now, group.node.timing()));
         }
         io.observers.hand_over_questions();
@@ -150,7 +156,7 @@ impl GroupMut<'_> {
             }
             let Some(request) = self.io.open_requests.remove(&call) else { continue };
             if let ReplyBody::Append { clock, status, .. } = &mut reply.body {
-                *clock = request.is_traced.then(|| self.io.clock.since_epoch());
+                *clock = self.io.clock.comparable_wall();
                 *status = self.group.members.status_to_send(now);
             }
             request.reply.send(Ok(reply));

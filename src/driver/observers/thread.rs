@@ -10,15 +10,23 @@ use super::{Ask, Contexts, Item};
 use crate::observer::{DriverGauges, Observer, Propagator};
 use crate::types::{GroupId, TraceContext};
 
-/// The trace context of a group's newest election. Nobody holds the lock for longer than a copy
-/// takes.
-pub(super) type ElectionContext = Mutex<TraceContext>;
+/// What the propagator last said of a group.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Tracing {
+    /// The trace context of the newest election.
+    pub(super) election: TraceContext,
+    /// Whether it records nothing.
+    pub(super) is_off: bool,
+}
+
+/// Nobody holds the lock for longer than a copy takes.
+pub(super) type Published = Mutex<Tracing>;
 
 /// What runs on the observers' thread.
 pub(super) struct ObserverThread {
     pub(super) observers: Vec<Box<dyn Observer>>,
     pub(super) propagator: Option<Box<dyn Propagator>>,
-    pub(super) groups: Vec<(GroupId, Arc<ElectionContext>)>,
+    pub(super) groups: Vec<(GroupId, Arc<Published>)>,
     /// Counts how far behind they are.
     pub(super) driver_gauges: Arc<DriverGauges>,
 }
@@ -47,6 +55,9 @@ impl ObserverThread {
             Item::Notice(notice) => self.show(|observer| observer.notice(&notice)),
             Item::Introduce(group, lease) => lease.introduce(self.publish_election(group)),
             Item::Ask(ask) => self.answer(ask),
+            Item::Refresh(group) => {
+                self.publish_election(group);
+            }
             // A subscriber that panics harms nobody else.
             Item::Log(line) => drop(catch_unwind(AssertUnwindSafe(line))),
         }
@@ -74,11 +85,13 @@ impl ObserverThread {
         let _ = answer.send(Contexts { request, election });
     }
 
-    /// Asks for the trace context of a group's newest election, and publishes it to the loop.
+    /// Asks for the trace context of a group's newest election, and whether the group is traced, and
+    /// publishes both to the loop.
     fn publish_election(&mut self, group: usize) -> TraceContext {
         let Some((name, cell)) = self.groups.get(group) else { return TraceContext::NONE };
         let election = question(&mut self.propagator, |propagator| propagator.election(name));
-        *cell.lock().unwrap_or_else(PoisonError::into_inner) = election;
+        let is_off = !question(&mut self.propagator, |propagator| propagator.is_tracing(name));
+        *cell.lock().unwrap_or_else(PoisonError::into_inner) = Tracing { election, is_off };
         election
     }
 
@@ -102,17 +115,17 @@ impl ObserverThread {
 }
 
 /// Asks the propagator. One that panics is dropped.
-fn question(
+fn question<T: Default>(
     propagator: &mut Option<Box<dyn Propagator>>,
-    about: impl FnOnce(&mut dyn Propagator) -> TraceContext,
-) -> TraceContext {
-    let Some(asked) = propagator else { return TraceContext::NONE };
+    about: impl FnOnce(&mut dyn Propagator) -> T,
+) -> T {
+    let Some(asked) = propagator else { return T::default() };
     match catch_unwind(AssertUnwindSafe(|| about(&mut **asked))) {
-        Ok(context) => context,
+        Ok(answer) => answer,
         Err(_) => {
             dismissed("the propagator panicked, and is asked no more");
             *propagator = None;
-            TraceContext::NONE
+            T::default()
         }
     }
 }
