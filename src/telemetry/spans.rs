@@ -268,6 +268,10 @@ impl Propagator for Spans {
     fn election(&mut self, group: &GroupId) -> TraceContext {
         Spans::election(self, group)
     }
+
+    fn is_tracing(&mut self, group: &GroupId) -> bool {
+        self.groups().get(group).is_none_or(Group::is_traced)
+    }
 }
 
 impl SpansBuilder {

@@ -77,6 +77,10 @@ impl Group {
         self.elections.are_held(&self.trace)
     }
 
+    pub(super) fn is_traced(&self) -> bool {
+        self.trace.tree.has_contexts()
+    }
+
     pub(super) fn newest_election(&self) -> TraceContext {
         self.trace.newest_election
     }

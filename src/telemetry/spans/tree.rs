@@ -128,6 +128,8 @@ pub(super) struct Tree {
     anchors: VecDeque<(u128, Anchor)>,
     /// What has ended of the trace that is held back, with its parent. There is one such at a time.
     held: Vec<(Key, Option<Key>, Draft)>,
+    /// Whether the newest span that was started got a context. Without a provider none does.
+    has_contexts: bool,
 }
 
 struct Open {
@@ -187,12 +189,18 @@ impl Tree {
             next: 0,
             anchors: VecDeque::new(),
             held: Vec::new(),
+            has_contexts: true,
         }
     }
 
     /// An empty one of the same making.
     pub(super) fn renewed(&self) -> Tree {
         Tree::new(self.made_from.clone(), Arc::clone(&self.clocks), Arc::clone(&self.drops))
+    }
+
+    /// Whether spans get a context, judged by the newest one.
+    pub(super) fn has_contexts(&self) -> bool {
+        self.has_contexts
     }
 
     /// Finds the provider of that start of a node, where each has its own.
@@ -269,6 +277,7 @@ impl Tree {
         let (at, cut) = (plan.at, plan.cut.clone());
         let recorder = Recorder::Memory(Draft::new(builder(plan, anchor)));
         let context = TraceContext { trace_id, span_id: rand::random(), flags: 0 };
+        self.has_contexts = true;
         let silent = Open::silent(at, parent, TraceContext::NONE, tracer, anchor);
         self.insert(Open { recorder, context, cut, ..silent })
     }
@@ -348,6 +357,7 @@ impl Tree {
         let (at, cut) = (plan.at, plan.cut.clone());
         let builder = builder(plan, anchor);
         let (recorder, context) = recorder::start(&tracer, builder, above, parent.is_none());
+        self.has_contexts = context.is_valid();
         if context.is_valid() {
             self.remember(context.trace_id, anchor);
         }
