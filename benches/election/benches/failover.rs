@@ -11,6 +11,9 @@
 //!   must be on PATH.
 //! - `saturated`: other threads want every core meanwhile.
 //!
+//! Ratios are to the first system. What telemetry costs, off against on without a provider against
+//! exported: `hustings,fastest=50,off hustings,fastest=50 hustings,fastest=50,traced`.
+//!
 //! Each leader of this library is lost once it has found its pace. Every single trial is appended to
 //! the file that `HUSTINGS_JSON` names, as a line.
 
@@ -109,14 +112,18 @@ fn idle(plan: &Plan, clusters: &mut [Cluster], length: Duration) {
     let before: Vec<_> = clusters.iter_mut().map(|it| (it.usage(), it.elections())).collect();
     std::thread::sleep(length);
     println!(
-        "| three idle processes, {length:?} | % of a core | wake-ups a second | kB a process | elections | heartbeat at the end |"
+        "| three idle processes, {length:?} | % of a core | wake-ups a second | kB a process | elections | heartbeat at the end | CPU, ratio |"
     );
-    println!("|---|---|---|---|---|---|");
+    println!("|---|---|---|---|---|---|---|");
+    let mut first = None;
     for ((system, cluster), (used, elected)) in plan.systems.iter().zip(clusters).zip(before) {
         let (usage, elections) = (cluster.usage(), cluster.elections() - elected);
         let ((cpu, wake_ups), kb) = (usage.since(&used), usage.resident_kb / 3);
         let heartbeat = cluster.heartbeat().map_or(String::new(), |pace| format!("{pace:.1?}"));
-        println!("| `{system}` | {cpu:.2} | {wake_ups:.0} | {kb} | {elections} | {heartbeat} |");
+        let ratio = cpu / *first.get_or_insert(cpu);
+        println!(
+            "| `{system}` | {cpu:.2} | {wake_ups:.0} | {kb} | {elections} | {heartbeat} | {ratio:.3} |"
+        );
     }
     println!();
 }

@@ -20,6 +20,7 @@ use crate::processes::{Failure, NAMES, Said, System};
 /// | `resident=MIB` | so much more memory in use |
 /// | `refused` | a refused connection counts as the death of a leader |
 /// | `tls` | mutual TLS, by certificates that `openssl` makes |
+/// | `off` | telemetry is turned off; by default it is on, and finds no provider |
 /// | `traced` | every span is exported |
 #[derive(Debug, Clone)]
 pub struct Hustings {
