@@ -130,6 +130,8 @@ pub(super) struct Tree {
     held: Vec<(Key, Option<Key>, Draft)>,
     /// Whether the newest span that was started got a context. Without a provider none does.
     has_contexts: bool,
+    /// The context that the provider gave the newest trace, unless that is a round of heartbeats.
+    pub(super) newest_root: Option<TraceContext>,
 }
 
 struct Open {
@@ -190,6 +192,7 @@ impl Tree {
             anchors: VecDeque::new(),
             held: Vec::new(),
             has_contexts: true,
+            newest_root: None,
         }
     }
 
@@ -219,7 +222,11 @@ impl Tree {
         let links = std::mem::take(&mut plan.links);
         let anchor = (self.clocks)();
         let tracer = self.source.tracer();
+        let is_routine = plan.name.starts_with(keys::span::HEARTBEAT);
         let key = self.start(plan, None, TraceContext::NONE, tracer, anchor);
+        if !is_routine {
+            self.newest_root = Some(self.context(key));
+        }
         self.pass_on(key, links)
     }
 
