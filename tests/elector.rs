@@ -7,6 +7,7 @@ mod elector {
     mod blocked_log;
     mod bootstrap;
     mod cancel;
+    mod clocks;
     mod conditions;
     mod contention;
     mod deprecated;

@@ -31,4 +31,5 @@ mod telemetry {
     #[cfg(feature = "otlp")]
     mod stderr;
     mod traps;
+    mod waiting;
 }

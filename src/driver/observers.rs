@@ -144,8 +144,7 @@ impl Observers {
     ) -> std::io::Result<Observers> {
         let (feed, queue) = mpsc::unbounded_channel();
         let (end, ended) = oneshot::channel();
-        let groups: Vec<_> =
-            groups.map(|group| (group, Arc::new(Published::default()))).collect();
+        let groups: Vec<_> = groups.map(|group| (group, Arc::new(Published::default()))).collect();
         let tracing = groups.iter().map(|(_, cell)| (cell.clone(), Tracing::default())).collect();
         let has_propagator = propagator.is_some();
         let thread =

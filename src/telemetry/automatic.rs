@@ -112,6 +112,10 @@ impl Propagator for Automatic {
     fn election(&mut self, group: &GroupId) -> TraceContext {
         self.state().spans.as_ref().map_or(TraceContext::NONE, |spans| spans.election(group))
     }
+
+    fn is_tracing(&mut self, group: &GroupId) -> bool {
+        self.state().spans.as_mut().is_none_or(|spans| spans.is_tracing(group))
+    }
 }
 
 fn default_builder(_who: &Identity) -> SpansBuilder {

@@ -54,6 +54,7 @@ async fn main() -> Result<(), BoxError> {
             "fastest" => builder = builder.fastest_heartbeat(milliseconds()?),
             "refused" => builder = builder.trust_connection_refused(),
             "tls" => builder = builder.tls(Tls::from_directory(folder.join("tls").join(name))?),
+            "off" => builder = builder.without_telemetry(),
             "traced" => {
                 let exporter = _exporter.insert(hustings::telemetry::init("member")?);
                 builder = builder.telemetry(exporter.spans_for(CLUSTER, name).build());

@@ -1,0 +1,145 @@
+//! What waits for the observers' thread, and what that thread waits for. Tests of the global provider
+//! run in a process of their own.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use hustings::config::Timing;
+use hustings::elector::{Elector, Leadership};
+use hustings::event::{Event, EventKind};
+use hustings::observer::{Gauges, Notice, Observer};
+use hustings::transport::memory::MemoryNetwork;
+use opentelemetry::trace::SpanKind;
+
+use super::stage::{Exported, attribute};
+use crate::support::brake::Brake;
+use crate::support::electors::{builder, members_with, node, steady};
+use crate::support::process;
+use crate::support::waiting::{patiently, until};
+
+/// An observer that can be made to block.
+#[derive(Clone, Default)]
+struct Blocking(Brake, Arc<OnceLock<Arc<Gauges>>>);
+
+impl Observer for Blocking {
+    fn observe(&mut self, _: &Event) {
+        self.0.pass();
+    }
+
+    fn notice(&mut self, notice: &Notice) {
+        if let Notice::Gauges(gauges) = notice {
+            self.1.get_or_init(|| gauges.clone());
+        }
+    }
+}
+
+impl Blocking {
+    fn contexts_missed(&self) -> u64 {
+        self.1.get().expect("attached").driver_gauges().observers().contexts_missed()
+    }
+}
+
+async fn leader(electors: &[Elector]) -> (usize, Leadership) {
+    let first = async {
+        tokio::select! {
+            lead = electors[0].campaign() => (0, lead),
+            lead = electors[1].campaign() => (1, lead),
+            lead = electors[2].campaign() => (2, lead),
+        }
+    };
+    let (at, lead) = patiently(first).await;
+    (at, lead.expect("it leads"))
+}
+
+#[tokio::test]
+async fn requests_wait_for_no_observer_without_a_provider() {
+    if process::passed_in_child() {
+        return;
+    }
+    let (network, blocking) = (MemoryNetwork::new(1), <[Blocking; 3]>::default());
+    let electors = members_with(&network, 3, |at, builder| {
+        builder.timing(steady()).observer(blocking[at].clone())
+    })
+    .await;
+    let (at, _lead) = leader(&electors).await;
+    let before = blocking[at].contexts_missed();
+    blocking[at].0.set(true);
+    patiently(electors[at].proclaim("x")).await.expect("it leads");
+    until("the observer blocks", || blocking[at].0.stands()).await;
+    assert_eq!(blocking[at].contexts_missed(), before, "a request has waited in vain");
+    blocking[at].0.set(false);
+}
+
+/// Three members that have elected without a provider, their leader, and what the provider that is
+/// installed then exports.
+async fn with_a_late_provider(
+    network: &MemoryNetwork,
+) -> (Vec<Elector>, (usize, Leadership), Exported) {
+    let electors = members_with(network, 3, |_, builder| builder.timing(steady())).await;
+    let leader = leader(&electors).await;
+    let exported = Exported::default();
+    opentelemetry::global::set_tracer_provider(exported.provider());
+    (electors, leader, exported)
+}
+
+/// Each of these requests was answered below the span of its sender.
+async fn assert_joined(exported: &Exported, answers: &[&str]) {
+    until("a won election", || !exported.named("raft.election.won").is_empty()).await;
+    for name in answers {
+        let answer = until(name, || exported.named(name).pop()).await;
+        assert_eq!(attribute(&answer, "raft.trace.context"), None, "{name} came without a context");
+        let request = || {
+            let mut spans = exported.all().into_iter();
+            spans.find(|span| span.span_context.span_id() == answer.parent_span_id)
+        };
+        assert_eq!(until("the request", request).await.span_kind, SpanKind::Client);
+    }
+}
+
+#[tokio::test]
+async fn the_first_failover_after_a_provider_is_installed_is_traced_whole() {
+    if process::passed_in_child() {
+        return;
+    }
+    let network = MemoryNetwork::new(1);
+    let (electors, (at, _lead), exported) = with_a_late_provider(&network).await;
+    let _willing = [1, 2].map(|next| {
+        let elector = electors[(at + next) % 3].clone();
+        tokio::spawn(async move { elector.campaign().await })
+    });
+    network.isolate(&node(at), &[0, 1, 2].map(node));
+    assert_joined(&exported, &["raft.pre_vote.grant", "raft.vote.grant"]).await;
+    let mut answers = exported.all().into_iter().filter(|it| it.name.contains("vote."));
+    assert!(answers.all(|span| attribute(&span, "raft.trace.context").is_none()));
+}
+
+#[tokio::test]
+async fn the_first_transfer_after_a_provider_is_installed_is_traced_whole() {
+    if process::passed_in_child() {
+        return;
+    }
+    let network = MemoryNetwork::new(1);
+    let (electors, (at, lead), exported) = with_a_late_provider(&network).await;
+    let (from, to) = (electors[at].clone(), electors[(at + 1) % 3].clone());
+    let successor = node((at + 1) % 3);
+    let _willing = tokio::spawn(async move { to.campaign().await });
+    let _transfer = tokio::spawn(async move { from.transfer_to(Some(successor)).await });
+    patiently(lead.lost()).await;
+    drop(lead);
+    assert_joined(&exported, &["raft.timeout_now", "raft.vote.grant"]).await;
+}
+
+/// Its timeouts are longer than the test waits, so nothing else brings the event to the observers.
+#[tokio::test]
+async fn events_are_not_held_back_until_a_leader_is_known() {
+    let (network, started) = (MemoryNetwork::new(1), Arc::new(OnceLock::new()));
+    let seen = started.clone();
+    let observer = move |event: &Event| {
+        if matches!(event.kind, EventKind::Started { .. }) {
+            seen.get_or_init(|| ());
+        }
+    };
+    let alone = builder(&network, 3, 0).timing(Timing::of(Duration::from_secs(600)));
+    let _elector = alone.observer(observer).start().await.expect("it starts");
+    until("the first event", || started.get().is_some()).await;
+}
