@@ -2,7 +2,7 @@
 //! run in a process of their own.
 
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use hustings::config::Timing;
 use hustings::elector::{Elector, Leadership};
@@ -77,17 +77,27 @@ async fn with_a_late_provider(
 ) -> (Vec<Elector>, (usize, Leadership), Exported) {
     let electors = members_with(network, 3, |_, builder| builder.timing(steady())).await;
     let leader = leader(&electors).await;
+    until("all take part", || electors.iter().all(|member| member.readiness().is_ready())).await;
     let exported = Exported::default();
     opentelemetry::global::set_tracer_provider(exported.provider());
     (electors, leader, exported)
 }
 
-/// Each of these requests was answered below the span of its sender.
-async fn assert_joined(exported: &Exported, answers: &[&str]) {
+/// Since then no vote was asked without a context, and each of these answers is below its request.
+/// A slow observer may have recorded older ones after the provider was installed.
+async fn assert_joined(exported: &Exported, since: SystemTime, answers: &[&str]) {
+    let served = || {
+        let mut spans = exported.all();
+        spans.retain(|span| span.span_kind == SpanKind::Server && span.start_time >= since);
+        spans
+    };
     until("a won election", || !exported.named("raft.election.won").is_empty()).await;
     for name in answers {
-        let answer = until(name, || exported.named(name).pop()).await;
-        assert_eq!(attribute(&answer, "raft.trace.context"), None, "{name} came without a context");
+        let answer = until(name, || served().into_iter().find(|span| span.name == *name)).await;
+        for span in served().iter().filter(|span| span.name.contains("vote") || span.name == *name)
+        {
+            assert_eq!(attribute(span, "raft.trace.context"), None, "{}", span.name);
+        }
         let request = || {
             let mut spans = exported.all().into_iter();
             spans.find(|span| span.span_context.span_id() == answer.parent_span_id)
@@ -103,14 +113,13 @@ async fn the_first_failover_after_a_provider_is_installed_is_traced_whole() {
     }
     let network = MemoryNetwork::new(1);
     let (electors, (at, _lead), exported) = with_a_late_provider(&network).await;
+    let since = SystemTime::now();
     let _willing = [1, 2].map(|next| {
         let elector = electors[(at + next) % 3].clone();
         tokio::spawn(async move { elector.campaign().await })
     });
     network.isolate(&node(at), &[0, 1, 2].map(node));
-    assert_joined(&exported, &["raft.pre_vote.grant", "raft.vote.grant"]).await;
-    let mut answers = exported.all().into_iter().filter(|it| it.name.contains("vote."));
-    assert!(answers.all(|span| attribute(&span, "raft.trace.context").is_none()));
+    assert_joined(&exported, since, &["raft.pre_vote.grant", "raft.vote.grant"]).await;
 }
 
 #[tokio::test]
@@ -120,13 +129,12 @@ async fn the_first_transfer_after_a_provider_is_installed_is_traced_whole() {
     }
     let network = MemoryNetwork::new(1);
     let (electors, (at, lead), exported) = with_a_late_provider(&network).await;
-    let (from, to) = (electors[at].clone(), electors[(at + 1) % 3].clone());
-    let successor = node((at + 1) % 3);
-    let _willing = tokio::spawn(async move { to.campaign().await });
-    let _transfer = tokio::spawn(async move { from.transfer_to(Some(successor)).await });
-    patiently(lead.lost()).await;
+    let (since, successor) = (SystemTime::now(), electors[(at + 1) % 3].clone());
+    let _willing = tokio::spawn(async move { successor.campaign().await });
+    let transfer = lead.transfer_to(Some(node((at + 1) % 3)));
     drop(lead);
-    assert_joined(&exported, &["raft.timeout_now", "raft.vote.grant"]).await;
+    patiently(transfer).await.expect("it hands over");
+    assert_joined(&exported, since, &["raft.timeout_now", "raft.vote.grant"]).await;
 }
 
 /// Its timeouts are longer than the test waits, so nothing else brings the event to the observers.
