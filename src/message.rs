@@ -327,8 +327,8 @@ pub enum ReplyBody {
         /// Whether the voter stands in its own right. An older member does not say: it contends.
         #[serde(default)]
         willingness: Willingness,
-        /// The answerer's wall clock, since 1970; filled in beside the core, which reads no wall
-        /// clock. An older member says it only if the request was traced.
+        /// The answerer's wall clock, since 1970, if the request was traced and otherwise every few
+        /// seconds; filled in beside the core, which reads no wall clock.
         #[serde(default)]
         clock: Option<Duration>,
         /// What the application of the answerer says of itself, about once a second; filled in

@@ -17,6 +17,10 @@ const GAP: u32 = 2;
 /// How many requests of sampled rounds may be unanswered.
 const PICKED_MAX: usize = 64;
 
+/// How often a follower tells its wall clock unasked: twice while `clocks_differ` lasts. Not in every
+/// answer, since one that repeats the last is sent in a short form.
+const CLOCK_TOLD_EVERY: Duration = Duration::from_secs(4);
+
 /// Samples the heartbeats of one group.
 #[derive(Debug)]
 pub(super) struct HeartbeatSampler {
@@ -31,6 +35,8 @@ pub(super) struct HeartbeatSampler {
     picked: Vec<(RequestId, Time)>,
     /// Samples that the observers have not seen yet.
     samples: Vec<HeartbeatSample>,
+    /// When an answer is next to carry the wall clock.
+    clock_due: Time,
 }
 
 #[derive(Debug)]
@@ -38,6 +44,8 @@ struct Leading {
     term: Term,
     rounds: u64,
     last_round: Time,
+    /// The first request of that round.
+    first_request: Option<RequestId>,
     followers: Vec<(NodeId, Arc<PeerGauges>)>,
     /// The longest gap that ended since the last round.
     gap: Option<Duration>,
@@ -80,6 +88,7 @@ impl HeartbeatSampler {
             inbound: None,
             picked: Vec::new(),
             samples: Vec::new(),
+            clock_due: Time::ZERO,
         }
     }
 
@@ -90,6 +99,15 @@ impl HeartbeatSampler {
     /// Whether that request is a heartbeat of a sampled round.
     pub(super) fn is_picked(&self, id: RequestId) -> bool {
         self.picked.iter().any(|(picked, _)| *picked == id)
+    }
+
+    /// Whether the answer that leaves now is to carry the wall clock, even if nobody traces.
+    pub(super) fn tells_clock(&mut self, now: Time) -> bool {
+        let is_due = now >= self.clock_due;
+        if is_due {
+            self.clock_due = now + CLOCK_TOLD_EVERY;
+        }
+        is_due
     }
 
     /// Before a step: takes note of a heartbeat, or of an answer to one. Returns how the clock of
@@ -132,12 +150,16 @@ impl HeartbeatSampler {
     ) -> Option<ClockOffset> {
         let ReplyBody::Append { clock: shown, .. } = reply.body else { return None };
         let (mut clock_offset, mut error) = (None, Duration::ZERO);
-        if let Some(sent) = self.unpick(reply.id) {
+        let picked = self.unpick(reply.id);
+        if let Some(shown) = shown
+            && let Some(sent) = picked.or_else(|| self.sent_since(reply.id))
+            && let Some(own) = clock.comparable_wall()
+        {
+            let way_back = now.since(sent).saturating_sub(reply.processing_time) / 2;
+            (clock_offset, error) = (Some(ClockOffset::between(own, shown + way_back)), way_back);
+        }
+        if let Some(sent) = picked {
             let round_trip = now.since(sent);
-            let way_back = round_trip.saturating_sub(reply.processing_time) / 2;
-            let clocks = clock.comparable_wall().zip(shown);
-            clock_offset = clocks.map(|(own, shown)| ClockOffset::between(own, shown + way_back));
-            error = way_back;
             let kind = SampleKind::Answered {
                 id: reply.id,
                 from: reply.from.node.clone(),
@@ -151,6 +173,12 @@ impl HeartbeatSampler {
         self.hear(now, node, &reply.from.node, clock_offset);
         // A packet that was sent again delays one direction only, which looks like an offset.
         clock_offset.filter(|offset| offset.size() > 2 * error)
+    }
+
+    /// The earliest time at which that request can have left, unless it is of an older round.
+    fn sent_since(&self, id: RequestId) -> Option<Time> {
+        let leading = self.leading.as_ref()?;
+        (id >= leading.first_request?).then_some(leading.last_round)
     }
 
     fn hear(&mut self, now: Time, node: &Node, from: &NodeId, clock_offset: Option<ClockOffset>) {
@@ -228,12 +256,15 @@ impl HeartbeatSampler {
         if self.leading.as_ref().is_none_or(|leading| leading.term != term) {
             self.forget_followers();
             let (rounds, followers) = (0, Vec::new());
-            self.leading = Some(Leading { term, rounds, last_round: now, followers, gap: None });
+            let (last_round, first_request, gap) = (now, None, None);
+            self.leading =
+                Some(Leading { term, rounds, last_round, first_request, followers, gap });
             self.follow_members(now, node);
             self.following = None;
         }
         let Some(leading) = &mut self.leading else { return };
         let heartbeats = requests.iter().filter(|request| request.is_heartbeat());
+        leading.first_request = heartbeats.clone().map(|request| request.id).min();
         let pause = now.since(std::mem::replace(&mut leading.last_round, now));
         let gap = leading.gap.take().max(Some(pause).filter(|pause| *pause > gap_min(node)));
         let number = leading.rounds + 1;

@@ -49,6 +49,8 @@ pub(super) struct Io {
 pub(super) struct OpenRequest {
     pub(super) group: usize,
     pub(super) reply: Responder,
+    /// Whether the asker traces it, and so compares the clocks.
+    pub(super) is_traced: bool,
 }
 
 impl Io {

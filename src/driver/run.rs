@@ -326,7 +326,8 @@ impl Driver {
             {
                 group.io.hear_addresses(&request.from.node, told);
             }
-            let call = group.io.open_request(OpenRequest { group: group.group.index, reply });
+            let (group_index, is_traced) = (group.group.index, context.is_valid());
+            let call = group.io.open_request(OpenRequest { group: group_index, reply, is_traced });
             group.receive(Input::Request { call, request, context, peer })
         });
     }

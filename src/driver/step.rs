@@ -156,8 +156,10 @@ impl GroupMut<'_> {
             }
             let Some(request) = self.io.open_requests.remove(&call) else { continue };
             if let ReplyBody::Append { clock, status, .. } = &mut reply.body {
-                *clock = self.io.clock.comparable_wall();
                 *status = self.group.members.status_to_send(now);
+                if self.group.heartbeats.tells_clock(now) || request.is_traced {
+                    *clock = self.io.clock.comparable_wall();
+                }
             }
             request.reply.send(Ok(reply));
         }

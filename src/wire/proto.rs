@@ -292,7 +292,7 @@ pub struct AppendReply {
     /// Whether the voter stands in its own right.
     #[prost(enumeration = "Willingness", tag = "3")]
     pub willingness: i32,
-    /// The answerer's wall clock in nanoseconds since 1970; 0 from an older member unless the request was traced.
+    /// The answerer's wall clock in nanoseconds since 1970, if the request was traced and otherwise every few seconds; else 0.
     #[prost(uint64, tag = "4")]
     pub clock: u64,
     /// What the answerer's application says of itself, about once a second; absent if the reply does not say.

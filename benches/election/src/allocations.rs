@@ -89,7 +89,8 @@ fn nobody_who_watches_allocates_for_a_round_that_is_not_picked() {
 
 /// Three whole members on this thread, with real sockets. Elections, changes of the heartbeat
 /// interval and sampled rounds do allocate, so the interval is long and fixed, and sampling is off.
-/// So does the sign of life of each member, once in five seconds.
+/// So does the sign of life of each member, once in five seconds. Once in four, the followers' answers
+/// carry their wall clocks: those and the next are not sent in the short form.
 #[test]
 fn heartbeats_allocate_nothing_from_socket_to_socket() {
     let runtime =
@@ -121,5 +122,6 @@ fn heartbeats_allocate_nothing_from_socket_to_socket() {
     let began = Instant::now();
     let allocating = (0..32).filter(allocates).count() as u64;
     let signs_of_life = 3 * (began.elapsed().as_secs() / 5 + 1);
-    assert!(allocating <= signs_of_life.min(16), "{allocating} of 32 rounds allocate");
+    let clocks = 2 * (began.elapsed().as_secs() / 4 + 1);
+    assert!(allocating <= (signs_of_life + clocks).min(16), "{allocating} of 32 rounds allocate");
 }
