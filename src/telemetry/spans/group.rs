@@ -76,6 +76,10 @@ impl Group {
         self.trace.tree.newest_root.take()
     }
 
+    pub(super) fn is_traced(&self) -> bool {
+        self.trace.tree.has_contexts()
+    }
+
     pub(super) fn newest_election(&self) -> TraceContext {
         self.trace.newest_election
     }
