@@ -429,7 +429,7 @@ pub const ATTRIBUTES: &[Attribute] = &[
     one_of("network.io.direction", &["transmit", "receive"], "which way"),
     one_of(
         "raft.telemetry.item",
-        &["election", "span", "event", "export", "sample", "context"],
+        &["election", "span", "event", "export", "data_point", "sample", "context"],
         "what was left out",
     ),
 ];

@@ -292,7 +292,7 @@ pub const METRICS: &[Metric] = {
             Counter,
             "{item}",
             &["raft.telemetry.item"],
-            "elections, spans and events of spans that the trace leaves out, and spans that could not be exported",
+            "elections, spans and events of spans that the trace leaves out, and spans and data points that could not be exported",
         ),
     ]
 };
