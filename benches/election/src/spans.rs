@@ -28,15 +28,6 @@ const WON: &str = "raft.election.won";
 /// The phases around an election.
 const AROUND: [&str; 3] = ["raft.detect", "raft.transfer", "raft.lease_wait"];
 
-/// Gives this thread the lowest priority. A real collector has cores of its own; this one would take
-/// a tenth of a millisecond from each election, to close the connection of the killed leader.
-fn give_way() {
-    // Elsewhere the priority is that of the whole process.
-    if cfg!(target_os = "linux") {
-        rustix::process::setpriority_process(None, 19).expect("anybody may lower a priority");
-    }
-}
-
 /// Takes spans, for as long as it is not dropped.
 #[derive(Debug)]
 pub struct Collector {
@@ -52,8 +43,7 @@ impl Collector {
     /// # Errors
     /// There is none, or no thread.
     pub fn start() -> Result<Collector, Failure> {
-        let mut builder = Builder::new_multi_thread();
-        let runtime = builder.worker_threads(1).on_thread_start(give_way).enable_all().build()?;
+        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         let _entered = runtime.enter();
         let incoming = TcpIncoming::bind("127.0.0.1:0".parse()?)?;
         let (endpoint, spans) = (format!("http://{}", incoming.local_addr()?), Arc::default());
