@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use hustings::config::Timing;
-use hustings::elector::{Elector, Leadership};
+use hustings::elector::{Elector, Leadership, TransferError};
 use hustings::event::{Event, EventKind};
 use hustings::observer::{Gauges, Notice, Observer};
 use hustings::transport::memory::MemoryNetwork;
@@ -15,7 +15,7 @@ use super::stage::{Exported, attribute};
 use crate::support::brake::Brake;
 use crate::support::electors::{builder, members_with, node, steady};
 use crate::support::process;
-use crate::support::waiting::{patiently, until};
+use crate::support::waiting::{patiently, until, until_told};
 
 /// An observer that can be made to block.
 #[derive(Clone, Default)]
@@ -131,9 +131,14 @@ async fn the_first_transfer_after_a_provider_is_installed_is_traced_whole() {
     let (electors, (at, lead), exported) = with_a_late_provider(&network).await;
     let (since, successor) = (SystemTime::now(), electors[(at + 1) % 3].clone());
     let _willing = tokio::spawn(async move { successor.campaign().await });
-    let transfer = lead.transfer_to(Some(node((at + 1) % 3)));
-    drop(lead);
-    patiently(transfer).await.expect("it hands over");
+    // The leader may not have heard from the successor yet.
+    let transfer = async || match electors[at].transfer_to(Some(node((at + 1) % 3))).await {
+        Err(TransferError::NoSuccessor) => None,
+        outcome => Some(outcome),
+    };
+    let work = async move { patiently(lead.lost()).await };
+    let (outcome, _) = tokio::join!(until_told("a successor", transfer), work);
+    outcome.expect("it hands over");
     assert_joined(&exported, since, &["raft.timeout_now", "raft.vote.grant"]).await;
 }
 
