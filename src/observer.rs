@@ -18,6 +18,7 @@ pub mod log;
 mod peers;
 mod repeats;
 pub(crate) mod report;
+mod reservation;
 mod sample;
 mod work;
 
@@ -33,6 +34,7 @@ pub(crate) use gauges::TelemetryProbe;
 pub use gauges::{DriverGauges, Gauges, Lag, ObserverBacklog, Traffic};
 pub use peers::{PeerGauges, Peers};
 pub use report::{MemberReport, PeerContact, ReportKind, SignOfLife};
+pub use reservation::Reservation;
 pub use sample::{ClockOffset, HeartbeatSample, SampleKind};
 pub(crate) use work::Liveness;
 pub use work::RunningWork;
@@ -129,5 +131,11 @@ pub trait Propagator: Send + 'static {
     /// an event or a heartbeat sample announces.
     fn is_tracing(&mut self, _group: &GroupId) -> bool {
         true
+    }
+
+    /// The ids that the group's next election will have, if they are certain.
+    #[doc(hidden)]
+    fn reserve(&mut self, _group: &GroupId) -> Option<Reservation> {
+        None
     }
 }

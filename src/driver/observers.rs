@@ -6,6 +6,8 @@
 //! observers to get there, and for no longer than [`context_max`]. Then it leaves without a
 //! context, and so do the others until the observers have caught up.
 //!
+//! Vote requests do not wait where the ids of their election were [reserved](Reservation).
+//!
 //! Building spans takes CPU time that an election needs, too. So during an election what no request
 //! waits for is held back, for at most [`HOLD_MAX`]. And while the propagator records nothing, only
 //! the requests that begin an election or a hand-over wait, to learn whether that is still so.
@@ -27,7 +29,7 @@ use crate::message::{Request, RequestId, RequestKind};
 use crate::node::Output;
 use crate::observer::{
     CollectiveState, ConditionNews, DriverGauges, Gauges, MemberReport, Notice, Observer,
-    Propagator, UserCommand,
+    Propagator, Reservation, UserCommand,
 };
 use crate::types::{GroupId, Time, TraceContext};
 use thread::{ObserverThread, Published, Tracing};
@@ -75,7 +77,7 @@ enum Item {
     /// Sets the trace context of the election that led to this lease.
     Introduce(usize, Arc<LeaseCell>),
     Ask(Ask),
-    /// Asks whether the propagator has begun to trace that group.
+    /// Asks whether the propagator has begun to trace that group, and for the ids of its next election.
     Refresh(usize),
     /// A log line that belongs to no event.
     Log(Box<dyn FnOnce() + Send>),
@@ -98,7 +100,8 @@ pub(super) struct Contexts {
 
 /// The contexts of a request, which the propagator has yet to supply.
 pub(super) struct Awaited {
-    answer: oneshot::Receiver<Contexts>,
+    /// `None` if they were reserved.
+    answer: Option<oneshot::Receiver<Contexts>>,
     otherwise: Contexts,
     driver_gauges: Arc<DriverGauges>,
 }
@@ -106,7 +109,8 @@ pub(super) struct Awaited {
 impl Awaited {
     /// Waits for the contexts. Returns those that were known before if the observers are too slow.
     pub(super) async fn get(self, clock: &Clock, limit: Duration) -> Contexts {
-        match clock.timeout(limit, self.answer).await {
+        let Some(answer) = self.answer else { return self.otherwise };
+        match clock.timeout(limit, answer).await {
             Some(answer) => answer.unwrap_or(self.otherwise),
             None => {
                 self.driver_gauges.observers().miss();
@@ -126,6 +130,9 @@ pub(super) struct Observers {
     has_propagator: bool,
     /// For each group what the observers' thread publishes, and the last copy of it.
     tracing: Vec<(Arc<Published>, Tracing)>,
+    /// For each group the sequence number at which its newest election started, and the ids that
+    /// were reserved for it.
+    elections: Vec<(u64, Option<Reservation>)>,
     /// When the oldest event among the items happened.
     oldest: Option<Time>,
     /// Whether the newest event among the items is of an election that goes on.
@@ -146,7 +153,7 @@ impl Observers {
         let (end, ended) = oneshot::channel();
         let groups: Vec<_> = groups.map(|group| (group, Arc::new(Published::default()))).collect();
         let tracing = groups.iter().map(|(_, cell)| (cell.clone(), Tracing::default())).collect();
-        let has_propagator = propagator.is_some();
+        let (has_propagator, elections) = (propagator.is_some(), vec![(0, None); groups.len()]);
         let thread =
             ObserverThread { observers, propagator, groups, driver_gauges: driver_gauges.clone() };
         let body = async move {
@@ -161,6 +168,7 @@ impl Observers {
             driver_gauges,
             has_propagator,
             tracing,
+            elections,
             oldest: None,
             is_held: false,
             clock,
@@ -179,6 +187,7 @@ impl Observers {
             self.show(|| Item::Event(event.clone()));
             self.oldest.get_or_insert(now);
             self.is_held = self.has_propagator && is_of_election(event);
+            self.follow_reservation(group.index, event);
             if establishes(event) {
                 let state = group.members.tell(now, &group.node);
                 self.show(|| Item::Notice(Notice::Collective(Box::new(state))));
@@ -197,6 +206,43 @@ impl Observers {
             false => group.members.news_of_status(now, &group.node),
         };
         self.show_collective(news);
+    }
+
+    /// An election takes the ids that were reserved for it. Once there is a leader, the propagator is
+    /// asked for the next ones.
+    fn follow_reservation(&mut self, group: usize, event: &Event) {
+        match event.kind {
+            EventKind::ElectionStarted { .. } => {
+                let next = self.tracing(group).next_election;
+                if let Some((started, reserved)) = self.elections.get_mut(group) {
+                    *reserved = next.filter(|next| next.after == *started);
+                    *started = event.sequence;
+                }
+            }
+            EventKind::LeaderChanged { .. } if self.has_propagator => {
+                self.show_sample(|| Item::Refresh(group));
+            }
+            _ => {}
+        }
+    }
+
+    /// The contexts of a request that a round of votes begins with, if its election's ids were
+    /// reserved. A request that is sent again continues the first one's span.
+    pub(super) fn reserved(
+        &self,
+        group: usize,
+        request: &Request,
+        events: &[Event],
+    ) -> Option<Awaited> {
+        let ids = self.elections.get(group)?.1?;
+        let begins_round = |event: &Event| matches!(event.kind, EventKind::RoundStarted { .. });
+        (Ballot::of(request.body.kind()).is_some() && events.iter().any(begins_round)).then(|| {
+            Awaited {
+                answer: None,
+                otherwise: Contexts { request: ids.request(request.id), election: ids.election() },
+                driver_gauges: self.driver_gauges.clone(),
+            }
+        })
     }
 
     /// Shows the whole group if the application's status is new.
@@ -281,12 +327,19 @@ impl Observers {
         let (answer, awaited) = oneshot::channel();
         self.items.push(Item::Ask(Ask { group, request, answer }));
         let otherwise = Contexts { request: TraceContext::NONE, election: self.election(group) };
-        Some(Awaited { answer: awaited, otherwise, driver_gauges: self.driver_gauges.clone() })
+        Some(Awaited {
+            answer: Some(awaited),
+            otherwise,
+            driver_gauges: self.driver_gauges.clone(),
+        })
     }
 
     /// The trace context of the group's newest election, as far as it is known. Never waits.
     pub(super) fn election(&mut self, group: usize) -> TraceContext {
-        self.tracing(group).election
+        match self.elections.get(group) {
+            Some((_, Some(reserved))) => reserved.election(),
+            _ => self.tracing(group).election,
+        }
     }
 
     fn tracing(&mut self, group: usize) -> Tracing {

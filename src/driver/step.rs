@@ -140,9 +140,9 @@ impl GroupMut<'_> {
             let is_unseen = is_heartbeat && !group.heartbeats.is_picked(request.id);
             let contexts = match is_unseen {
                 true => None,
-                false => {
+                false => io.observers.reserved(group.index, &request, &out.events).or_else(|| {
                     io.observers.ask(group.index, request.id, begins_trace(&request, &out.events))
-                }
+                }),
             };
             io.calls.send(&group.asker, request, contexts, (now, group.node.timing()));
         }

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use super::spans::{Spans, SpansBuilder, WeakSpans};
 use crate::event::Event;
 use crate::message::{Identity, RequestId};
-use crate::observer::{Notice, Observer, Propagator};
+use crate::observer::{Notice, Observer, Propagator, Reservation};
 use crate::types::{GroupId, TraceContext};
 
 /// Observer and propagator. It must be the last observer: it looks at what the others did with an
@@ -115,6 +115,10 @@ impl Propagator for Automatic {
 
     fn is_tracing(&mut self, group: &GroupId) -> bool {
         self.state().spans.as_mut().is_none_or(|spans| spans.is_tracing(group))
+    }
+
+    fn reserve(&mut self, group: &GroupId) -> Option<Reservation> {
+        self.state().spans.as_mut()?.reserve(group)
     }
 }
 

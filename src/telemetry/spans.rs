@@ -12,7 +12,7 @@ use crate::clock::Anchor;
 use crate::event::{Event, EventKind};
 use crate::message::RequestId;
 use crate::observer::log::Log;
-use crate::observer::{Notice, Observer, Propagator};
+use crate::observer::{Notice, Observer, Propagator, Reservation};
 use crate::telemetry::checkup::{Checkup, Origin};
 use crate::telemetry::{Metrics, automatic};
 use crate::types::{GroupId, NodeId, TraceContext};
@@ -300,6 +300,10 @@ impl Propagator for Spans {
 
     fn is_tracing(&mut self, group: &GroupId) -> bool {
         self.groups().get(group).is_none_or(Group::is_traced)
+    }
+
+    fn reserve(&mut self, group: &GroupId) -> Option<Reservation> {
+        self.groups().get_mut(group)?.reserve()
     }
 }
 

@@ -10,6 +10,7 @@ mod jaeger;
 mod measure;
 mod outage;
 mod receiver;
+mod reserved;
 mod variables;
 
 use std::collections::BTreeSet;

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::mpsc;
 
 use super::{Ask, Contexts, Item};
-use crate::observer::{DriverGauges, Observer, Propagator};
+use crate::observer::{DriverGauges, Observer, Propagator, Reservation};
 use crate::types::{GroupId, TraceContext};
 
 /// What the propagator last said of a group.
@@ -17,6 +17,7 @@ pub(super) struct Tracing {
     pub(super) election: TraceContext,
     /// Whether it records nothing.
     pub(super) is_off: bool,
+    pub(super) next_election: Option<Reservation>,
 }
 
 /// Nobody holds the lock for longer than a copy takes.
@@ -91,7 +92,9 @@ impl ObserverThread {
         let Some((name, cell)) = self.groups.get(group) else { return TraceContext::NONE };
         let election = question(&mut self.propagator, |propagator| propagator.election(name));
         let is_off = !question(&mut self.propagator, |propagator| propagator.is_tracing(name));
-        *cell.lock().unwrap_or_else(PoisonError::into_inner) = Tracing { election, is_off };
+        let next_election = question(&mut self.propagator, |propagator| propagator.reserve(name));
+        *cell.lock().unwrap_or_else(PoisonError::into_inner) =
+            Tracing { election, is_off, next_election };
         election
     }
 

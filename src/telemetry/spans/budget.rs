@@ -63,12 +63,16 @@ impl Budget {
 
     /// Takes a token, if there is one.
     pub(super) fn take(&mut self, now: Time) -> bool {
-        let owed = self.full_at.0.saturating_sub(now.0);
-        let is_there = self.interval == 0 || owed <= NANOS_PER_MINUTE * 2 - self.interval;
+        let is_there = self.has_token(now);
         if is_there {
-            self.full_at = Time(now.0.saturating_add(owed).saturating_add(self.interval));
+            self.full_at = Time(self.full_at.max(now).0.saturating_add(self.interval));
         }
         is_there
+    }
+
+    pub(super) fn has_token(&self, now: Time) -> bool {
+        let owed = self.full_at.0.saturating_sub(now.0);
+        self.interval == 0 || owed <= NANOS_PER_MINUTE * 2 - self.interval
     }
 }
 

@@ -9,6 +9,8 @@ use super::requests::verdict_of;
 use super::trace::{Leadership, Trace};
 use crate::event::{Ballot, Event, Outcome, TimeoutWait};
 use crate::message::{RequestKind, Verdict};
+use crate::observer::Reservation;
+use crate::telemetry::ids;
 use crate::telemetry::keys::{self, span};
 use crate::types::{NodeId, Term, Time, TraceContext};
 
@@ -88,8 +90,9 @@ impl Elections {
         let next = event.term.next().unwrap_or(event.term);
         let terms = keys::asked_in(&event.who, event.term, RequestKind::PreVote, next);
         plan.cut = terms.clone().into();
+        trace.redeem_reservation(event);
         let root = match trace.budgets.elections.take(event.at) {
-            true => trace.tree.root(plan),
+            true => ids::with(trace.reserved.map(Reservation::election), || trace.tree.root(plan)),
             false => trace.tree.hold(plan),
         };
         trace.newest_election = trace.tree.context(root);

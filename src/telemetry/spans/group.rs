@@ -80,6 +80,10 @@ impl Group {
         self.trace.tree.has_contexts()
     }
 
+    pub(super) fn reserve(&mut self) -> Option<crate::observer::Reservation> {
+        self.trace.reserve(self.newest)
+    }
+
     pub(super) fn newest_election(&self) -> TraceContext {
         self.trace.newest_election
     }

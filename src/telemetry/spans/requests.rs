@@ -7,8 +7,9 @@ use opentelemetry::trace::SpanKind;
 
 use super::trace::{Trace, unanswered};
 use super::tree::{Cut, Key, Plan};
-use crate::event::Event;
+use crate::event::{Ballot, Event};
 use crate::message::{CallError, RequestId, RequestKind, Verdict};
+use crate::telemetry::ids;
 use crate::telemetry::keys;
 use crate::types::{NodeId, Term, Time, TraceContext};
 
@@ -72,7 +73,10 @@ impl Requests {
         trace.address(&mut plan, to, kind);
         plan.attributes.extend(keys::asked_in(&event.who, event.term, kind, term));
         let key = match parent {
-            Some(parent) => trace.tree.child(parent, plan),
+            Some(parent) => {
+                let reserved = trace.reserved.filter(|_| Ballot::of(kind).is_some());
+                ids::with(reserved.map(|ids| ids.request(id)), || trace.tree.child(parent, plan))
+            }
             None => {
                 let links = trace.elected_by().into_iter().collect();
                 trace.tree.root(Plan { links, ..plan })

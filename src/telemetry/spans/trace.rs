@@ -12,6 +12,7 @@ use super::budget::Budgets;
 use super::tree::{Cut, Key, Plan, Tree};
 use crate::event::{Event, EventKind};
 use crate::message::{Identity, RequestKind};
+use crate::observer::Reservation;
 use crate::telemetry::keys::{self, link, span};
 use crate::types::{NodeId, Term, Time, TraceContext};
 
@@ -27,6 +28,11 @@ pub(super) struct Trace {
     pub(super) leaders_election: TraceContext,
     /// This node's leadership.
     pub(super) leadership: Option<Leadership>,
+    /// The ids that were reserved for that newest election.
+    pub(super) reserved: Option<Reservation>,
+    next_reserved: Option<Reservation>,
+    /// The sequence number at which it started.
+    election_started: u64,
     setup: Arc<Setup>,
     who: Option<Arc<Identity>>,
     /// That of the newest event.
@@ -98,12 +104,31 @@ impl Trace {
             newest_election: TraceContext::NONE,
             leaders_election: TraceContext::NONE,
             leadership: None,
+            reserved: None,
+            next_reserved: None,
+            election_started: 0,
             setup,
             who: None,
             sequence: 0,
             transition: None,
             lingering: Vec::new(),
         }
+    }
+
+    /// Reserves ids for the next election, if that is sure to be exported with them. Until then
+    /// nothing else spends the budget.
+    pub(super) fn reserve(&mut self, now: Time) -> Option<Reservation> {
+        if !self.tree.takes_ids() || !self.budgets.elections.has_token(now) {
+            return None;
+        }
+        let after = self.election_started;
+        let trace_id = || rand::random::<u128>().max(1);
+        Some(*self.next_reserved.get_or_insert_with(|| Reservation { trace_id: trace_id(), after }))
+    }
+
+    /// An election starts with that event.
+    pub(super) fn redeem_reservation(&mut self, event: &Event) {
+        (self.reserved, self.election_started) = (self.next_reserved.take(), event.sequence);
     }
 
     /// An empty trace of the same group. The budgets stay: a node that restarts without end must

@@ -206,6 +206,12 @@ impl Tree {
         self.has_contexts
     }
 
+    /// Whether the provider is one of `telemetry::init`, which keeps every election and takes
+    /// [chosen ids](crate::telemetry::ids).
+    pub(super) fn takes_ids(&self) -> bool {
+        self.has_contexts && matches!(self.made_from, Source::ByIdentity(_))
+    }
+
     /// Finds the provider of that start of a node, where each has its own.
     pub(super) fn belong_to(&mut self, who: &Identity) {
         if let Source::ByIdentity(provider) = &self.made_from {

@@ -84,6 +84,7 @@ impl Outbox {
         courier.handle.spawn(lane.clone().deliver(resource.clone()));
         let provider = SdkTracerProvider::builder()
             .with_resource(resource)
+            .with_id_generator(crate::telemetry::ids::ChosenIds::default())
             .with_sampler(ElectionSampler::new(sampler))
             .with_span_limits(self.settings.limits())
             .with_span_processor(lane.clone());

@@ -1,0 +1,31 @@
+//! Gives spans the ids of a [`Reservation`](crate::observer::Reservation).
+
+use std::cell::Cell;
+
+use crate::types::TraceContext;
+
+thread_local!(static CHOSEN: Cell<Option<TraceContext>> = const { Cell::new(None) });
+
+/// The span that `start` starts gets these ids, if its provider has [`ChosenIds`].
+pub(super) fn with<T>(ids: Option<TraceContext>, start: impl FnOnce() -> T) -> T {
+    CHOSEN.set(ids);
+    let started = start();
+    CHOSEN.set(None);
+    started
+}
+
+/// Random ids, unless they are chosen.
+#[cfg(feature = "otlp")]
+#[derive(Debug, Default)]
+pub(super) struct ChosenIds(opentelemetry_sdk::trace::RandomIdGenerator);
+
+#[cfg(feature = "otlp")]
+impl opentelemetry_sdk::trace::IdGenerator for ChosenIds {
+    fn new_trace_id(&self) -> opentelemetry::TraceId {
+        CHOSEN.get().map_or_else(|| self.0.new_trace_id(), |ids| ids.trace_id.into())
+    }
+
+    fn new_span_id(&self) -> opentelemetry::SpanId {
+        CHOSEN.get().map_or_else(|| self.0.new_span_id(), |ids| ids.span_id.into())
+    }
+}

@@ -1,0 +1,86 @@
+//! With the built-in exporter, vote requests have their trace context without waiting for observers.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use hustings::elector::Elector;
+use hustings::event::{Event, EventKind};
+use hustings::observer::{Gauges, Notice, Observer};
+use hustings::telemetry::init;
+use hustings::transport::memory::MemoryNetwork;
+
+use super::receiver::Receiver;
+use super::{By, to};
+use crate::support::brake::Brake;
+use crate::support::electors::{members_with, node, steady};
+use crate::support::process;
+use crate::support::waiting::until;
+
+#[derive(Clone, Default)]
+struct Blocking {
+    brake: Brake,
+    gauges: Arc<OnceLock<Arc<Gauges>>>,
+    saw_leader: Arc<AtomicBool>,
+}
+
+impl Observer for Blocking {
+    fn observe(&mut self, event: &Event) {
+        self.brake.pass();
+        let is_leader = matches!(event.kind, EventKind::LeaderChanged { .. });
+        self.saw_leader.fetch_or(is_leader, Ordering::SeqCst);
+    }
+
+    fn notice(&mut self, notice: &Notice) {
+        if let Notice::Gauges(gauges) = notice {
+            self.gauges.get_or_init(|| gauges.clone());
+        }
+    }
+}
+
+impl Blocking {
+    fn has_caught_up(&self) -> bool {
+        self.saw_leader.load(Ordering::SeqCst)
+            && self.gauges.get().unwrap().driver_gauges().observers().waiting() == 0
+    }
+}
+
+#[tokio::test]
+async fn an_election_is_traced_whole_while_the_observers_block() {
+    if process::passed_in_child() {
+        return;
+    }
+    let receiver = Receiver::grpc(None);
+    let exporter = init(to(&format!("http://{}", receiver.address()), By::Grpc)).unwrap();
+    let (network, blocking) = (MemoryNetwork::new(1), <[Blocking; 3]>::default());
+    let all = members_with(&network, 3, |at, builder| {
+        builder.timing(steady()).observer(blocking[at].clone())
+    })
+    .await;
+    let is_ready = |member: &Elector| member.readiness().is_ready();
+    until("all take part", || all.iter().all(is_ready)).await;
+    until("the observers", || blocking.iter().all(Blocking::has_caught_up)).await;
+    let old = all[0].leader().expect("a leader").node;
+    let survivor = (0..3).find(|at| node(*at) != old).unwrap();
+    blocking.iter().for_each(|observer| observer.brake.set(true));
+    network.kill(&old);
+    let new = until("a successor", || all[survivor].leader().filter(|it| it.node != old)).await;
+    blocking.iter().for_each(|observer| observer.brake.set(false));
+    for member in &all {
+        member.shutdown().await;
+    }
+    assert!(exporter.shutdown());
+
+    let spans = receiver.whole_spans();
+    let id = format!("test/main/{}", new.term.0);
+    let won = spans.iter().find(|span| {
+        span.name == "raft.election.won" && format!("{:?}", span.attributes).contains(&id)
+    });
+    let trace: Vec<_> = spans.iter().filter(|it| it.trace_id == won.unwrap().trace_id).collect();
+    for (answer, request) in
+        [("raft.pre_vote.grant", "raft.pre_vote.request"), ("raft.vote.grant", "raft.vote.request")]
+    {
+        let answer = trace.iter().find(|span| span.name == answer).expect(answer);
+        let parent = trace.iter().find(|span| span.span_id == answer.parent_span_id);
+        assert_eq!(parent.map(|span| span.name.as_str()), Some(request));
+    }
+}
