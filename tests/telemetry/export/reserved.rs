@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use hustings::elector::Elector;
-use hustings::event::{Event, EventKind};
+use hustings::event::Event;
 use hustings::observer::{Gauges, Notice, Observer};
 use hustings::telemetry::init;
 use hustings::transport::memory::MemoryNetwork;
@@ -26,8 +26,7 @@ struct Blocking {
 impl Observer for Blocking {
     fn observe(&mut self, event: &Event) {
         self.brake.pass();
-        let is_leader = matches!(event.kind, EventKind::LeaderChanged { .. });
-        self.saw_leader.fetch_or(is_leader, Ordering::SeqCst);
+        self.saw_leader.fetch_or(event.leader.is_some(), Ordering::SeqCst);
     }
 
     fn notice(&mut self, notice: &Notice) {
