@@ -31,6 +31,7 @@ mod applicants;
 pub(crate) mod bench;
 mod bootstrap;
 mod by_node;
+mod caller;
 mod calls;
 mod command;
 mod deadlines;
@@ -67,6 +68,7 @@ use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use applicants::Applicant;
+pub(crate) use caller::Caller;
 use command::AddressCheck;
 pub(crate) use command::{Command, MemberChange, Transfer};
 pub use command::{OnStall, StartWhen, TransferDone};
@@ -78,7 +80,6 @@ pub(crate) use guard::{Delivery, Guard};
 use mailbox::{Mail, MailSender};
 pub(crate) use session::{OwnedSession, Session};
 pub use view::{Cause, Events, View, ViewWatch};
-pub(crate) use waiter::Caller;
 pub(crate) use watchdog::until;
 
 use crate::clock::Clock;

@@ -262,7 +262,7 @@ impl Elector {
     #[deprecated(note = "use `ElectorBuilder::start_when` and `campaign`")]
     pub async fn campaign_when(&self, when: StartWhen) -> Result<Leadership, LeadError> {
         let guard = self.guard(when).await?;
-        let hold = OwnedSession::of_handles(guard, self.shared.work_timeout);
+        let hold = OwnedSession::of_handles(&self.shared.handle, guard, self.shared.work_timeout);
         self.shared.set_session(hold.session());
         Ok(Leadership::held(hold, when))
     }

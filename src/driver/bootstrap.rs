@@ -64,8 +64,14 @@ impl Bootstrap {
         if listens { self.listens_until } else { Time::NEVER }
     }
 
-    /// Whether a group without a record takes part in a bootstrap now.
-    pub(super) fn consent(&self, now: Time, group: &Group, addresses: &Addresses) -> Consent {
+    /// Tells a core without a record whether it takes part in a bootstrap.
+    pub(super) fn update_consent(&self, now: Time, group: &mut Group, addresses: &Addresses) {
+        if group.node.hard_state().record.is_none() {
+            group.node.set_consent(now, self.consent(now, group, addresses));
+        }
+    }
+
+    fn consent(&self, now: Time, group: &Group, addresses: &Addresses) -> Consent {
         let (config, holders) = (group.node.config(), group.diagnosis.record_holders());
         if now < self.listens_until || self.has_holder || !holders.is_empty() {
             let is_known =

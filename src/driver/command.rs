@@ -6,9 +6,9 @@ use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 
 use super::applicants::Applicant;
+use super::caller::Caller;
 use super::error::{LossCause, MembershipError, ProclaimError, ResignError, TransferError};
 use super::guard::{Delivery, Guard};
-use super::waiter::Caller;
 use crate::event::Change;
 use crate::observer::CollectiveState;
 use crate::types::{NodeId, Term, TraceContext};

@@ -1,5 +1,7 @@
 //! One group of the driver: its core, what is published of it, and the calls that wait for it.
 
+mod outcomes;
+
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -14,11 +16,10 @@ use super::diagnosis::Diagnosis;
 use super::error::LossCause;
 use super::guard::{Delivery, Guard};
 use super::heartbeats::HeartbeatSampler;
-use super::io::Io;
 use super::lease_cell::LeaseCell;
 use super::mailbox::MailSender;
 use super::members::Members;
-use super::observers::Observers;
+use super::observers::{Observed, Observers};
 use super::pace::Pace;
 use super::view::{self, Cause, EventSender, View};
 use super::waiter::Waiter;
@@ -217,11 +218,10 @@ impl Group {
         deadline
     }
 
-    /// Tells a core without a record whether it takes part in a bootstrap.
-    pub(super) fn update_consent(&mut self, now: Time, io: &Io) {
-        if self.node.hard_state().record.is_none() {
-            self.node.set_consent(now, io.bootstrap.consent(now, self, &io.addresses));
-        }
+    /// What the observers are shown of the group.
+    pub(super) fn observed(&mut self) -> Observed<'_> {
+        let Group { index, node, lease, members, heartbeats, .. } = self;
+        Observed { index: *index, node, lease: lease.as_ref(), members, heartbeats }
     }
 
     /// When the core wants its next tick. After a pause a follower listens first.
@@ -339,13 +339,8 @@ impl Group {
             None if self.node.working() == Some(lease.term) => {
                 let who = self.node.identity().clone();
                 let running_work = self.heartbeats.gauges().running_work().clone();
-                let guard = Arc::new(Guard::new(
-                    who,
-                    lease.clone(),
-                    self.index,
-                    mail.clone(),
-                    running_work,
-                ));
+                let guard =
+                    Arc::new(Guard::new(who, lease.clone(), mail.issuer(self.index), running_work));
                 let guard_ref = Arc::downgrade(&guard);
                 self.work =
                     Some(Work { lease: lease.clone(), guard: guard_ref, overrun_reported: false });
@@ -449,10 +444,6 @@ impl Group {
     pub(super) fn leads_idly(&self) -> bool {
         let established = self.node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
         established && !self.is_leaving && !self.is_wanted()
-    }
-
-    pub(super) fn lease(&self) -> Option<&Arc<LeaseCell>> {
-        self.lease.as_ref()
     }
 
     pub(super) fn holds_lease(&self, lease: &Arc<LeaseCell>) -> bool {

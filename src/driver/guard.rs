@@ -3,19 +3,25 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::command::Command;
 use super::lease_cell::LeaseCell;
-use super::mailbox::{Mail, MailSender};
 use crate::message::Identity;
 use crate::observer::RunningWork;
+use crate::types::Term;
+
+/// The group that has issued a guard, which must hear of its end.
+pub(super) trait Issuer: std::fmt::Debug + Send + Sync {
+    /// The last holder has dropped the guard of that term.
+    fn end_work(&self, term: Term);
+    /// The guard has not reached the call that waited for it.
+    fn take_back(&self, guard: Arc<Guard>);
+}
 
 /// User work under one term: everybody who holds it shares one, and its drop ends the leadership.
 #[derive(Debug)]
 pub(crate) struct Guard {
     pub(crate) who: Arc<Identity>,
     pub(crate) lease: Arc<LeaseCell>,
-    pub(crate) group: usize,
-    pub(crate) mail: MailSender,
+    issuer: Arc<dyn Issuer>,
     pub(crate) running_work: Arc<RunningWork>,
     /// Somebody has held it.
     claimed: AtomicBool,
@@ -27,19 +33,10 @@ impl Guard {
     pub(super) fn new(
         who: Arc<Identity>,
         lease: Arc<LeaseCell>,
-        group: usize,
-        mail: MailSender,
+        issuer: Arc<dyn Issuer>,
         running_work: Arc<RunningWork>,
     ) -> Guard {
-        Guard {
-            who,
-            lease,
-            group,
-            mail,
-            running_work,
-            claimed: AtomicBool::new(false),
-            void: false,
-        }
+        Guard { who, lease, issuer, running_work, claimed: AtomicBool::new(false), void: false }
     }
 
     /// Ends it without ending the leadership, if nobody ever held it. Returns whether that is so.
@@ -56,8 +53,7 @@ impl Drop for Guard {
         }
         // Its sessions are over, so that nobody acts; an order that was given before this comes
         // first.
-        let ended = Command::WorkEnded { term: self.lease.term };
-        self.mail.send(Mail::Command(self.group, ended));
+        self.issuer.end_work(self.lease.term);
     }
 }
 
@@ -87,8 +83,7 @@ impl Delivery {
 impl Drop for Delivery {
     fn drop(&mut self) {
         if let Some(guard) = self.0.take() {
-            let (mail, group) = (guard.mail.clone(), guard.group);
-            mail.send(Mail::Command(group, Command::Unclaimed { guard }));
+            guard.issuer.clone().take_back(guard);
         }
     }
 }

@@ -18,11 +18,12 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use super::command::Command;
+use super::guard::{Guard, Issuer};
 use crate::clock::Timer;
 use crate::message::{Identity, Reply, Request};
 use crate::node::Input;
 use crate::transport::{Arrivals, InboundRequest};
-use crate::types::{NodeId, Time};
+use crate::types::{NodeId, Term, Time};
 
 /// Something for one group, which is named by its number, or for all of them.
 #[derive(Debug)]
@@ -58,7 +59,25 @@ pub(crate) struct MailSender {
     commands: mpsc::UnboundedSender<Mail>,
 }
 
+/// Sends the news of a group's guards as commands.
+#[derive(Debug)]
+struct GuardMail(MailSender, usize);
+
+impl Issuer for GuardMail {
+    fn end_work(&self, term: Term) {
+        self.0.send(Mail::Command(self.1, Command::WorkEnded { term }));
+    }
+
+    fn take_back(&self, guard: Arc<Guard>) {
+        self.0.send(Mail::Command(self.1, Command::Unclaimed { guard }));
+    }
+}
+
 impl MailSender {
+    pub(super) fn issuer(&self, group: usize) -> Arc<dyn Issuer> {
+        Arc::new(GuardMail(self.clone(), group))
+    }
+
     /// Whether both go to one driver.
     pub(crate) fn is_same(&self, other: &MailSender) -> bool {
         self.awaited.same_channel(&other.awaited)

@@ -19,14 +19,14 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 
-use super::group::Group;
+use super::heartbeats::HeartbeatSampler;
 use super::lease_cell::LeaseCell;
-use super::members::establishes;
+use super::members::{Members, establishes};
 use crate::clock::{self, Clock};
 use crate::config::Timing;
 use crate::event::{Ballot, Event, EventKind};
 use crate::message::{Request, RequestId, RequestKind};
-use crate::node::Output;
+use crate::node::{Node, Output};
 use crate::observer::{
     CollectiveState, ConditionNews, DriverGauges, Gauges, MemberReport, Notice, Observer,
     Propagator, Reservation, UserCommand,
@@ -68,6 +68,15 @@ fn is_of_election(event: &Event) -> bool {
         EventKind::RequestAnswered { kind, .. } if Ballot::of(kind).is_some() => true,
         _ => event.leader.is_none(),
     }
+}
+
+/// The parts of a group from which its events, samples and states are made.
+pub(super) struct Observed<'a> {
+    pub(super) index: usize,
+    pub(super) node: &'a Node,
+    pub(super) lease: Option<&'a Arc<LeaseCell>>,
+    pub(super) members: &'a mut Members,
+    pub(super) heartbeats: &'a mut HeartbeatSampler,
 }
 
 /// Something for the observers, for the propagator, or for the log.
@@ -181,7 +190,7 @@ impl Observers {
     }
 
     /// Shows the events, samples and states that a step has produced.
-    pub(super) fn show_output(&mut self, now: Time, group: &mut Group, out: &Output) {
+    pub(super) fn show_output(&mut self, now: Time, group: Observed<'_>, out: &Output) {
         group.members.record_output(out);
         for event in &out.events {
             self.show(|| Item::Event(event.clone()));
@@ -189,21 +198,21 @@ impl Observers {
             self.is_held = self.has_propagator && is_of_election(event);
             self.follow_reservation(group.index, event);
             if establishes(event) {
-                let state = group.members.tell(now, &group.node);
+                let state = group.members.tell(now, group.node);
                 self.show(|| Item::Notice(Notice::Collective(Box::new(state))));
             }
-            if let (EventKind::Elected { .. }, Some(lease)) = (&event.kind, group.lease()) {
+            if let (EventKind::Elected { .. }, Some(lease)) = (&event.kind, group.lease) {
                 self.show_lease(group.index, lease);
             }
         }
-        group.heartbeats.record_output(now, &group.node, out);
+        group.heartbeats.record_output(now, group.node, out);
         for sample in group.heartbeats.take_samples() {
             self.show_sample(|| Item::Notice(Notice::Heartbeat(sample)));
         }
         // The members are compared with every round of heartbeats.
         let news = match out.requests.iter().any(Request::is_heartbeat) {
-            true => group.members.news(now, &group.node),
-            false => group.members.news_of_status(now, &group.node),
+            true => group.members.news(now, group.node),
+            false => group.members.news_of_status(now, group.node),
         };
         self.show_collective(news);
     }
@@ -246,8 +255,8 @@ impl Observers {
     }
 
     /// Shows the whole group if the application's status is new.
-    pub(super) fn show_status(&mut self, now: Time, group: &mut Group) {
-        self.show_collective(group.members.news_of_status(now, &group.node));
+    pub(super) fn show_status(&mut self, now: Time, group: Observed<'_>) {
+        self.show_collective(group.members.news_of_status(now, group.node));
     }
 
     fn show_collective(&mut self, state: Option<CollectiveState>) {

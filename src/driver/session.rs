@@ -61,8 +61,12 @@ pub(crate) struct OwnedSession(Arc<Session>);
 
 impl OwnedSession {
     /// For work that ends before this is dropped, in every way out.
-    pub(crate) fn of_work(guard: Arc<Guard>, timeout: Option<(Duration, OnStall)>) -> OwnedSession {
-        let session = Arc::new(Session::new(guard, timeout, None));
+    pub(crate) fn of_work(
+        handle: &Handle,
+        guard: Arc<Guard>,
+        timeout: Option<(Duration, OnStall)>,
+    ) -> OwnedSession {
+        let session = Arc::new(Session::new(handle, guard, timeout, None));
         session.watch();
         OwnedSession(session)
     }
@@ -70,11 +74,12 @@ impl OwnedSession {
     /// For handles that users keep. All of them share this, and are void once the leadership has
     /// been given up for as long as the drain limit.
     pub(crate) fn of_handles(
+        handle: &Handle,
         guard: Arc<Guard>,
         timeout: Option<(Duration, OnStall)>,
     ) -> Arc<OwnedSession> {
         let hold = Arc::new_cyclic(|hold| {
-            OwnedSession(Arc::new(Session::new(guard, timeout, Some(hold.clone()))))
+            OwnedSession(Arc::new(Session::new(handle, guard, timeout, Some(hold.clone()))))
         });
         hold.0.watch();
         hold
@@ -97,6 +102,7 @@ impl Drop for OwnedSession {
 
 impl Session {
     fn new(
+        handle: &Handle,
         guard: Arc<Guard>,
         timeout: Option<(Duration, OnStall)>,
         handles: Option<Weak<OwnedSession>>,
@@ -107,8 +113,8 @@ impl Session {
             timeout,
             who: guard.who.clone(),
             lease: guard.lease.clone(),
-            group: guard.group,
-            mail: guard.mail.clone(),
+            group: handle.group,
+            mail: handle.mail.clone(),
             token: guard.lease.token().child_token(),
             guard: Mutex::new(Some(guard)),
             over: AtomicBool::new(false),

@@ -72,7 +72,7 @@ impl GroupMut<'_> {
             group.advertisement.record_reply(reply);
         }
         let said = Advertisement::said(&input);
-        group.update_consent(now, io);
+        io.bootstrap.update_consent(now, group, &io.addresses);
         // A command that waited during a pause asks for its tick before the pause is noticed.
         if !(matches!(input, Input::Tick) && group.is_listening(now)) {
             group.node.step(now, input, &mut io.out);
@@ -90,7 +90,7 @@ impl GroupMut<'_> {
         self.io.bootstrap.is_stale |=
             !out.events.is_empty() || self.group.node.hard_state().record.is_none();
         self.publish_health(&out.events);
-        self.io.observers.show_output(now, self.group, &out);
+        self.io.observers.show_output(now, self.group.observed(), &out);
         self.group.diagnosis.record_output(now, &self.group.node, &out);
         if let Some(pace) = &mut self.group.pace {
             pace.record_output(now, &self.group.node, &out.events);

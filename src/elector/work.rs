@@ -40,7 +40,9 @@ where
     loop {
         // Outlives the work in every way out, a panic and a drop of this future included: first the
         // work ends, then its leadership is invalid, then the node resigns.
-        let hold = OwnedSession::of_work(elector.guard(when).await?, elector.shared.work_timeout);
+        let guard = elector.guard(when).await?;
+        let hold =
+            OwnedSession::of_work(&elector.shared.handle, guard, elector.shared.work_timeout);
         let session = hold.session();
         elector.shared.set_session(session);
         let ending = run(session, work(Leadership::view(session.clone(), when))).await;

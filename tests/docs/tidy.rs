@@ -3,7 +3,7 @@
 
 mod documents;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// Code lines of a file, without comments and blank lines, tests left out.
@@ -65,6 +65,32 @@ fn nothing_below_the_purity_line_panics_by_design() {
 #[test]
 fn imports_go_downward() {
     none(sources("src").iter().flat_map(upward_imports));
+}
+
+/// A file and its submodules count as one.
+#[test]
+fn the_files_of_the_driver_import_each_other_in_no_cycle() {
+    let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for source in sources("src/driver") {
+        let path = source.path.trim_start_matches("src/driver/").trim_end_matches(".rs");
+        let (own, is_nested) = path.split_once('/').map_or((path, false), |(own, _)| (own, true));
+        let prefixes = ["crate::driver::", if is_nested { "super::super::" } else { "super::" }];
+        let named = source.production().flat_map(|(_, code)| {
+            let after = prefixes.into_iter().flat_map(move |prefix| code.split(prefix).skip(1));
+            after.filter_map(|rest| rest.split_once("::")).map(|(name, _)| name.to_owned())
+        });
+        imports.entry(own.to_owned()).or_default().extend(named.filter(|name| name != own));
+    }
+    assert!(imports["group"].contains("guard"), "imports are found");
+    // Takes away whoever imports none of the rest. What stays is on a cycle, or leads to one.
+    while let Some(leaf) = imports
+        .iter()
+        .find(|(_, named)| named.iter().all(|name| !imports.contains_key(name)))
+        .map(|(own, _)| own.clone())
+    {
+        imports.remove(&leaf);
+    }
+    assert!(imports.is_empty(), "{imports:#?}");
 }
 
 #[test]

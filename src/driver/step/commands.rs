@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use super::{GroupMut, HasLeft};
+use crate::driver::caller::Caller;
 use crate::driver::command::{Command, Transfer};
 use crate::driver::error::{LossCause, ProclaimError, ResignError, TransferError};
 use crate::driver::guard::Guard;
-use crate::driver::waiter::{Caller, Waiter};
+use crate::driver::waiter::Waiter;
 use crate::node::Input;
 use crate::observer::{UserCommand, UserCommandKind};
 use crate::types::{Term, TraceContext};
@@ -54,7 +55,7 @@ impl GroupMut<'_> {
             Command::Look => self.receive(Input::Tick),
             Command::SetStatus { status } => {
                 self.group.members.set_status(status);
-                self.io.observers.show_status(self.io.clock.now(), self.group);
+                self.io.observers.show_status(self.io.clock.now(), self.group.observed());
                 Ok(())
             }
             Command::AskToJoin => {

@@ -36,7 +36,7 @@ impl GroupMut<'_> {
         if self.group.drain_expired(now) {
             self.step(Input::DrainExpired)?;
         }
-        self.group.update_consent(now, self.io);
+        self.io.bootstrap.update_consent(now, self.group, &self.io.addresses);
         if self.group.node_deadline() <= now {
             self.step(Input::Tick)?;
         }

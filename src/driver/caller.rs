@@ -1,0 +1,32 @@
+//! The way back to a user's call.
+
+use tokio::sync::oneshot;
+
+/// The driver's end of a call. Dropped unanswered, it tells the caller that the driver is gone.
+#[derive(Debug)]
+pub(crate) struct Caller<T>(Option<oneshot::Sender<T>>);
+
+impl<T> Caller<T> {
+    /// A caller, and where its answer arrives.
+    pub(crate) fn new() -> (Caller<T>, oneshot::Receiver<T>) {
+        let (sender, answer) = oneshot::channel();
+        (Caller(Some(sender)), answer)
+    }
+
+    /// Answers the call, unless it was answered before. The caller may have gone away.
+    pub(super) fn answer(&mut self, answer: T) {
+        if let Some(sender) = self.0.take() {
+            let _ = sender.send(answer);
+        }
+    }
+
+    pub(super) fn answer_if_decided(&mut self, answer: Option<T>) -> bool {
+        let is_decided = answer.is_some();
+        answer.into_iter().for_each(|answer| self.answer(answer));
+        is_decided
+    }
+
+    pub(super) fn is_gone(&self) -> bool {
+        self.0.as_ref().is_none_or(oneshot::Sender::is_closed)
+    }
+}

@@ -1,0 +1,142 @@
+//! Recognises the outcome that a call waits for in a group's state and events.
+
+use std::sync::Arc;
+
+use super::Group;
+use crate::driver::command::TransferDone;
+use crate::driver::error::{LossCause, MembershipError, ProclaimError, ResignError, TransferError};
+use crate::driver::lease_cell::LeaseCell;
+use crate::driver::waiter::Waiter;
+use crate::event::{Change, ChangeOutcome, Event, EventKind, RecordCause, TransferOutcome};
+use crate::node::{MembershipRefused, TransferRefused};
+use crate::types::{NodeId, Time};
+
+impl Waiter {
+    /// Answers after a step if the outcome is decided, and returns whether it is.
+    pub(super) fn answer(&mut self, group: &Group, events: &[Event]) -> bool {
+        match self {
+            // Answered when leadership is handed out.
+            Waiter::Lead { .. } => false,
+            Waiter::Verify { since, lease, caller } => {
+                caller.answer_if_decided(verified(group, lease, *since))
+            }
+            Waiter::Resign { lease, caller } => {
+                caller.answer_if_decided((!group.holds_lease(lease)).then_some(Ok(())))
+            }
+            Waiter::Transfer { lease, caller } => {
+                caller.answer_if_decided(transferred(group, lease.as_ref(), events))
+            }
+            Waiter::Change { lease, change, node, caller } => {
+                caller.answer_if_decided(changed(group, lease.as_ref(), (*change, node), events))
+            }
+            Waiter::Move { lease, index, caller } => {
+                *index = index.or_else(|| proclaimed_at(events));
+                let ended = |_| MembershipError::LeadershipEnded;
+                caller.answer_if_decided(
+                    proclaimed(group, lease, *index).map(|done| done.map_err(ended)),
+                )
+            }
+            Waiter::Proclaim { lease, index, caller } => {
+                *index = index.or_else(|| proclaimed_at(events));
+                caller.answer_if_decided(proclaimed(group, lease, *index))
+            }
+        }
+    }
+
+    /// Answers where the driver ends: a resignation has come about if leadership is over.
+    pub(super) fn answer_last(&mut self, group: &Group) {
+        if let Waiter::Resign { lease, caller } = self {
+            let leader = group.other_leader();
+            caller.answer(if lease.is_over() {
+                Ok(())
+            } else {
+                Err(ResignError::NotLeader { leader })
+            });
+        }
+    }
+}
+
+fn verified(group: &Group, lease: &Arc<LeaseCell>, since: Time) -> Option<Result<(), LossCause>> {
+    if let Some(cause) = lease.cause() {
+        return Some(Err(cause));
+    }
+    let contact = group.node.quorum_contact().filter(|_| group.holds_lease(lease));
+    contact.is_some_and(|contact| contact >= since).then_some(Ok(()))
+}
+
+/// Without an outcome the call ends with the leadership.
+fn transferred(
+    group: &Group,
+    lease: Option<&Arc<LeaseCell>>,
+    events: &[Event],
+) -> Option<Result<TransferDone, TransferError>> {
+    let ended = events.iter().find_map(|event| match &event.kind {
+        EventKind::TransferEnded { to, outcome } => Some((to, outcome)),
+        _ => None,
+    });
+    match ended {
+        Some((to, TransferOutcome::Completed)) => Some(Ok(TransferDone { to: to.clone() })),
+        Some((_, TransferOutcome::CalledOff)) => Some(Err(TransferError::CalledOff)),
+        Some((_, TransferOutcome::Failed)) => Some(Err(TransferError::Failed)),
+        None if group.node.is_transferring() => None,
+        // Time has passed between the question whether it can begin, and the beginning.
+        None if lease.is_some_and(|lease| group.holds_lease(lease)) => {
+            let refused = group.node.can_transfer(None).err();
+            let refused = refused.unwrap_or(TransferRefused::NoSuccessor);
+            Some(Err(TransferError::refused(refused, group.other_leader())))
+        }
+        None => Some(Err(TransferError::Failed)),
+    }
+}
+
+fn changed(
+    group: &Group,
+    lease: Option<&Arc<LeaseCell>>,
+    (wanted, about): (Change, &NodeId),
+    events: &[Event],
+) -> Option<Result<(), MembershipError>> {
+    let ended = events.iter().find_map(|event| match &event.kind {
+        EventKind::ChangeEnded { change, node, outcome } if *change == wanted && node == about => {
+            Some(outcome)
+        }
+        _ => None,
+    });
+    match ended {
+        Some(ChangeOutcome::Completed) => Some(Ok(())),
+        Some(ChangeOutcome::TimedOut) if wanted == Change::Remove => {
+            Some(Err(MembershipError::Refused(MembershipRefused::WouldLoseQuorum)))
+        }
+        Some(ChangeOutcome::TimedOut) => {
+            Some(Err(MembershipError::TimedOut(group.diagnosis.state_of(about))))
+        }
+        Some(ChangeOutcome::LeadershipEnded) => Some(Err(MembershipError::LeadershipEnded)),
+        None if group.node.is_changing_members() => None,
+        None if lease.is_some_and(|lease| group.holds_lease(lease)) => {
+            let refused = group.node.can_change(wanted, about).err();
+            let refused = refused.unwrap_or(MembershipRefused::NotExclusive);
+            Some(Err(MembershipError::refused(refused, group.other_leader())))
+        }
+        None => Some(Err(MembershipError::LeadershipEnded)),
+    }
+}
+
+fn proclaimed(
+    group: &Group,
+    lease: &Arc<LeaseCell>,
+    index: Option<u64>,
+) -> Option<Result<(), ProclaimError>> {
+    let committed = group.committed().filter(|committed| committed.term == lease.term);
+    if index.zip(committed).is_some_and(|(index, committed)| committed.index >= index) {
+        return Some(Ok(()));
+    }
+    let cause = || lease.cause().unwrap_or(LossCause::Stopped);
+    (!group.holds_lease(lease)).then(|| Err(ProclaimError::Lost(cause())))
+}
+
+/// The record that a proclaimed value was appended with.
+fn proclaimed_at(events: &[Event]) -> Option<u64> {
+    events.iter().find_map(|event| match event.kind {
+        EventKind::RecordAppended { id, cause: RecordCause::Proclaim, .. } => Some(id.index),
+        _ => None,
+    })
+}
