@@ -190,7 +190,7 @@ impl Observers {
     }
 
     /// Shows the events, samples and states that a step has produced.
-    pub(super) fn show_output(&mut self, now: Time, group: Observed<'_>, out: &Output) {
+    pub(super) fn show_output(&mut self, now: Time, group: &mut Observed<'_>, out: &Output) {
         group.members.record_output(out);
         for event in &out.events {
             self.show(|| Item::Event(event.clone()));
@@ -255,7 +255,7 @@ impl Observers {
     }
 
     /// Shows the whole group if the application's status is new.
-    pub(super) fn show_status(&mut self, now: Time, group: Observed<'_>) {
+    pub(super) fn show_status(&mut self, now: Time, group: &mut Observed<'_>) {
         self.show_collective(group.members.news_of_status(now, group.node));
     }
 

@@ -90,7 +90,7 @@ impl GroupMut<'_> {
         self.io.bootstrap.is_stale |=
             !out.events.is_empty() || self.group.node.hard_state().record.is_none();
         self.publish_health(&out.events);
-        self.io.observers.show_output(now, self.group.observed(), &out);
+        self.io.observers.show_output(now, &mut self.group.observed(), &out);
         self.group.diagnosis.record_output(now, &self.group.node, &out);
         if let Some(pace) = &mut self.group.pace {
             pace.record_output(now, &self.group.node, &out.events);

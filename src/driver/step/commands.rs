@@ -55,7 +55,7 @@ impl GroupMut<'_> {
             Command::Look => self.receive(Input::Tick),
             Command::SetStatus { status } => {
                 self.group.members.set_status(status);
-                self.io.observers.show_status(self.io.clock.now(), self.group.observed());
+                self.io.observers.show_status(self.io.clock.now(), &mut self.group.observed());
                 Ok(())
             }
             Command::AskToJoin => {
