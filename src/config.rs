@@ -1,11 +1,18 @@
 //! The configuration of a member. Each default has its reason.
 
+mod tolerance;
+
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::record::MEMBERS_MAX;
 use crate::types::{ClusterId, GroupId, Millis, NodeId, nanos};
+
+#[cfg(feature = "grpc")]
+pub(crate) use tolerance::RECONNECT_BACKOFF;
+pub(crate) use tolerance::tolerance_for;
+pub use tolerance::{TOLERANCE_MAX, TOLERANCE_MIN};
 
 /// The times of the protocol. Give all members the same. While a rolling restart changes them, every
 /// member follows the timing of its leader; members with volatile storage refuse each other instead
@@ -447,6 +454,36 @@ pub enum ConfigError {
         /// What was given.
         given: u64,
     },
+    /// The tolerance for pauses is out of range.
+    #[error("tolerate_pauses {given} must be between 10ms and 5 minutes; tolerate_pauses 2000ms would work")]
+    ToleranceRange {
+        /// What was given.
+        given: Millis,
+    },
+    /// The given timing does not bear the tolerance for pauses.
+    #[error(
+        "tolerate_pauses {tolerance} contradicts the given timing, which bears pauses of {borne}: {}",
+        tolerance::remedy(*.borne)
+    )]
+    ToleranceAndTiming {
+        /// The tolerance that was given.
+        tolerance: Millis,
+        /// The longest pause that the timing bears.
+        borne: Millis,
+    },
+    /// The fastest heartbeat does not go with the tolerance for pauses.
+    #[error(
+        "tolerate_pauses {tolerance} contradicts fastest_heartbeat {fastest}: the lease shrinks with the heartbeat \
+         interval, which is {heartbeat} at most. Remove fastest_heartbeat; fastest_heartbeat {heartbeat} would work too"
+    )]
+    ToleranceAndFastestHeartbeat {
+        /// The tolerance that was given.
+        tolerance: Millis,
+        /// The fastest heartbeat that was given.
+        fastest: Millis,
+        /// The heartbeat interval of the timing.
+        heartbeat: Millis,
+    },
 }
 
 impl ConfigError {
@@ -463,6 +500,9 @@ impl ConfigError {
             ConfigError::MemberTwice { .. } => "member_twice",
             ConfigError::NotAMember { .. } => "not_a_member",
             ConfigError::FenceFloor { .. } => "fence_floor_range",
+            ConfigError::ToleranceRange { .. } => "tolerance_range",
+            ConfigError::ToleranceAndTiming { .. }
+            | ConfigError::ToleranceAndFastestHeartbeat { .. } => "tolerance_clash",
         }
     }
 }

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use hustings::clock::{self, Anchor};
 use hustings::config::Timing;
-use hustings::elector::{BoxError, Cause, Elector, LeadError, Leadership};
+use hustings::elector::{BoxError, Cause, Elector, LeadError, Leadership, StartWhen};
 use hustings::event::notation::Line;
 use hustings::event::{Event, StopCause};
 use hustings::observer::journal::Journal;
@@ -79,7 +79,7 @@ async fn run(options: Options) -> Result<StopCause, BoxError> {
     };
     // Whatever runs beside it, such as an HTTP server, is a task of its own, and serves until this
     // has returned.
-    match elector.while_leader_until(asked_to_stop, work).await {
+    match elector.while_leader_until(asked_to_stop, |lead| work(lead, options.start_when)).await {
         // Why it stopped is told below.
         Ok(()) | Err(LeadError::Stopped) => {}
         Err(error) => return Err(error.into()),
@@ -102,12 +102,18 @@ async fn start(options: &Options, exporter: Option<&Exporter>) -> Result<Elector
         .listen(&options.listen)
         .peers(options.members())
         .data_dir(&options.data)
-        .timing(Timing::of(Duration::from_millis(options.heartbeat_ms)))
+        .start_when(options.start_when)
         .observer(move |event: &Event| {
             if all || !event.kind.is_routine() {
                 print_line(&Line { event, origin, width }.to_string());
             }
         });
+    if let Some(tolerance) = options.tolerance_ms {
+        builder = builder.tolerate_pauses(Duration::from_millis(tolerance));
+    }
+    if let Some(heartbeat) = options.heartbeat_ms {
+        builder = builder.timing(Timing::of(Duration::from_millis(heartbeat)));
+    }
     if let Some(fastest) = options.fastest_heartbeat_ms {
         builder = builder.fastest_heartbeat(Duration::from_millis(fastest));
     }
@@ -149,8 +155,12 @@ async fn start(options: &Options, exporter: Option<&Exporter>) -> Result<Elector
 }
 
 /// The work of a leader, here only to say that it leads.
-async fn work(lead: Leadership) -> Result<(), BoxError> {
-    print_line(&format!("leading alone, fencing token {}", lead.fence().get()));
+async fn work(lead: Leadership, start_when: StartWhen) -> Result<(), BoxError> {
+    let how = match start_when {
+        StartWhen::Exclusive => "alone",
+        _ => "as elected",
+    };
+    print_line(&format!("leading {how}, fencing token {}", lead.fence().get()));
     let cause = lead.lost().await;
     print_line(&format!("no longer leading: {}", cause.code()));
     Ok(())

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use hustings::elector::StartWhen;
+
 pub(crate) const USAGE: &str = "usage: node --id ID --listen HOST:PORT --peer ID=HOST:PORT... --data DIR [options]
 
   --id ID              this member's name
@@ -10,8 +12,10 @@ pub(crate) const USAGE: &str = "usage: node --id ID --listen HOST:PORT --peer ID
   --data DIR           where its vote and term live; created if missing
   --join               never bootstrap a cluster; wait for `hustings add-member`. --peer lists the present members
   --cluster NAME       the cluster's name (default: demo)
-  --heartbeat MS       between two heartbeats (default: 50); timeouts follow; give all members the same
-  --fastest-heartbeat MS  what a leader may go to while nothing is late (default: a fifth, at least 10)
+  --tolerate-pauses MS  keep the leader through pauses of up to this length (recommended: 2000); give all members the same
+  --start-when WHEN    exclusive (default): work waits for the former leader's lease; elected: it starts at once, for fenced work only
+  --heartbeat MS       a fixed interval between heartbeats; timeouts follow; give all members the same (default: 50, adaptive)
+  --fastest-heartbeat MS  what a leader may go to while nothing is late (default: 10; off with --heartbeat or --tolerate-pauses)
   --trust-connection-refused  a refused connection proves that a leader is dead: its successor need not wait
   --journal FILE       append every event as a JSON line
   --clock-ahead MS     the wall clock of its traces is that far ahead: shows what a viewer makes of it
@@ -29,7 +33,9 @@ pub(crate) struct Options {
     pub(crate) data: PathBuf,
     pub(crate) join: bool,
     pub(crate) cluster: String,
-    pub(crate) heartbeat_ms: u64,
+    pub(crate) heartbeat_ms: Option<u64>,
+    pub(crate) tolerance_ms: Option<u64>,
+    pub(crate) start_when: StartWhen,
     pub(crate) fastest_heartbeat_ms: Option<u64>,
     pub(crate) trust_connection_refused: bool,
     pub(crate) clock_ahead_ms: u64,
@@ -54,7 +60,9 @@ impl Options {
             data: PathBuf::new(),
             join: false,
             cluster: "demo".into(),
-            heartbeat_ms: 50,
+            heartbeat_ms: None,
+            tolerance_ms: None,
+            start_when: StartWhen::Exclusive,
             fastest_heartbeat_ms: None,
             trust_connection_refused: false,
             clock_ahead_ms: 0,
@@ -77,7 +85,9 @@ impl Options {
                 "--operator" => options.operators.push(value()?),
                 "--join" => options.join = true,
                 "--peer" => options.peers.push(peer(&value()?)?),
-                "--heartbeat" => options.heartbeat_ms = milliseconds(&flag, &value()?)?,
+                "--heartbeat" => options.heartbeat_ms = Some(milliseconds(&flag, &value()?)?),
+                "--tolerate-pauses" => options.tolerance_ms = Some(milliseconds(&flag, &value()?)?),
+                "--start-when" => options.start_when = start_when(&value()?)?,
                 "--fastest-heartbeat" => {
                     options.fastest_heartbeat_ms = Some(milliseconds(&flag, &value()?)?);
                 }
@@ -113,6 +123,14 @@ fn peer(text: &str) -> Result<(String, String), String> {
         .split_once('=')
         .ok_or_else(|| format!("--peer {text:?} is not of the form ID=HOST:PORT"))?;
     Ok((id.to_owned(), address.to_owned()))
+}
+
+fn start_when(text: &str) -> Result<StartWhen, String> {
+    match text {
+        "elected" => Ok(StartWhen::Elected),
+        "exclusive" => Ok(StartWhen::Exclusive),
+        _ => Err(format!("--start-when {text:?} is neither elected nor exclusive")),
+    }
 }
 
 fn milliseconds(flag: &str, text: &str) -> Result<u64, String> {

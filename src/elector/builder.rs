@@ -2,6 +2,7 @@
 
 mod members;
 mod observers;
+mod timing;
 mod warnings;
 
 use std::collections::BTreeSet;
@@ -48,6 +49,7 @@ pub struct ElectorBuilder {
     admitted: Option<AddressRule>,
     remove_after: Duration,
     timing: Option<Timing>,
+    tolerance: Option<Duration>,
     priority: u8,
     fastest_heartbeat: Option<Duration>,
     advertised: Option<String>,
@@ -120,6 +122,7 @@ impl ElectorBuilder {
             admitted: None,
             remove_after: REMOVE_AFTER,
             timing: None,
+            tolerance: None,
             priority: 100,
             fastest_heartbeat: None,
             advertised: None,
@@ -243,6 +246,10 @@ impl ElectorBuilder {
 
     /// The protocol's timeouts, the same on every member. Default [`Timing::default`]; with more than
     /// 200 [groups](ElectorBuilder::start_groups), [`Timing::of`] 50 ms for each 200 that are begun.
+    ///
+    /// A timing that you give is kept: heartbeats speed up only if you also set
+    /// [`fastest_heartbeat`](ElectorBuilder::fastest_heartbeat). To survive pauses, use
+    /// [`tolerate_pauses`](ElectorBuilder::tolerate_pauses) instead.
     pub fn timing(mut self, timing: Timing) -> Self {
         self.timing = Some(timing);
         self
@@ -345,8 +352,9 @@ impl ElectorBuilder {
     /// still for 17 ms may lose its leadership. Once something was late, heartbeats go back to the
     /// configured interval, and stay there for longer each time, up to an hour.
     ///
-    /// Default: a fifth of the configured interval, at least 10 ms; with several groups, that interval
-    /// itself. Give the configured interval for one that never changes.
+    /// Default: 10 ms. With a [`timing`](ElectorBuilder::timing), with
+    /// [`tolerate_pauses`](ElectorBuilder::tolerate_pauses) or with several groups, the interval
+    /// never changes by default.
     pub fn fastest_heartbeat(mut self, interval: Duration) -> Self {
         self.fastest_heartbeat = Some(interval);
         self
@@ -450,8 +458,9 @@ impl ElectorBuilder {
     /// [`StartError`]; nothing runs.
     pub async fn start(mut self) -> Result<Elector, StartError> {
         self.settle_statefulset();
-        let config = self.config()?;
-        let electors = self.run(vec![config]).await?;
+        let mut configs = vec![self.config()?];
+        self.settle_timing(&mut configs)?;
+        let electors = self.run(configs).await?;
         let none = || StartError::Driver("it has no group".into());
         electors.into_iter().next().ok_or_else(none)
     }
@@ -496,9 +505,7 @@ impl ElectorBuilder {
             return Err(StartError::Missing { what: "groups", advice });
         }
         groups::spread(&mut configs);
-        if self.timing.is_none() {
-            groups::slow_down(&mut configs);
-        }
+        self.settle_timing(&mut configs)?;
         groups::limit_repeats(&mut configs);
         groups::widen_slots(&mut configs);
         self.run(configs).await
@@ -507,7 +514,6 @@ impl ElectorBuilder {
     /// Runs one driver for these groups of one member.
     async fn run(mut self, mut configs: Vec<Config>) -> Result<Vec<Elector>, StartError> {
         configs.iter().try_for_each(Config::validate)?;
-        groups::pace(&mut configs);
         let advertised = self.take_advertised()?;
         let storage = self.open_storage(&configs[0]).await?;
         for config in &mut configs {
@@ -592,9 +598,7 @@ impl ElectorBuilder {
         if let Some(group) = &self.group {
             config.group = GroupId::new(group).map_err(named("group"))?;
         }
-        config.timing = self.timing.clone().unwrap_or_default();
         config.priority = self.priority;
-        config.fastest_heartbeat = self.fastest_heartbeat;
         config.trust_connection_refused = self.trust_connection_refused;
         config.join_existing = self.joins;
         config.fence_floor = self.fence_floor;
@@ -626,9 +630,7 @@ impl ElectorBuilder {
                 .filter_map(|(node, (_, address))| Some((node.clone(), address.clone()?)))
                 .collect(),
             security: self.security(config),
-            // Below half an election timeout: a peer that was away hears from the leader before it
-            // campaigns.
-            backoff_max: config.timing.election_timeout_min * 2 / 5,
+            backoff_max: self.backoff_max(&config.timing),
         };
         Ok(Arc::new(GrpcTransport::on(self.net.clone(), grpc).with_rule(self.rule())))
     }

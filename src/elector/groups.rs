@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Elector;
-use crate::config::{Config, Timing};
+use crate::config::{Config, ConfigError, Timing};
 use crate::types::NodeId;
 
 /// The heartbeats of so many groups at the default interval cost three members a seventh of a slow core.
@@ -14,20 +14,21 @@ const REPEATING_MAX: usize = GROUPS_AT_DEFAULT / 4;
 /// What the election of one group adds to those of the others, on a slow core.
 const ELECTION_COST: Duration = Duration::from_micros(200);
 
-/// Lets the leader of an only group find out how quick heartbeats can be, unless the user has said it.
-/// Of several groups each would pay for them, and they share a thread.
-pub(super) fn pace(configs: &mut [Config]) {
-    if let [only] = configs {
-        only.fastest_heartbeat = only.fastest_heartbeat.or_else(|| only.timing.fastest());
-    }
+/// The default heartbeat interval, stretched so that more groups send no more heartbeats together.
+pub(super) fn heartbeat(groups: usize) -> Duration {
+    let times = u32::try_from(groups.div_ceil(GROUPS_AT_DEFAULT)).unwrap_or(u32::MAX);
+    Timing::default().heartbeat * times
 }
 
-/// Stretches the default timing, so that more groups send no more heartbeats together.
-pub(super) fn slow_down(configs: &mut [Config]) {
-    let times = u32::try_from(configs.len().div_ceil(GROUPS_AT_DEFAULT)).unwrap_or(u32::MAX);
-    for config in configs {
-        config.timing = Timing::of(Timing::default().heartbeat * times);
+/// [`Timing::tolerating`] for so many groups. Without repeats, the first heartbeat after a pause may
+/// be a whole interval away.
+pub(super) fn tolerating(pause: Duration, groups: usize) -> Result<Timing, ConfigError> {
+    let timing = Timing::tolerating(pause)?;
+    if groups <= REPEATING_MAX {
+        return Ok(timing);
     }
+    let heartbeat = timing.heartbeat.max(heartbeat(groups));
+    Ok(Timing::bearing(pause, heartbeat, heartbeat))
 }
 
 /// Has many groups repeat no heartbeats. Theirs are late rather than lost, and repeats would make them

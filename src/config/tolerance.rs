@@ -1,0 +1,131 @@
+//! The longest pause that a timing bears, and the timing that bears a given pause.
+
+use std::time::Duration;
+
+use super::{ConfigError, LATENESS_MAX, MILLION, Timing, margin_of, scaled};
+use crate::types::{Millis, nanos};
+
+/// The shortest tolerance. A sound machine's timers are late by half of it.
+pub const TOLERANCE_MIN: Duration = Duration::from_millis(10);
+/// The longest tolerance. After a crash, exclusive work waits at least as long.
+pub const TOLERANCE_MAX: Duration = Duration::from_secs(300);
+
+/// Slower heartbeats would save little CPU, and lengthen the lease.
+const HEARTBEAT_MAX: Duration = Duration::from_millis(250);
+/// [`Timing::round_timeout`] of the default timing.
+const ROUND_TIMEOUT_MIN: Duration = Duration::from_millis(150);
+/// The longest pause between two attempts to connect, at the default timing.
+pub(crate) const RECONNECT_BACKOFF: Duration = Duration::from_millis(60);
+/// The round trips of a new connection: TCP, TLS and the greeting.
+const HANDSHAKE_ROUND_TRIPS: u32 = 3;
+
+impl Timing {
+    /// A timing with which a leader keeps its lease through a pause of that length: of its own
+    /// process, of its followers, or of the network. Elections are as quick as by default.
+    /// [`ElectorBuilder::tolerate_pauses`](crate::ElectorBuilder::tolerate_pauses) uses it.
+    ///
+    /// The heartbeat interval is an eighth of the pause, between 50 and 250 ms. The promise and the
+    /// shortest election timeout cover the pause, a heartbeat interval before it, a new connection
+    /// and a repeated heartbeat after it, clock drift and the margins.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use hustings::config::Timing;
+    ///
+    /// let timing = Timing::tolerating(Duration::from_secs(2))?;
+    /// assert_eq!(timing.heartbeat, Duration::from_millis(250));
+    /// assert_eq!(timing.promise, Duration::from_millis(2635));
+    /// # Ok::<(), hustings::config::ConfigError>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`ConfigError::ToleranceRange`] below [`TOLERANCE_MIN`] and above [`TOLERANCE_MAX`].
+    pub fn tolerating(pause: Duration) -> Result<Timing, ConfigError> {
+        check_range(pause)?;
+        let heartbeat = whole_millis(pause / 8).clamp(Timing::default().heartbeat, HEARTBEAT_MAX);
+        Ok(Timing::bearing(pause, heartbeat, heartbeat / 4))
+    }
+
+    /// The timing that bears `pause`, if an unanswered heartbeat is sent again within `resend`.
+    pub(crate) fn bearing(pause: Duration, heartbeat: Duration, resend: Duration) -> Timing {
+        let base = Timing { heartbeat, ..Timing::default() };
+        let reconnect = RECONNECT_BACKOFF + base.round_trip_max * HANDSHAKE_ROUND_TRIPS;
+        let silence = pause + reconnect + resend + base.renewal_time();
+        let usable = scaled(silence, MILLION + u64::from(base.drift_ppm), MILLION, true);
+        // Two margins are a 16th of the lease, so a 15th of the rest.
+        let lease = usable + margin_of(usable * 16 / 15) * 2;
+        let promise = whole_millis(base.outlasting(lease)) + Duration::from_millis(1);
+        Timing {
+            election_timeout_min: promise,
+            election_timeout_max: promise + ROUND_TIMEOUT_MIN,
+            promise,
+            promise_max: promise,
+            ..base
+        }
+    }
+
+    /// The longest pause through which the lease lasts, if the pause begins just before a heartbeat
+    /// and the leader's clock runs fast.
+    pub(crate) fn pause_borne(&self) -> Duration {
+        let usable = self.lease_of(self.promise).saturating_sub(self.margin() * 2);
+        let usable = scaled(usable, MILLION, MILLION + u64::from(self.drift_ppm), false);
+        whole_millis(usable.saturating_sub(self.renewal_time()))
+    }
+
+    /// What the retries of an election and of a connection are fractions of. With [`Timing::of`] it
+    /// is the shortest election timeout. It follows the time that votes take, and not a timeout that
+    /// is long only to bear pauses.
+    pub(crate) fn round_timeout(&self) -> Duration {
+        let votes = self.succession_slot.saturating_mul(10);
+        let travel = self.round_trip_max.saturating_mul(15) / 2;
+        votes.max(travel).max(ROUND_TIMEOUT_MIN).min(self.election_timeout_min)
+    }
+
+    /// Checks that this timing bears `pause`, also at its fastest heartbeat.
+    pub(crate) fn check_tolerance(
+        &self,
+        pause: Duration,
+        fastest_heartbeat: Option<Duration>,
+    ) -> Result<(), ConfigError> {
+        check_range(pause)?;
+        self.validate()?;
+        let (tolerance, borne) = (Millis(pause), self.pause_borne());
+        if borne < pause {
+            return Err(ConfigError::ToleranceAndTiming { tolerance, borne: Millis(borne) });
+        }
+        match fastest_heartbeat {
+            Some(fastest) if fastest > self.heartbeat || self.paced(fastest).pause_borne() < pause => {
+                let (fastest, heartbeat) = (Millis(fastest), Millis(self.heartbeat));
+                Err(ConfigError::ToleranceAndFastestHeartbeat { tolerance, fastest, heartbeat })
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// A tolerance that bears a pause of that length: the next tenth of a second.
+pub(crate) fn tolerance_for(pause: Duration) -> Option<Duration> {
+    const STEP: Duration = Duration::from_millis(100);
+    let steps = u32::try_from(nanos(pause.saturating_add(LATENESS_MAX)).div_ceil(nanos(STEP)));
+    steps.ok().map(|steps| STEP * steps).filter(|tolerance| *tolerance <= TOLERANCE_MAX)
+}
+
+/// The remedy for a tolerance beside a timing that bears only `borne`.
+pub(super) fn remedy(borne: Millis) -> String {
+    let remove = "remove the timing, so that the tolerance determines it";
+    match borne.0 >= TOLERANCE_MIN {
+        true => format!("{remove}; with this timing, tolerate_pauses {borne} would work"),
+        false => remove.to_owned(),
+    }
+}
+
+fn check_range(pause: Duration) -> Result<(), ConfigError> {
+    match (TOLERANCE_MIN..=TOLERANCE_MAX).contains(&pause) {
+        true => Ok(()),
+        false => Err(ConfigError::ToleranceRange { given: Millis(pause) }),
+    }
+}
+
+fn whole_millis(duration: Duration) -> Duration {
+    Duration::new(duration.as_secs(), duration.subsec_millis() * 1_000_000)
+}
