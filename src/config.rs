@@ -288,7 +288,8 @@ pub struct Config {
     pub trust_connection_refused: bool,
     /// A write that takes longer than this counts as stalled. The node then does not campaign, and
     /// as leader makes way for a member whose disk is sound. Members may differ. Default 1 s: a
-    /// sound disk under load takes a tenth of that.
+    /// sound disk under load takes a tenth of that. An elector raises it to half a second more than
+    /// the longest pause that its timing bears.
     pub storage_stall: Duration,
     /// The terms of a new cluster, and so its fencing tokens, begin above this number. Means
     /// nothing to a node that holds a record, or learns one from others. Default 0; at most
@@ -455,7 +456,9 @@ pub enum ConfigError {
         given: u64,
     },
     /// The tolerance for pauses is out of range.
-    #[error("tolerate_pauses {given} must be between 10ms and 5 minutes; tolerate_pauses 2000ms would work")]
+    #[error(
+        "tolerate_pauses {given} must be between 10ms and 5 minutes; tolerate_pauses 2000ms would work"
+    )]
     ToleranceRange {
         /// What was given.
         given: Millis,

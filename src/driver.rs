@@ -49,6 +49,7 @@ mod pace;
 mod reconnect;
 mod run;
 mod session;
+mod stalls;
 mod step;
 #[cfg(test)]
 mod tests;

@@ -23,6 +23,7 @@ mod elector {
     mod membership;
     mod readiness;
     mod rollouts;
+    mod tolerance;
     mod undisturbed;
     mod work;
 }

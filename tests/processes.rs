@@ -10,6 +10,7 @@ mod processes {
     mod failover;
     mod member;
     mod node;
+    mod pauses;
     mod replacement;
     mod scraped;
     mod stalls;

@@ -53,7 +53,8 @@ spec:
     metadata:
       labels: {app: planner}
     spec:
-      # The drain limit of the work (10 s), and some seconds to hand over.
+      # The drain limit of the work (10 s), and two election timeouts to hand over: 5.6 s with
+      # .tolerate_pauses(Duration::from_secs(2)). Raise it with the drain limit.
       terminationGracePeriodSeconds: 20
       # Never two members on one host.
       affinity:
@@ -75,16 +76,19 @@ spec:
         readinessProbe:
           grpc: {port: 7300}
           periodSeconds: 2
+          # Longer than the tolerated pause of 2 s. The default is 1 s.
+          timeoutSeconds: 3
         # Asks only whether the member lives. What readiness waits for, no restart cures.
         livenessProbe:
           grpc: {port: 7300, service: liveness}
           periodSeconds: 10
+          timeoutSeconds: 3
           failureThreshold: 3
         volumeMounts:
         - {name: data, mountPath: /var/lib/planner}
         - {name: tls, mountPath: /etc/planner/tls, readOnly: true}
         resources:
-          # A member that gets no CPU for 150 ms loses its leader. A limit on CPU makes such pauses.
+          # A limit on CPU pauses the process. Set one only together with .tolerate_pauses(..).
           requests: {cpu: 100m, memory: 64Mi}
           limits: {memory: 256Mi}
       volumes:

@@ -94,7 +94,9 @@ impl Timing {
             return Err(ConfigError::ToleranceAndTiming { tolerance, borne: Millis(borne) });
         }
         match fastest_heartbeat {
-            Some(fastest) if fastest > self.heartbeat || self.paced(fastest).pause_borne() < pause => {
+            Some(fastest)
+                if fastest > self.heartbeat || self.paced(fastest).pause_borne() < pause =>
+            {
                 let (fastest, heartbeat) = (Millis(fastest), Millis(self.heartbeat));
                 Err(ConfigError::ToleranceAndFastestHeartbeat { tolerance, fastest, heartbeat })
             }
@@ -128,4 +130,44 @@ fn check_range(pause: Duration) -> Result<(), ConfigError> {
 
 fn whole_millis(duration: Duration) -> Duration {
     Duration::new(duration.as_secs(), duration.subsec_millis() * 1_000_000)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const fn ms(ms: u64) -> Duration {
+        Duration::from_millis(ms)
+    }
+
+    #[test]
+    fn every_tolerance_is_borne_with_time_to_reconnect() {
+        let pauses = (10..3_000).chain([10_000, 300_000]).map(ms);
+        for pause in pauses {
+            let timing = Timing::tolerating(pause).expect("in range");
+            timing.check_tolerance(pause, None).expect("its own timing");
+            assert!(timing.pause_borne() >= pause + ms(120), "{pause:?}: {timing:?}");
+            assert_eq!((timing.round_timeout(), timing.succession_slot), (ms(150), ms(15)));
+        }
+    }
+
+    #[test]
+    fn the_guide_has_the_derived_times() {
+        let guide = include_str!("../guide/operations.md");
+        for (name, pause, decimals) in
+            [("200 ms", 200, 2), ("600 ms", 600, 2), ("2 s", 2_000, 1), ("10 s", 10_000, 1)]
+        {
+            let timing = Timing::tolerating(ms(pause)).expect("in range");
+            let (heartbeat, promise) = (timing.heartbeat.as_millis(), timing.promise.as_secs_f64());
+            let row = format!("| {name} | {heartbeat} ms | {promise:.decimals$} s |");
+            assert!(guide.contains(&row), "{row}");
+        }
+    }
+
+    #[test]
+    fn scaled_defaults_retry_by_their_election_timeout() {
+        for timing in [5, 50, 500, 600_000].map(ms).map(Timing::of) {
+            assert_eq!(timing.round_timeout(), timing.election_timeout_min);
+        }
+    }
 }

@@ -248,7 +248,11 @@ impl Calls {
 fn deadline(body: &RequestBody, timing: &Timing) -> Duration {
     match body {
         // The answer to a request that carries a record waits for the disk.
-        RequestBody::AppendEntries { record: None, .. } => timing.promise,
+        RequestBody::AppendEntries { record: None, .. } => {
+            // Under a long promise, lost heartbeats and their repeats would reach `OUTSTANDING_MAX`,
+            // and no new one could leave when the network is back.
+            timing.promise.min((timing.heartbeat * 6).max(timing.round_timeout()))
+        }
         _ => timing.election_timeout_min,
     }
 }

@@ -21,10 +21,12 @@ use super::mailbox::MailSender;
 use super::members::Members;
 use super::observers::{Observed, Observers};
 use super::pace::Pace;
+use super::stalls::Stalls;
 use super::view::{self, Cause, EventSender, View};
 use super::waiter::Waiter;
 use super::willingness::WillingnessTracker;
 use crate::clock::Clock;
+use crate::config::Timing;
 use crate::event::{Change, ChangeOutcome, Event, EventKind, Revocation, Role};
 use crate::node::{Input, Node, Output};
 use crate::record::{Member, RecordId};
@@ -64,6 +66,7 @@ pub(super) struct Group {
     pub(super) advertisement: Advertisement,
     pub(super) applicants: Applicants,
     pub(super) pace: Option<Pace>,
+    pub(super) stalls: Stalls,
     /// Work has panicked, and no call has waited for leadership since.
     pub(super) has_panicked: bool,
     /// The core has heard of the current pause.
@@ -117,6 +120,7 @@ impl Group {
             id: node.config().group.clone(),
             listed: listed.unwrap_or_else(|| node.config().members.clone()),
             pace: Pace::of(&node),
+            stalls: Stalls::default(),
             node,
             members: Members::new(heartbeats.gauges().running_work().clone()),
             heartbeats,
@@ -224,6 +228,12 @@ impl Group {
         Observed { index: *index, node, lease: lease.as_ref(), members, heartbeats }
     }
 
+    /// The timing in force, or the configured one if that is slower: for what waits for disks or work.
+    pub(super) fn unhurried_timing(&self) -> &Timing {
+        let (in_force, configured) = (self.node.timing(), &self.node.config().timing);
+        if in_force.heartbeat < configured.heartbeat { configured } else { in_force }
+    }
+
     /// When the core wants its next tick. After a pause a follower listens first.
     pub(super) fn node_deadline(&self) -> Time {
         match self.node.role() {
@@ -306,7 +316,7 @@ impl Group {
     fn drained_at(&self) -> Time {
         let (Some(work), Some(lease)) = (&self.work, &self.lease) else { return Time::NEVER };
         match Arc::ptr_eq(&work.lease, lease) && !self.node.is_handing_over() {
-            true => lease.drained_at(self.node.timing().election_timeout_min),
+            true => lease.drained_at(self.unhurried_timing().election_timeout_min),
             false => Time::NEVER,
         }
     }
@@ -419,7 +429,8 @@ impl Group {
     /// Sets the latest end of a shutdown: it waits for work until the drain limit, and for the
     /// protocol a little longer.
     pub(super) fn leave_by(&mut self, now: Time) {
-        let patience = self.drain_limit.saturating_add(self.node.timing().election_timeout_max * 2);
+        let patience =
+            self.drain_limit.saturating_add(self.unhurried_timing().election_timeout_max * 2);
         self.is_leaving = true;
         self.leave_at = self.leave_at.min(now + patience);
     }

@@ -95,6 +95,7 @@ impl GroupMut<'_> {
         if let Some(pace) = &mut self.group.pace {
             pace.record_output(now, &self.group.node, &out.events);
         }
+        self.group.stalls.record_output(now, &self.group.node, &out.events, &mut self.io.observers);
         self.group.publish_events(&out.events);
         self.transmit_requests(now, &mut out);
         self.transmit_replies(now, &mut out);
@@ -144,7 +145,8 @@ impl GroupMut<'_> {
                     io.observers.ask(group.index, request.id, begins_trace(&request, &out.events))
                 }),
             };
-            io.calls.send(&group.asker, request, contexts, (now, group.node.timing()));
+            let timing = if is_heartbeat { group.node.timing() } else { group.unhurried_timing() };
+            io.calls.send(&group.asker, request, contexts, (now, timing));
         }
         io.observers.hand_over_questions();
     }
@@ -172,7 +174,7 @@ impl GroupMut<'_> {
     /// connection.
     fn forget_departed(&mut self, events: &[Event]) {
         for node in self.group.departed(events) {
-            let patience = self.group.node.timing().election_timeout_max;
+            let patience = self.group.unhurried_timing().election_timeout_max;
             let (mail, clock) = (self.io.mail.clone(), self.io.clock.clone());
             self.io.clock.spawn(async move {
                 clock.sleep(patience).await;

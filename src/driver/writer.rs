@@ -178,8 +178,10 @@ async fn serve(
         return;
     }
     // Recovery has written, before any write had a number.
-    let mut newest =
-        Newest(Arc::new((0..configs.len()).map(|group| (group, WriteId(0))).collect()));
+    let mut newest = Newest {
+        writes: Arc::new((0..configs.len()).map(|group| (group, WriteId(0))).collect()),
+        hang_max: configs.iter().map(|config| config.storage_stall).fold(HANG_MAX, Duration::max),
+    };
     newest.check(|| storage.settle(), SETTLE, mail, clock).await;
     let mut waiting = next(&mut *storage, &mut queue, &newest, mail, clock).await;
     let mut unsettled = 0;
@@ -188,7 +190,7 @@ async fn serve(
         let begun = clock.now();
         let saved = save(&mut *storage, std::iter::once(first).chain(others), clock).await;
         let took = clock.now().since(begun);
-        Arc::make_mut(&mut newest.0)
+        Arc::make_mut(&mut newest.writes)
             .extend(saved.iter().map(|ticket| (ticket.group, ticket.write)));
         if saved.len() > FEW_GROUPS {
             clock.timeout_on_thread(GATHERING.saturating_sub(took), pending::<()>()).await;
@@ -267,7 +269,11 @@ const VERIFY: &str = "the check of the idle storage failed";
 
 /// The newest write of each group.
 #[derive(Clone)]
-struct Newest(Arc<BTreeMap<usize, WriteId>>);
+struct Newest {
+    writes: Arc<BTreeMap<usize, WriteId>>,
+    /// [`HANG_MAX`], or more where longer pauses are tolerated.
+    hang_max: Duration,
+}
 
 impl Newest {
     /// Makes a call that no core has asked for. Its failure concerns every state that the storage
@@ -284,7 +290,7 @@ impl Newest {
         // A simulated call returns at once.
         if clock.is_real() {
             let watched: Weak<Call> = Arc::downgrade(&running);
-            watchdog::watch(watched, clock.now() + HANG_MAX, clock);
+            watchdog::watch(watched, clock.now() + self.hang_max, clock);
         }
         let error = attempt(call);
         clock.caught_up().await;
@@ -304,7 +310,7 @@ struct Call {
 
 impl Call {
     fn fail(&self, error: &str) {
-        for (group, write) in self.newest.0.iter() {
+        for (group, write) in self.newest.writes.iter() {
             let failed = Input::PersistFailed(*write, format!("{}: {error}", self.what));
             self.mail.send(Mail::Input(*group, failed));
         }
@@ -313,7 +319,7 @@ impl Call {
 
 impl Watched for Call {
     fn look(&self, _: Time) -> Time {
-        self.fail(&format!("the disk has not answered for {HANG_MAX:?}"));
+        self.fail(&format!("the disk has not answered for {:?}", self.newest.hang_max));
         Time::NEVER
     }
 }

@@ -402,6 +402,7 @@ impl ElectorBuilder {
     ///
     /// By default work is not watched, since only you know how long an act may take. Choose several
     /// times the longest act: a false alarm may cost a change of leader. The minimum is 10 ms.
+    /// The time of [`tolerate_pauses`](ElectorBuilder::tolerate_pauses) is added.
     pub fn work_timeout(mut self, limit: Duration, then: OnStall) -> Self {
         self.work_timeout = Some((limit.max(Duration::from_millis(10)), then));
         self
@@ -532,7 +533,7 @@ impl ElectorBuilder {
         let (recent, telemetry) = self.complete_observers(uses_grpc)?;
         let (addresses, rule) = (self.addresses(), self.rule());
         let names: Vec<GroupId> = configs.iter().map(|config| config.group.clone()).collect();
-        let clock = self.clock.clone();
+        let (clock, work_timeout) = (self.clock.clone(), self.tolerant_work_timeout());
         let setup = Setup {
             configs,
             storage,
@@ -559,7 +560,7 @@ impl ElectorBuilder {
                 recent: recent.clone(),
                 telemetry: telemetry.clone(),
                 start_when: self.start_when,
-                work_timeout: self.work_timeout,
+                work_timeout,
                 clock: clock.clone(),
                 leaves: AtomicBool::new(false),
                 insecure: self.insecure,

@@ -8,7 +8,8 @@ use crate::node::MembershipRefused;
 use crate::status::Order;
 use crate::types::NodeId;
 
-/// How long a new leader may take to become exclusive before a change of members is refused.
+/// How long a new leader may take to become exclusive, beyond one promise, before a change of
+/// members is refused.
 const EXCLUSIVE_WITHIN: Duration = Duration::from_secs(10);
 /// How often it is looked whether it is.
 const LOOK: Duration = Duration::from_millis(10);
@@ -124,8 +125,14 @@ async fn change(elector: &Elector, wish: Wish<'_>) -> Result<Done, MembershipErr
             Err(MembershipError::NotLeader { .. }
                 | MembershipError::Refused(MembershipRefused::NotExclusive))
         );
-        if !is_early || elector.view().role != Role::Leader || clock.now() >= until {
+        if !is_early || elector.view().role != Role::Leader {
             return done;
+        }
+        if clock.now() >= until {
+            let promise = elector.collective_state().await.map(|state| state.promise);
+            if clock.now() >= until + promise.unwrap_or_default() {
+                return done;
+            }
         }
         clock.sleep(LOOK).await;
     }

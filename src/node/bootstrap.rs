@@ -296,6 +296,6 @@ fn may_form_cluster_with(common: &Common, from: &Identity) -> bool {
 impl Common {
     /// How often a node asks what others hold.
     pub(super) fn probe_interval(&self) -> Duration {
-        self.timing.election_timeout_min / 4
+        self.timing.round_timeout() / 4
     }
 }

@@ -190,7 +190,7 @@ impl Campaign {
     /// Asks those again whose call brought no reply; and after an election timeout those who have
     /// answered, too: there may be a leader by now that one of them knows (V6).
     pub(super) fn ask_again(&mut self, common: &mut Common, term: Term) {
-        let is_old = common.now.since(self.votes_requested) >= common.timing.election_timeout_min;
+        let is_old = common.now.since(self.votes_requested) >= common.attempt_timeout();
         let mut voters = Vec::new();
         for (voter, answer) in &mut self.round.answers {
             let is_other = *voter != common.config.node;
@@ -314,10 +314,10 @@ impl Campaign {
     }
 
     /// When to campaign again after a refusal: as soon as enough promises are over and this node's
-    /// turn has come, else after 0.2 to 0.6 election timeouts. Never after a whole new election
+    /// turn has come, else after 0.2 to 0.6 round timeouts. Never after a whole new election
     /// timeout, for a promise that has only a moment left.
     pub(super) fn retry_at(&self, common: &mut Common) -> Time {
-        let timeout = common.timing.election_timeout_min;
+        let timeout = common.timing.round_timeout();
         let later = common.draw(timeout / 5, timeout * 3 / 5);
         self.free_at(common).unwrap_or(common.now + later)
     }

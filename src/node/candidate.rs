@@ -12,7 +12,7 @@ use crate::types::{NodeId, Time};
 #[derive(Debug)]
 pub(super) struct Candidate {
     campaign: Campaign,
-    /// A candidacy lasts an election timeout...
+    /// A candidacy lasts an election timeout at most...
     until: Time,
     /// ...but ends here if no voter that can be reached is left to answer.
     give_up_at: Time,
@@ -30,8 +30,9 @@ impl Candidate {
         common.voted_instance = Some(common.instance());
         common.storage.changed(PersistCause::OwnVote);
         campaign.votes_requested = common.now;
-        let timing = &common.timing;
-        let (min, max) = (timing.election_timeout_min, timing.election_timeout_max);
+        let (timing, min) = (&common.timing, common.attempt_timeout());
+        let is_short = min < timing.election_timeout_min;
+        let max = if is_short { min * 2 } else { timing.election_timeout_max };
         let drawn = common.draw(min, max);
         Candidate {
             campaign,
@@ -73,7 +74,7 @@ impl Candidate {
         error: CallError,
     ) {
         if self.campaign.record_failure(common, id, to, error) {
-            let soon = common.now + common.timing.election_timeout_min / 8;
+            let soon = common.now + common.timing.round_timeout() / 8;
             self.ask_again_at = self.ask_again_at.min(soon);
         }
     }
@@ -122,7 +123,7 @@ impl Candidate {
     /// ask again costs nobody anything.
     fn plan_to_give_up(&mut self, common: &mut Common) {
         if self.is_hopeless(common) && self.give_up_at == Time::NEVER {
-            let timeout = common.timing.election_timeout_min;
+            let timeout = common.timing.round_timeout();
             let patience = common.draw(timeout / 5, timeout * 3 / 5);
             self.give_up_at = self.campaign.votes_requested + patience;
         }

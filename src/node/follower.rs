@@ -103,7 +103,7 @@ impl Follower {
     pub(super) fn campaign_after_obstacle(&mut self, common: &mut Common) {
         let cancelled = self.leader.is_none() && self.campaign_at == Time::NEVER;
         if cancelled && common.obstacle().is_none() && common.hard.record.is_some() {
-            let turn = common.next_turn(common.timing.election_timeout_min / 2);
+            let turn = common.next_turn(common.timing.round_timeout() / 2);
             self.campaign_earlier(common, Trigger::ElectionTimeout, turn);
         }
     }

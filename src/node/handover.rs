@@ -9,7 +9,7 @@ use crate::types::{NodeId, Term, Time};
 impl Common {
     /// Tells the successor to campaign at once. There is no way back from here (E4).
     pub(super) fn hand_over(&mut self, to: NodeId) {
-        let deadline = self.now + self.timing.election_timeout_min / 2;
+        let deadline = self.now + self.handover_timeout();
         let request = self.send_announced(&to, self.hard.term, RequestBody::TimeoutNow);
         self.handover = Some(Handover { to, request, deadline });
     }

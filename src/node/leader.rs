@@ -308,7 +308,7 @@ impl Leader {
         if durable >= common.hard.last() {
             return;
         }
-        let patience = common.timing.election_timeout_min / 2;
+        let patience = common.timing.round_timeout() / 2;
         let sent_lately = |(_, sent): (RequestId, Time)| common.now.since(sent) < patience;
         let follower = self.followers.get(node);
         let is_coming = follower.is_none_or(|follower| follower.append.is_some_and(sent_lately));

@@ -57,7 +57,7 @@ impl PreCandidate {
             self.stage = Stage::Learning;
             return Next::Stay;
         }
-        let timeout = common.timing.election_timeout_min;
+        let timeout = common.attempt_timeout();
         let patience = common.draw(timeout / 5, timeout * 3 / 5);
         self.stage = Stage::Asking { until: common.now + patience };
         self.campaign.start_round(common, Ballot::PreVote, term);

@@ -152,7 +152,7 @@ impl Node {
             follower.forget_leader(common, LossOfLeader::Resigned);
         }
         if common.leader.is_none() && term >= common.hard.term {
-            let turn = common.next_turn(common.timing.election_timeout_min / 2);
+            let turn = common.next_turn(common.timing.round_timeout() / 2);
             if let Role::Follower(follower) = &mut self.role {
                 follower.campaign_earlier(common, Trigger::LeaderResigned, turn);
             }

@@ -136,12 +136,12 @@ impl Common {
         self.draw(Duration::ZERO, self.full_queue())
     }
 
-    /// How long an unwilling node lets the willing ones go first: the smallest election timeout,
+    /// How long an unwilling node lets the willing ones go first: a round timeout,
     /// and in later attempts of the same election a turn for each member.
     pub(super) fn deference(&self) -> Duration {
         match self.history.attempts {
             _ if self.wants_to_lead == Willingness::Willing => Duration::ZERO,
-            0 => self.timing.election_timeout_min,
+            0 => self.timing.round_timeout(),
             _ => self.full_queue(),
         }
     }

@@ -51,6 +51,19 @@ impl Common {
         }
     }
 
+    /// How long this attempt waits for votes. Each further one waits twice as long, up to an election
+    /// timeout, so that slow disks and long paths get their time.
+    pub(super) fn attempt_timeout(&self) -> Duration {
+        let earlier = u32::try_from(self.history.attempts.saturating_sub(1)).unwrap_or(u32::MAX);
+        let doubled = self.timing.round_timeout().saturating_mul(2_u32.saturating_pow(earlier));
+        doubled.min(self.timing.election_timeout_min)
+    }
+
+    /// How long each step of a hand-over may take. It waits for disks, so it does not follow the pace.
+    pub(super) fn handover_timeout(&self) -> Duration {
+        self.config.timing.election_timeout_min / 2
+    }
+
     /// This node leads, and its own timing is that of the term.
     pub(super) fn lead_with_own_timing(&mut self) {
         self.timing = Arc::new(self.own_timing());

@@ -24,6 +24,7 @@ pub(crate) struct Cluster {
     collector: Option<String>,
     variables: Vec<(String, String)>,
     members: BTreeMap<String, Member>,
+    is_steady: bool,
 }
 
 impl Cluster {
@@ -43,7 +44,15 @@ impl Cluster {
             collector: None,
             variables: Vec::new(),
             members: BTreeMap::new(),
+            is_steady: true,
         }
+    }
+
+    /// Members get no timing but what their options say, and their log is among their lines.
+    pub(crate) fn plain(ids: &[&str]) -> Cluster {
+        let mut cluster = Cluster::untraced(ids);
+        cluster.is_steady = false;
+        cluster
     }
 
     /// Sets a variable for every member that starts from now on.
@@ -78,24 +87,31 @@ impl Cluster {
 
     fn arguments(&self, id: &str, options: &[&str]) -> Vec<String> {
         let data = self.data.path().join(id).display().to_string();
-        let own = ["--id", id, "--listen", self.address(id), "--data", &data, "--heartbeat", "150"];
+        let own = ["--id", id, "--listen", self.address(id), "--data", &data];
+        let timing = if self.is_steady { &["--heartbeat", "150"][..] } else { &[] };
         let peers = self.addresses.iter().filter(|(peer, _)| *peer != id);
         let peers =
             peers.flat_map(|(peer, address)| ["--peer".to_owned(), format!("{peer}={address}")]);
-        peers.chain(own.iter().chain(options).map(|word| (*word).to_owned())).collect()
+        peers
+            .chain(own.iter().chain(timing).chain(options).map(|word| (*word).to_owned()))
+            .collect()
     }
 
     fn spawn(&mut self, id: &str, command: &mut Command) {
-        command.stdin(Stdio::null()).stdout(Stdio::piped());
+        let (output, input) = std::io::pipe().expect("a pipe");
+        if !self.is_steady {
+            command.stderr(input.try_clone().expect("a descriptor"));
+        }
+        command.stdin(Stdio::null()).stdout(input);
         if let Some(collector) = &self.collector {
             command
                 .env("OTEL_EXPORTER_OTLP_ENDPOINT", collector)
                 .env("OTEL_BSP_SCHEDULE_DELAY", "50");
         }
         command.envs(self.variables.iter().map(|(name, value)| (name, value)));
-        let mut child = command.spawn().expect("the example `node` starts");
+        let child = command.spawn().expect("the example `node` starts");
         let lines = Lines::default();
-        let (sink, output) = (lines.clone(), child.stdout.take().expect("piped"));
+        let sink = lines.clone();
         std::thread::spawn(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
                 sink.lock().unwrap_or_else(PoisonError::into_inner).push(line);

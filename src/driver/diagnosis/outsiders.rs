@@ -83,7 +83,7 @@ impl Outsiders {
         }
         let config = node.config();
         if node.hard_state().record.is_none() {
-            self.asks_at = now + (node.timing().election_timeout_min / 4).min(ALONE_ASKS_EVERY / 4);
+            self.asks_at = now + (node.timing().round_timeout() / 4).min(ALONE_ASKS_EVERY / 4);
             return contacts.unlisted(node).cloned().collect();
         }
         self.asks_at = now + ALONE_ASKS_EVERY;

@@ -37,7 +37,7 @@ impl ElectorBuilder {
         let has_certificates = false;
         Some(Policy {
             highest_first: self.admitted.is_none(),
-            remove_after: self.remove_after,
+            remove_after: self.plus_tolerance(self.remove_after),
             trusts_names: !has_certificates && (self.insecure || self.admitted.is_some()),
             addresses: self.admitted.clone().or(of_set)?,
         })

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{ElectorBuilder, groups};
 use crate::config::{Config, ConfigError, Timing};
+use crate::driver::OnStall;
 
 /// What a write may take on top of a pause until it counts as stalled.
 const WRITE_AFTER_PAUSE: Duration = Duration::from_millis(500);
@@ -13,9 +14,9 @@ impl ElectorBuilder {
     /// of followers, of all members, or of the network. Two seconds suit most services. Give all
     /// members the same; a rolling restart changes it.
     ///
-    /// The timing becomes [`Timing::tolerating`], and heartbeats never speed up. Liveness, readiness,
-    /// the limits for a stalled disk and [`work_timeout`](ElectorBuilder::work_timeout) bear the same
-    /// pause.
+    /// The timing becomes [`Timing::tolerating`], and heartbeats never speed up. Liveness, readiness
+    /// and the limits for a stalled disk bear the same pause. It is added to
+    /// [`work_timeout`](ElectorBuilder::work_timeout) and [`remove_after`](ElectorBuilder::remove_after).
     ///
     /// A hand-over, and the election after a crashed process, take milliseconds as before. Exclusive
     /// work then waits for the crashed leader's lease, which is longer than the tolerance: 2.6 s for
@@ -54,6 +55,16 @@ impl ElectorBuilder {
         Ok(())
     }
 
+    /// Paused work gives no sign of life, however sound it is.
+    pub(super) fn tolerant_work_timeout(&self) -> Option<(Duration, OnStall)> {
+        self.work_timeout.map(|(limit, then)| (self.plus_tolerance(limit), then))
+    }
+
+    /// A limit on silence that a tolerated pause does not use up.
+    pub(super) fn plus_tolerance(&self, limit: Duration) -> Duration {
+        limit.saturating_add(self.tolerance.unwrap_or_default())
+    }
+
     /// The longest pause between two attempts to connect. It is below half an election timeout, so
     /// that a peer that was away hears from the leader before it campaigns.
     #[cfg(feature = "grpc")]
@@ -64,5 +75,39 @@ impl ElectorBuilder {
             Some(_) => backoff.min(crate::config::RECONNECT_BACKOFF.max(timing.round_trip_max / 2)),
             None => backoff,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn settled(builder: ElectorBuilder) -> Config {
+        let builder = builder.cluster("test").node("a").members(["a"]);
+        let mut configs = [builder.config().expect("complete")];
+        builder.settle_timing(&mut configs).expect("valid");
+        configs[0].clone()
+    }
+
+    #[test]
+    fn only_the_default_timing_speeds_up_by_itself() {
+        let (new, given) =
+            (ElectorBuilder::new, || ElectorBuilder::new().timing(Timing::of(SECOND)));
+        assert_eq!(settled(new()).fastest_heartbeat, Some(SECOND / 100));
+        assert_eq!(settled(new().tolerate_pauses(SECOND)).fastest_heartbeat, None);
+        assert_eq!(settled(given()).fastest_heartbeat, None);
+        let adaptive = settled(given().fastest_heartbeat(SECOND / 2));
+        assert_eq!(adaptive.fastest_heartbeat, Some(SECOND / 2));
+    }
+
+    #[test]
+    fn limits_on_disks_and_work_bear_the_pause() {
+        let builder = ElectorBuilder::new().work_timeout(SECOND, OnStall::HandOver);
+        let builder = builder.tolerate_pauses(SECOND * 2);
+        assert_eq!(builder.tolerant_work_timeout(), Some((SECOND * 3, OnStall::HandOver)));
+        assert!(settled(builder).storage_stall > SECOND * 5 / 2);
+        assert_eq!(settled(ElectorBuilder::new()).storage_stall, SECOND);
     }
 }

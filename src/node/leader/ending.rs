@@ -62,7 +62,7 @@ impl Leader {
         cause: TransferCause,
     ) -> Next {
         let Ok(to) = self.can_transfer(common, to) else { return Next::Stay };
-        let deadline = common.now + common.timing.election_timeout_min / 2;
+        let deadline = common.now + common.handover_timeout();
         self.phase = Phase::Preparing { to: to.clone(), deadline };
         common.emit(EventKind::TransferStarted { to, cause });
         self.proceed_transfer(common)

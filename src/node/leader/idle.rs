@@ -2,8 +2,11 @@
 //! hands over to a member that wants to lead; one whose disk is stalled resigns. If nobody else
 //! wants to lead it stays, so that members can still be changed and new disks admitted.
 
+use std::time::Duration;
+
 use super::Leader;
 use super::state::Phase;
+use crate::config::Timing;
 use crate::event::{EventKind, Revocation, TransferCause};
 use crate::message::Willingness;
 use crate::node::common::Common;
@@ -18,7 +21,7 @@ impl Leader {
         after: Willingness,
     ) {
         let (now, works) = (common.now, common.working.is_some());
-        let patience = common.timing.election_timeout_min;
+        let patience = patience(&common.timing);
         self.idleness.change_willingness(now, (before, after), works, patience);
     }
 
@@ -38,7 +41,7 @@ impl Leader {
 
     /// Makes way, if this leader is of no use and a member is there that would be.
     ///
-    /// Both must have been so for an election timeout, so that two nodes never hand leadership to
+    /// Both must have been so for a while, so that two nodes never hand leadership to
     /// and fro.
     pub(crate) fn make_way(&mut self, common: &mut Common) -> Next {
         if !self.is_established() || self.phase != Phase::Leading {
@@ -59,7 +62,7 @@ impl Leader {
                 common.working == Some(common.hard.term)
             }
         };
-        let patience = common.timing.election_timeout_min;
+        let patience = patience(&common.timing);
         let useless_since = self.idleness.since.max(self.lease.committed_at);
         if is_useful || now.since(useless_since) < patience {
             return Next::Stay;
@@ -87,4 +90,9 @@ impl Leader {
             common.emit(EventKind::LeaderIdled { willingness, since });
         }
     }
+}
+
+/// How long a change of willingness must last until it counts. Members report theirs with heartbeats.
+fn patience(timing: &Timing) -> Duration {
+    timing.round_timeout().max(timing.heartbeat * 3).min(timing.election_timeout_min)
 }

@@ -68,7 +68,7 @@ impl Leader {
             return;
         }
         let patience = match change {
-            Change::Add => common.timing.election_timeout_max * PATIENCE,
+            Change::Add => common.config.timing.election_timeout_max * PATIENCE,
             Change::Remove => common.config.timing.election_timeout_max,
         };
         let (since, deadline) = (common.now, common.now + patience);
@@ -188,7 +188,7 @@ impl Leader {
         };
         if in_flight {
             // A record that is out cannot be called back.
-            change.deadline = common.now + common.timing.election_timeout_max;
+            change.deadline = common.now + common.config.timing.election_timeout_max;
         } else {
             self.end_change(common, ChangeOutcome::TimedOut);
         }

@@ -27,8 +27,11 @@ const BACKOFF_MIN: Duration = Duration::from_millis(2);
 /// The longest pause with any timing: a peer that restarts without its disk listens for a second
 /// before it bootstraps a cluster.
 const DIAL_PAUSE_MAX: Duration = Duration::from_millis(500);
-/// How many attempts may be under way at once: one that hangs must not delay the next.
-const ATTEMPTS_MAX: usize = 8;
+/// For how many of the longest pauses an attempt may hang.
+const ATTEMPT_PAUSES: u32 = 8;
+/// How many attempts may be under way at once: one that hangs must not delay the next. The first
+/// five follow each other sooner.
+const ATTEMPTS_MAX: usize = ATTEMPT_PAUSES as usize + 5;
 /// A connection that ends sooner than this is a flap.
 const FLAP: Duration = Duration::from_millis(20);
 /// After more flaps in a row the peer is looked for elsewhere, and after a pause, so that who accepts
@@ -97,7 +100,7 @@ impl Peer {
         loop {
             let mut link = self.dial(inbox.traffic()).await;
             loop {
-                let stood = self.hold(&mut link, inbox).await;
+                let (stood, was_closed) = self.hold(&mut link, inbox).await;
                 let (path, activity) = (link.path, link.connection.activity.clone());
                 drop(link);
                 if activity.is_peer() {
@@ -114,7 +117,7 @@ impl Peer {
                     Ok(again) => link = again,
                     Err(error) => {
                         self.set(State::Down(connect_error(&error)));
-                        if is_evidence(&error) {
+                        if is_evidence(&error, was_closed) {
                             let refused = error.kind() == io::ErrorKind::ConnectionRefused;
                             inbox.peer_lost(self.to.node.clone(), refused).await;
                         }
@@ -235,8 +238,9 @@ impl Peer {
         }
     }
 
-    /// Publishes a connection until it ends. Returns for how long it stood.
-    async fn hold(&self, link: &mut Link, inbox: &Inbox) -> Duration {
+    /// Publishes a connection until it ends. Returns for how long it stood, and whether the other
+    /// side closed it.
+    async fn hold(&self, link: &mut Link, inbox: &Inbox) -> (Duration, bool) {
         let since = Instant::now();
         *self.address.lock().unwrap_or_else(PoisonError::into_inner) =
             Some(link.path.address.ip().to_canonical());
@@ -255,14 +259,14 @@ impl Peer {
                 }
             }
         };
-        tokio::select! {
+        let was_closed = tokio::select! {
             biased;
-            () = link.ended() => {}
-            () = useless => {}
-        }
+            () = link.ended() => true,
+            () = useless => false,
+        };
         self.set(State::Down(CallError::Closed));
         inbox.peer_closed(self.to.node.clone()).await;
-        since.elapsed()
+        (since.elapsed(), was_closed)
     }
 
     /// The attempt that tells a dead peer from a broken connection, at the very address of that
@@ -273,8 +277,7 @@ impl Peer {
         let limit = Instant::now() + patience;
         let mut was_cut = false;
         loop {
-            let rest = limit.saturating_duration_since(Instant::now());
-            match Link::connect(&self.to, path.address, rest, traffic.clone()).await {
+            match Link::connect(&self.to, path.address, patience, traffic.clone()).await {
                 Err(error) if is_cut(&error) && Instant::now() < limit => {
                     // As a rule the listener has just closed, and the next one is refused.
                     if std::mem::replace(&mut was_cut, true) {
@@ -321,8 +324,7 @@ impl Peer {
     /// One attempt, wherever the name leads. While no name server knows or answers, the peer may
     /// still be where it was.
     async fn attempt(&self, traffic: &Arc<Traffic>) -> io::Result<Link> {
-        let limit = self.backoff_max.max(Duration::from_millis(25))
-            * u32::try_from(ATTEMPTS_MAX).unwrap_or(1);
+        let limit = self.backoff_max.max(Duration::from_millis(25)) * ATTEMPT_PAUSES;
         let known = self.names.known();
         let patience = if known.is_some() { limit / 4 } else { limit };
         let connect = |address| {
@@ -359,11 +361,13 @@ fn is_cut(error: &io::Error) -> bool {
 }
 
 /// Whether a reconnect that failed like that says something of the peer. A node that is out of
-/// descriptors, memory or network says it of itself.
-fn is_evidence(error: &io::Error) -> bool {
-    use io::ErrorKind::{ConnectionRefused, HostUnreachable, Other, TimedOut};
+/// descriptors, memory or network says it of itself. A paused process or network lets a connect
+/// time out; an unreachable host counts only if the peer had closed the connection.
+fn is_evidence(error: &io::Error, was_closed: bool) -> bool {
+    use io::ErrorKind::{ConnectionRefused, HostUnreachable, Other};
     match error.kind() {
-        ConnectionRefused | HostUnreachable | TimedOut => true,
+        ConnectionRefused => true,
+        HostUnreachable => was_closed,
         Other => false,
         _ => is_cut(error),
     }
@@ -377,10 +381,19 @@ mod tests {
     #[test]
     fn what_this_node_lacks_is_no_evidence() {
         const OUT_OF_DESCRIPTORS: i32 = 24;
+        let is_evidence = |error: &io::Error| is_evidence(error, true);
         assert!(!is_evidence(&io::Error::from_raw_os_error(OUT_OF_DESCRIPTORS)));
         assert!(!is_evidence(&io::ErrorKind::NetworkUnreachable.into()));
         assert!(!is_evidence(&io::Error::other("the handshake of TLS failed")));
         assert!(is_evidence(&io::ErrorKind::ConnectionRefused.into()));
         assert!(is_evidence(&io::ErrorKind::ConnectionReset.into()));
+    }
+
+    #[test]
+    fn what_a_pause_causes_is_no_evidence() {
+        for was_closed in [false, true] {
+            assert!(!is_evidence(&io::ErrorKind::TimedOut.into(), was_closed));
+            assert_eq!(is_evidence(&io::ErrorKind::HostUnreachable.into(), was_closed), was_closed);
+        }
     }
 }

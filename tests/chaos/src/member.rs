@@ -183,7 +183,6 @@ async fn start(
         .listen(options.get::<String>("--listen")?)
         .peers(options::peers(&options.get::<String>("--peers")?))
         .data_dir(options.get::<PathBuf>("--data")?)
-        .timing(options.timing()?)
         .fence_floor(options.or("--fence-floor", 0)?)
         .insecure()
         .node(&name)
@@ -199,6 +198,9 @@ async fn start(
         let peers = options::peers(&options.get::<String>("--peers")?);
         let spans = Spans::builder().provider(provider).peers(peers).rpc_system("grpc");
         elector = elector.telemetry(spans.build());
+    }
+    if options.has("--heartbeat") {
+        elector = elector.timing(options.timing()?);
     }
     if options.has("--fastest-heartbeat") {
         let fastest = Duration::from_millis(options.get("--fastest-heartbeat")?);

@@ -179,6 +179,17 @@ fn a_leader_changes_its_pace_for_all() {
     assert_eq!(a.node.timing().heartbeat, HEARTBEAT);
 }
 
+/// A hand-over waits for disks, which quick heartbeats do not make quicker.
+#[test]
+fn a_quick_pace_does_not_shorten_a_hand_over() {
+    let mut a = abc().start();
+    a.lead();
+    a.step(Input::Pace(HEARTBEAT / 5));
+    let out = a.step(Input::Transfer(None));
+    assert!(out.requests.iter().any(|request| request.body == RequestBody::TimeoutNow));
+    assert_eq!(a.node.deadline().since(a.now), Timing::default().election_timeout_min / 2);
+}
+
 /// Who hears of quick heartbeats notices sooner that they are missing, and campaigns with the time
 /// that is configured: votes wait for disks.
 #[test]

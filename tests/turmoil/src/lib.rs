@@ -48,6 +48,7 @@ mod tests {
     mod moments;
     mod pace;
     mod paths;
+    mod pauses;
     mod replicas;
     mod seeds;
     mod sockets;

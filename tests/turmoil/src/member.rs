@@ -109,7 +109,6 @@ impl Member {
             .cluster("town")
             .node(&self.names[self.at])
             .listen(format!("0.0.0.0:{PORT}"))
-            .timing(self.timing.clone())
             .insecure()
             .drain_limit(DRAIN_LIMIT)
             .observer(self.history.clone())
@@ -122,6 +121,10 @@ impl Member {
             None => builder
                 .peers(self.names.iter().map(|name| (name.clone(), format!("{name}:{PORT}")))),
         };
+        // Only a builder without a timing adapts its heartbeat.
+        if self.timing != Timing::default() {
+            builder = builder.timing(self.timing.clone());
+        }
         if self.trusting {
             builder = builder.trust_connection_refused();
         }

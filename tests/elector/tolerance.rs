@@ -1,0 +1,144 @@
+//! `tolerate_pauses`: what is refused, what is kept, and a rolling change.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use hustings::config::{ConfigError, Timing};
+use hustings::elector::{Elector, ElectorBuilder, StartError};
+use hustings::transport::memory::MemoryNetwork;
+
+use crate::support::electors::node;
+use crate::support::waiting::poll;
+
+const fn ms(ms: u64) -> Duration {
+    Duration::from_millis(ms)
+}
+
+fn plain(network: &MemoryNetwork, size: usize, at: usize) -> ElectorBuilder {
+    Elector::builder()
+        .cluster("test")
+        .node(node(at).as_str())
+        .members((0..size).map(|at| node(at).to_string()))
+        .transport(network.transport(&node(at)))
+}
+
+fn alone() -> ElectorBuilder {
+    plain(&MemoryNetwork::new(1), 1, 0).volatile()
+}
+
+/// Also checks that nothing was written.
+async fn refusal(builder: ElectorBuilder) -> ConfigError {
+    let parent = tempfile::tempdir().expect("a directory");
+    let data = parent.path().join("data");
+    let Err(StartError::Config(error)) = builder.data_dir(&data).start().await else {
+        panic!("not refused for its configuration")
+    };
+    assert!(!data.exists());
+    error
+}
+
+#[tokio::test]
+async fn a_tolerance_out_of_range_is_refused() {
+    for pause in [Duration::ZERO, Duration::from_nanos(1), ms(2), ms(2_000_000), Duration::MAX] {
+        let error = refusal(alone().tolerate_pauses(pause)).await;
+        assert!(error.to_string().contains("tolerate_pauses 2000ms would work"), "{error}");
+        assert!(alone().tolerate_pauses(pause).start_groups(["a", "b"]).await.is_err());
+    }
+}
+
+#[tokio::test]
+async fn a_contradiction_is_refused_in_either_order_with_a_value_that_works() {
+    let (pause, timing) = (ms(2_000), || Timing::of(ms(500)));
+    let error = refusal(alone().timing(timing()).tolerate_pauses(pause)).await;
+    assert_eq!(error, refusal(alone().tolerate_pauses(pause).timing(timing())).await);
+    let ConfigError::ToleranceAndTiming { borne, .. } = error else { panic!("{error}") };
+    let kept = alone().timing(timing()).tolerate_pauses(borne.0).start().await.expect("as advised");
+    assert_eq!(kept.status().await.promise_ms, Some(1_500));
+
+    for fastest in [Duration::ZERO, ms(10), ms(500)] {
+        let error = refusal(alone().fastest_heartbeat(fastest).tolerate_pauses(pause)).await;
+        let ConfigError::ToleranceAndFastestHeartbeat { heartbeat, .. } = error else {
+            panic!("{error}")
+        };
+        let advised = alone().tolerate_pauses(pause).fastest_heartbeat(heartbeat.0);
+        advised.start().await.expect("as advised");
+    }
+}
+
+#[tokio::test]
+async fn groups_get_the_tolerance() {
+    for (count, promise) in [(2, 2_635), (60, 2_828)] {
+        let names = (0..count).map(|at| format!("g{at}"));
+        let groups = alone().tolerate_pauses(ms(2_000)).start_groups(names).await.expect("a start");
+        let status = groups[count - 1].status().await;
+        assert_eq!((status.heartbeat_ms, status.promise_ms), (Some(250), Some(promise)));
+    }
+}
+
+/// Counts the members that work, and the times that one began beside another.
+#[derive(Default)]
+struct Workers {
+    now: AtomicUsize,
+    overlaps: AtomicUsize,
+}
+
+struct Working(Arc<Workers>);
+
+impl Drop for Working {
+    fn drop(&mut self) {
+        self.0.now.fetch_sub(1, Ordering::SeqCst);
+    }
+}
+
+async fn work(elector: Elector, workers: Arc<Workers>) {
+    let _ = elector
+        .while_leader(|lead| {
+            let workers = workers.clone();
+            async move {
+                let others = workers.now.fetch_add(1, Ordering::SeqCst);
+                let _working = Working(workers.clone());
+                if others > 0 {
+                    workers.overlaps.fetch_add(1, Ordering::SeqCst);
+                }
+                lead.lost().await;
+                Ok(())
+            }
+        })
+        .await;
+}
+
+#[test]
+fn a_rolling_restart_moves_a_cluster_to_a_tolerance_and_back() {
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let (network, workers) = (MemoryNetwork::new(1), Arc::new(Workers::default()));
+    let data = tempfile::tempdir().expect("a directory");
+    let start = |at: usize, tolerates: bool| {
+        let builder = plain(&network, 3, at).data_dir(data.path().join(at.to_string()));
+        let builder = if tolerates { builder.tolerate_pauses(ms(600)) } else { builder };
+        let elector = runtime.block_on(builder.start()).expect("it starts");
+        runtime.spawn(work(elector.clone(), workers.clone()));
+        elector
+    };
+    let settle = |electors: &[Elector]| {
+        poll("ready members and work", || {
+            let are_ready = electors.iter().all(|elector| elector.readiness().is_ready());
+            (are_ready && workers.now.load(Ordering::SeqCst) == 1).then_some(())
+        });
+    };
+    let mut electors = [0, 1, 2].map(|at| start(at, false));
+    for (tolerates, heartbeats) in [(true, 75..=75), (false, 10..=50)] {
+        for at in 0..3 {
+            settle(&electors);
+            runtime.block_on(electors[at].shutdown());
+            electors[at] = start(at, tolerates);
+        }
+        settle(&electors);
+        for elector in &electors {
+            poll("the new timing", || {
+                runtime.block_on(elector.status()).heartbeat_ms.filter(|ms| heartbeats.contains(ms))
+            });
+        }
+    }
+    assert_eq!(workers.overlaps.load(Ordering::SeqCst), 0);
+}

@@ -1,0 +1,84 @@
+//! `--tolerate-pauses` on real processes that are suspended, killed and restarted.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use super::member::{Cluster, wait_for};
+
+const IDS: [&str; 3] = ["a", "b", "c"];
+
+/// Three members with these options, all following one that leads alone.
+fn led(options: &[&str]) -> (Cluster, String) {
+    let mut cluster = Cluster::plain(&IDS);
+    IDS.iter().for_each(|id| cluster.start_with(id, options));
+    let leader = wait_for("a leader", || cluster.leader(&[]));
+    (cluster, leader)
+}
+
+fn line_with(cluster: &Cluster, id: &str, text: &str) -> String {
+    wait_for(text, || cluster.told(id, 0).into_iter().find(|line| line.contains(text)))
+}
+
+fn pause(cluster: &Cluster, ids: &[&str], length: Duration) {
+    ids.iter().for_each(|id| _ = cluster.suspend(id));
+    sleep(length);
+    ids.iter().for_each(|id| cluster.resume(id));
+}
+
+/// The pauses are shorter than the tolerance by what the signals may take on a busy machine.
+#[test]
+fn pauses_of_any_members_cost_no_work() {
+    let (cluster, leader) = led(&["--tolerate-pauses", "1000"]);
+    let followers: Vec<&str> = IDS.into_iter().filter(|id| *id != leader).collect();
+    for id in &followers {
+        line_with(&cluster, id, &format!("leader {leader} of T"));
+    }
+    let before = IDS.map(|id| cluster.told(id, 0).len());
+    for paused in [&[leader.as_str()][..], &followers[..1], &followers, &IDS] {
+        pause(&cluster, paused, Duration::from_millis(850));
+        // Until the lease from before the pause has run out.
+        sleep(Duration::from_millis(600));
+    }
+    for (id, before) in IDS.into_iter().zip(before) {
+        let lines = cluster.told(id, before);
+        let is_trouble = |line: &String| {
+            ["leadership ended", "no longer leading", "campaign", "raft.condition"]
+                .iter()
+                .any(|text| line.contains(text))
+        };
+        assert!(!lines.iter().any(is_trouble), "{id}: {lines:#?}");
+    }
+}
+
+#[test]
+fn fenced_work_does_not_wait_for_the_tolerance_after_a_kill() {
+    let mut cluster = Cluster::plain(&IDS);
+    let options = ["--tolerate-pauses", "60000", "--start-when", "elected"];
+    IDS.iter().for_each(|id| cluster.start_with(id, &options));
+    let works = |cluster: &Cluster, but: &str| {
+        IDS.into_iter().find(|id| *id != but && cluster.says(id, "leading as elected"))
+    };
+    let leader = wait_for("a leader", || works(&cluster, ""));
+    for id in IDS.into_iter().filter(|id| *id != leader) {
+        line_with(&cluster, id, &format!("leader {leader} of T"));
+    }
+    let killed = Instant::now();
+    cluster.kill(leader);
+    wait_for("a successor", || works(&cluster, leader));
+    assert!(killed.elapsed() < Duration::from_secs(5), "{:?}", killed.elapsed());
+}
+
+#[test]
+fn a_lease_lost_to_a_stall_names_a_tolerance_that_bears_it() {
+    for is_own in [true, false] {
+        let (cluster, leader) = led(&["--tolerate-pauses", "600"]);
+        let paused: Vec<&str> = IDS.into_iter().filter(|id| (*id == leader) == is_own).collect();
+        pause(&cluster, &paused, Duration::from_millis(1500));
+        let line = line_with(&cluster, &leader, "the lease was lost");
+        let cause = if is_own { "this process stalled for" } else { "no quorum answered for" };
+        assert!(line.contains("WARN") && line.contains(cause), "{line}");
+        let advised = line.split("from_millis(").nth(1).and_then(|rest| rest.split(')').next());
+        let advised: u64 = advised.expect("advice").parse().expect("a number");
+        assert!((1500..10_000).contains(&advised), "{line}");
+    }
+}
