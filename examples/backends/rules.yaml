@@ -77,8 +77,9 @@ groups:
           summary: "Elections of {{ $labels.raft_node_id }} in {{ $labels.raft_cluster_id }} end as {{ $labels.raft_election_outcome }}"
           runbook: src/guide/alerts.md#raftelectionsfail
 
+      # Above the 2.6 s that exclusive work waits after a crash with a tolerance of 2 s. Raise it with a longer tolerance.
       - alert: RaftSlowFailover
-        expr: histogram_quantile(0.99, sum by (le, raft_cluster_id, raft_group_id) ((raft_workless_duration_seconds_bucket and on (job, instance) (resets(raft_driver_busy_seconds_total[1h]) > 0 and on (job, instance) up)) or (last_over_time(raft_workless_duration_seconds_bucket[1h]) unless last_over_time(raft_workless_duration_seconds_bucket[5m] offset 1h)) or increase(raft_workless_duration_seconds_bucket[1h]))) > 2.5
+        expr: histogram_quantile(0.99, sum by (le, raft_cluster_id, raft_group_id) ((raft_workless_duration_seconds_bucket and on (job, instance) (resets(raft_driver_busy_seconds_total[1h]) > 0 and on (job, instance) up)) or (last_over_time(raft_workless_duration_seconds_bucket[1h]) unless last_over_time(raft_workless_duration_seconds_bucket[5m] offset 1h)) or increase(raft_workless_duration_seconds_bucket[1h]))) > 5
         labels:
           severity: ticket
         annotations:

@@ -134,9 +134,9 @@ tests:
     input_series:
       - series: 'raft_alarms_total{job="j", instance="a:1", raft_cluster_id="p", raft_group_id="main", raft_node_id="a", raft_alarm="wrong_cluster"}'
         values: '1x80 stale 1x80'
-      - series: 'raft_workless_duration_seconds_bucket{job="j", instance="a:1", raft_cluster_id="p", raft_group_id="main", raft_node_id="a", le="2.5"}'
-        values: '0x80 stale 0x80'
       - series: 'raft_workless_duration_seconds_bucket{job="j", instance="a:1", raft_cluster_id="p", raft_group_id="main", raft_node_id="a", le="5.0"}'
+        values: '0x80 stale 0x80'
+      - series: 'raft_workless_duration_seconds_bucket{job="j", instance="a:1", raft_cluster_id="p", raft_group_id="main", raft_node_id="a", le="10.0"}'
         values: '1x80 stale 1x80'
       - series: 'raft_workless_duration_seconds_bucket{job="j", instance="a:1", raft_cluster_id="p", raft_group_id="main", raft_node_id="a", le="+Inf"}'
         values: '1x80 stale 1x80'

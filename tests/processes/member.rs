@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use super::node;
 use crate::support::backends::prometheus::Prometheus;
@@ -167,9 +168,21 @@ impl Cluster {
         self.members[id].lines().split_off(after)
     }
 
+    /// Suspends these members together, for that long.
+    pub(crate) fn pause(&self, ids: &[&str], length: Duration) {
+        self.signal_all(ids, "STOP");
+        std::thread::sleep(length);
+        self.signal_all(ids, "CONT");
+    }
+
     fn signal(&self, id: &str, name: &str) {
-        let pid = self.members[id].child.id().to_string();
-        let sent = Command::new("kill").args([format!("-{name}"), pid]).status().expect("kill(1)");
+        self.signal_all(&[id], name);
+    }
+
+    fn signal_all(&self, ids: &[&str], name: &str) {
+        let pids = ids.iter().map(|id| self.members[*id].child.id().to_string());
+        let sent =
+            Command::new("kill").arg(format!("-{name}")).args(pids).status().expect("kill(1)");
         assert!(sent.success());
     }
 

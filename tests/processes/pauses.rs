@@ -19,25 +19,19 @@ fn line_with(cluster: &Cluster, id: &str, text: &str) -> String {
     wait_for(text, || cluster.told(id, 0).into_iter().find(|line| line.contains(text)))
 }
 
-fn pause(cluster: &Cluster, ids: &[&str], length: Duration) {
-    ids.iter().for_each(|id| _ = cluster.suspend(id));
-    sleep(length);
-    ids.iter().for_each(|id| cluster.resume(id));
-}
-
 /// The pauses are shorter than the tolerance by what the signals may take on a busy machine.
 #[test]
 fn pauses_of_any_members_cost_no_work() {
-    let (cluster, leader) = led(&["--tolerate-pauses", "1000"]);
+    let (cluster, leader) = led(&["--tolerate-pauses", "2000"]);
     let followers: Vec<&str> = IDS.into_iter().filter(|id| *id != leader).collect();
     for id in &followers {
         line_with(&cluster, id, &format!("leader {leader} of T"));
     }
     let before = IDS.map(|id| cluster.told(id, 0).len());
     for paused in [&[leader.as_str()][..], &followers[..1], &followers, &IDS] {
-        pause(&cluster, paused, Duration::from_millis(850));
+        cluster.pause(paused, Duration::from_millis(1500));
         // Until the lease from before the pause has run out.
-        sleep(Duration::from_millis(600));
+        sleep(Duration::from_millis(1200));
     }
     for (id, before) in IDS.into_iter().zip(before) {
         let lines = cluster.told(id, before);
@@ -73,7 +67,7 @@ fn a_lease_lost_to_a_stall_names_a_tolerance_that_bears_it() {
     for is_own in [true, false] {
         let (cluster, leader) = led(&["--tolerate-pauses", "600"]);
         let paused: Vec<&str> = IDS.into_iter().filter(|id| (*id == leader) == is_own).collect();
-        pause(&cluster, &paused, Duration::from_millis(1500));
+        cluster.pause(&paused, Duration::from_millis(1500));
         let line = line_with(&cluster, &leader, "the lease was lost");
         let cause = if is_own { "this process stalled for" } else { "no quorum answered for" };
         assert!(line.contains("WARN") && line.contains(cause), "{line}");

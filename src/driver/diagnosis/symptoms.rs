@@ -177,7 +177,9 @@ impl Symptoms {
 
     fn leaderlessness(&self, node: &Node, contacts: &Contacts) -> Option<Finding> {
         let (kind, grace) = if self.quorum_unreachable {
-            (ConditionKind::NoQuorum, Duration::ZERO)
+            // A round that is shorter than the election timeout may have met a tolerated pause.
+            let timing = node.timing();
+            (ConditionKind::NoQuorum, timing.election_timeout_min - timing.round_timeout())
         } else if node.hard_state().record.is_some() && self.leaderless_since.is_some() {
             (ConditionKind::NoLeader, node.timing().election_timeout_max * 10)
         } else {

@@ -278,7 +278,6 @@ impl Simulation {
         let builder = Elector::builder()
             .cluster("sim")
             .node(self.names[at].as_str())
-            .timing(self.timing.clone())
             .storage(disk)
             .transport(transport)
             .drain_limit(options.drain_limit)
@@ -287,6 +286,9 @@ impl Simulation {
             .without_telemetry()
             .start_when(if options.elected { StartWhen::Elected } else { StartWhen::Exclusive })
             .clock(Handle::simulated(machine.clone()));
+        // Only a builder without a timing adapts its heartbeat.
+        let is_default = self.timing == Timing::default();
+        let builder = if is_default { builder } else { builder.timing(self.timing.clone()) };
         let builder = self.with_members(builder, at);
         let builder =
             if options.on_current_runtime { builder.on_current_runtime() } else { builder };
