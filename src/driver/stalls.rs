@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use super::observers::Observers;
 use crate::config::tolerance_for;
 use crate::event::{Event, EventKind, LeadershipEnd, Revocation};
 use crate::node::Node;
@@ -20,14 +19,14 @@ pub(super) struct Stalls {
 }
 
 impl Stalls {
-    /// After a step.
+    /// After a step. Returns what logs a lost lease, once the length of its stall is known.
     pub(super) fn record_output(
         &mut self,
         now: Time,
         node: &Node,
         events: &[Event],
-        observers: &mut Observers,
-    ) {
+    ) -> Option<impl FnOnce() + Send + use<>> {
+        let mut found = None;
         for event in events {
             match event.kind {
                 EventKind::Paused { duration } => self.resumed = Some((now, duration)),
@@ -35,49 +34,50 @@ impl Stalls {
                 | EventKind::LeadershipEnded {
                     cause: LeadershipEnd::LeaseLapsed | LeadershipEnd::Paused,
                     ..
-                } => self.record_lapse(now, node, event.term, observers),
+                } => found = self.record_lapse(now, node, event.term).or(found),
                 EventKind::LeaderChanged { .. } | EventKind::Elected { .. } => {
                     if let Some(silence) = self.silent_since.take().map(|since| now.since(since)) {
                         let what = format!("no quorum answered for up to {}", rounded(silence));
-                        self.warn(node, what, silence, observers);
+                        found = Some((what, silence));
                     }
                 }
                 _ => {}
             }
         }
-    }
-
-    fn record_lapse(&mut self, now: Time, node: &Node, term: Term, observers: &mut Observers) {
-        if self.lapsed.replace(term) == Some(term) {
-            return;
-        }
-        let timing = node.timing();
-        match self.resumed.filter(|(at, _)| now.since(*at) < timing.heartbeat) {
-            Some((_, late)) => {
-                // The stall began up to one interval before the deadline that it missed.
-                let longest = late + timing.heartbeat;
-                let (from, to) = (rounded(late), rounded(longest));
-                let what = format!("this process stalled for {from} to {to}");
-                self.warn(node, what, longest, observers);
-            }
-            None => self.silent_since = Some(now.before(timing.promise)),
-        }
-    }
-
-    fn warn(&self, node: &Node, what: String, stall: Duration, observers: &mut Observers) {
+        let (what, stall) = found?;
         let (who, term) = (node.identity().clone(), self.lapsed.map(|term| term.0));
-        let remedy = match tolerance_for(stall).map(|tolerance| tolerance.as_millis()) {
-            Some(ms) => format!(
-                ".tolerate_pauses(Duration::from_millis({ms})) on all members would have borne a pause of that length"
-            ),
-            None => "no setting of tolerate_pauses bears a pause of that length".to_owned(),
-        };
-        observers.log(move || {
+        Some(move || {
             tracing::warn!(
                 target: "hustings::election", group = %who.group, node = %who.node, term,
-                "the lease was lost: {what}; {remedy}"
+                "the lease was lost: {what}; {}", remedy(stall)
             );
-        });
+        })
+    }
+
+    /// Returns the stall and its greatest length, if it was one of this process.
+    fn record_lapse(&mut self, now: Time, node: &Node, term: Term) -> Option<(String, Duration)> {
+        if self.lapsed.replace(term) == Some(term) {
+            return None;
+        }
+        let timing = node.timing();
+        let Some((_, late)) = self.resumed.filter(|(at, _)| now.since(*at) < timing.heartbeat)
+        else {
+            self.silent_since = Some(now.before(timing.promise));
+            return None;
+        };
+        // The stall began up to one interval before the deadline that it missed.
+        let longest = late + timing.heartbeat;
+        let (from, to) = (rounded(late), rounded(longest));
+        Some((format!("this process stalled for {from} to {to}"), longest))
+    }
+}
+
+fn remedy(stall: Duration) -> String {
+    match tolerance_for(stall).map(|tolerance| tolerance.as_millis()) {
+        Some(ms) => format!(
+            ".tolerate_pauses(Duration::from_millis({ms})) on all members would have borne a pause of that length"
+        ),
+        None => "no setting of tolerate_pauses bears a pause of that length".to_owned(),
     }
 }
 

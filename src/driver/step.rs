@@ -95,7 +95,9 @@ impl GroupMut<'_> {
         if let Some(pace) = &mut self.group.pace {
             pace.record_output(now, &self.group.node, &out.events);
         }
-        self.group.stalls.record_output(now, &self.group.node, &out.events, &mut self.io.observers);
+        if let Some(warn) = self.group.stalls.record_output(now, &self.group.node, &out.events) {
+            self.io.observers.log(warn);
+        }
         self.group.publish_events(&out.events);
         self.transmit_requests(now, &mut out);
         self.transmit_replies(now, &mut out);
