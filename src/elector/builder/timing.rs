@@ -1,0 +1,113 @@
+//! Settles the timing from what the user gave: a timing, a tolerance for pauses, or neither.
+
+use std::time::Duration;
+
+use super::{ElectorBuilder, groups};
+use crate::config::{Config, ConfigError, Timing};
+use crate::driver::OnStall;
+
+/// What a write may take on top of a pause until it counts as stalled.
+const WRITE_AFTER_PAUSE: Duration = Duration::from_millis(500);
+
+impl ElectorBuilder {
+    /// Keeps the leader and its work through pauses of up to this length: of the leader's process,
+    /// of followers, of all members, or of the network. Two seconds suit most services. Give all
+    /// members the same; a rolling restart changes it.
+    ///
+    /// The timing becomes [`Timing::tolerating`], and heartbeats never speed up. Liveness, readiness
+    /// and the limits for a stalled disk bear the same pause. It is added to
+    /// [`work_timeout`](ElectorBuilder::work_timeout) and [`remove_after`](ElectorBuilder::remove_after).
+    ///
+    /// A hand-over, and the election after a crashed process, take milliseconds as before. Exclusive
+    /// work then waits for the crashed leader's lease, which is longer than the tolerance: 2.6 s for
+    /// 2 s. Fenced work need not wait: see [`start_when`](ElectorBuilder::start_when). A lost host
+    /// looks like a pause, and is replaced after those 2.6 s.
+    ///
+    /// The start fails if the tolerance is below [`TOLERANCE_MIN`](crate::config::TOLERANCE_MIN) or
+    /// above [`TOLERANCE_MAX`](crate::config::TOLERANCE_MAX), or if a
+    /// [`timing`](ElectorBuilder::timing) or [`fastest_heartbeat`](ElectorBuilder::fastest_heartbeat)
+    /// is set that does not bear it. A timing that does bear it is kept.
+    pub fn tolerate_pauses(mut self, longest: Duration) -> Self {
+        self.tolerance = Some(longest);
+        self
+    }
+
+    /// Gives the groups of this member their timing.
+    pub(super) fn settle_timing(&self, configs: &mut [Config]) -> Result<(), ConfigError> {
+        let count = configs.len();
+        let timing = match (&self.timing, self.tolerance) {
+            (Some(given), _) => given.clone(),
+            (None, Some(pause)) => groups::tolerating(pause, count)?,
+            (None, None) => Timing::of(groups::heartbeat(count)),
+        };
+        if let Some(pause) = self.tolerance {
+            timing.check_tolerance(pause, self.fastest_heartbeat)?;
+        }
+        // Of several groups each would pay for faster heartbeats, and they share a thread.
+        let adapts = self.timing.is_none() && self.tolerance.is_none() && count == 1;
+        let fastest = self.fastest_heartbeat.or_else(|| timing.fastest().filter(|_| adapts));
+        let stall = timing.pause_borne().saturating_add(WRITE_AFTER_PAUSE);
+        for config in configs {
+            config.timing = timing.clone();
+            config.fastest_heartbeat = fastest;
+            config.storage_stall = config.storage_stall.max(stall);
+        }
+        Ok(())
+    }
+
+    /// Paused work gives no sign of life, however sound it is.
+    pub(super) fn tolerant_work_timeout(&self) -> Option<(Duration, OnStall)> {
+        self.work_timeout.map(|(limit, then)| (self.plus_tolerance(limit), then))
+    }
+
+    /// A limit on silence that a tolerated pause does not use up.
+    pub(super) fn plus_tolerance(&self, limit: Duration) -> Duration {
+        limit.saturating_add(self.tolerance.unwrap_or_default())
+    }
+
+    /// The longest pause between two attempts to connect. It is below half an election timeout, so
+    /// that a peer that was away hears from the leader before it campaigns.
+    #[cfg(feature = "grpc")]
+    pub(super) fn backoff_max(&self, timing: &Timing) -> Duration {
+        let backoff = timing.round_timeout() * 2 / 5;
+        match self.tolerance {
+            // After a pause of the network, the rest of the lease must suffice to reconnect.
+            Some(_) => backoff.min(crate::config::RECONNECT_BACKOFF.max(timing.round_trip_max / 2)),
+            None => backoff,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn settled(builder: ElectorBuilder) -> Config {
+        let builder = builder.cluster("test").node("a").members(["a"]);
+        let mut configs = [builder.config().expect("complete")];
+        builder.settle_timing(&mut configs).expect("valid");
+        configs[0].clone()
+    }
+
+    #[test]
+    fn only_the_default_timing_speeds_up_by_itself() {
+        let (new, given) =
+            (ElectorBuilder::new, || ElectorBuilder::new().timing(Timing::of(SECOND)));
+        assert_eq!(settled(new()).fastest_heartbeat, Some(SECOND / 100));
+        assert_eq!(settled(new().tolerate_pauses(SECOND)).fastest_heartbeat, None);
+        assert_eq!(settled(given()).fastest_heartbeat, None);
+        let adaptive = settled(given().fastest_heartbeat(SECOND / 2));
+        assert_eq!(adaptive.fastest_heartbeat, Some(SECOND / 2));
+    }
+
+    #[test]
+    fn limits_on_disks_and_work_bear_the_pause() {
+        let builder = ElectorBuilder::new().work_timeout(SECOND, OnStall::HandOver);
+        let builder = builder.tolerate_pauses(SECOND * 2);
+        assert_eq!(builder.tolerant_work_timeout(), Some((SECOND * 3, OnStall::HandOver)));
+        assert!(settled(builder).storage_stall > SECOND * 5 / 2);
+        assert_eq!(settled(ElectorBuilder::new()).storage_stall, SECOND);
+    }
+}
