@@ -42,6 +42,7 @@ mod orders;
 mod readiness;
 mod statefulset;
 mod status;
+mod ticker;
 mod work;
 
 use std::future::Future;
@@ -66,6 +67,7 @@ pub use gate::{Entered, FenceGate, FenceRefusal, OutdatedFence, Passing};
 pub use groups::balance;
 pub use leadership::{CancelToken, Leadership};
 pub use readiness::Readiness;
+pub use ticker::Ticker;
 pub use work::{FAREWELL_MAX, RETRY_MAX, RETRY_MIN};
 
 pub use crate::observer::condition::{Condition, ConditionKind, PeerCause, PeerState};
@@ -207,7 +209,8 @@ impl Elector {
     }
 
     /// The leadership under which work runs here, for what runs beside it, such as the handlers of
-    /// an HTTP server. `None` where none does.
+    /// an HTTP server. `None` where none does, and once the work is asked to stop: a handler that
+    /// is under way keeps its value, and checks [`Leadership::holds_lease`] before it commits.
     ///
     /// It is a view like the one that the work has, and keeps nothing alive.
     #[must_use]

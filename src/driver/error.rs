@@ -175,6 +175,10 @@ pub enum LossCause {
     WorkStalled,
     /// The driver is gone, and nothing renews the lease.
     Stopped,
+    /// The work was asked to stop, and did not end within
+    /// [`drain_limit`](crate::elector::ElectorBuilder::drain_limit). Only
+    /// [`Leadership::lease_lost`](crate::elector::Leadership::lease_lost) returns this.
+    DrainLimit,
 }
 
 codes! {
@@ -187,6 +191,7 @@ codes! {
         WorkEnded => "work_ended",
         WorkStalled => "work_stalled",
         Stopped => "stopped",
+        DrainLimit => "drain_limit",
     }
 }
 
@@ -212,9 +217,10 @@ impl LossCause {
             LossCause::Resigning => Revocation::Resigning,
             LossCause::Transferring => Revocation::Transferring,
             LossCause::ShuttingDown => Revocation::ShuttingDown,
-            LossCause::LeaseLapsed | LossCause::Stopped | LossCause::Ended(_) => {
-                Revocation::LeaseLapsed
-            }
+            LossCause::LeaseLapsed
+            | LossCause::Stopped
+            | LossCause::DrainLimit
+            | LossCause::Ended(_) => Revocation::LeaseLapsed,
         }
     }
 }
@@ -224,6 +230,8 @@ impl std::fmt::Display for LossCause {
         f.pad(self.code())
     }
 }
+
+impl std::error::Error for LossCause {}
 
 /// Why leadership was not given up.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]

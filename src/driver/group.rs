@@ -170,7 +170,7 @@ impl Group {
         let (term, lease) = (self.node.term(), self.node.lease());
         if let Some(former) = self.lease.take_if(|former| lease.is_none() || former.term != term) {
             // F2: the old term is lost before the new one can be handed out.
-            former.revoke(ending(events).unwrap_or(LossCause::Stopped));
+            former.lose(ending(events).unwrap_or(LossCause::Stopped));
         }
         let Some(lease) = lease else { return };
         let (timing, limit) = (self.node.timing(), self.drain_limit);
@@ -493,7 +493,7 @@ impl Group {
 impl Drop for Group {
     fn drop(&mut self) {
         for lease in self.lease.iter().chain(self.work.iter().map(|work| &work.lease)) {
-            lease.revoke(LossCause::Stopped);
+            lease.lose(LossCause::Stopped);
         }
         for mut waiter in std::mem::take(&mut self.waiters) {
             waiter.answer_last(self);

@@ -50,6 +50,11 @@ pub(crate) struct LeaseCell {
     orders: AtomicUsize,
     cause: OnceLock<LossCause>,
     token: CancellationToken,
+    /// Why the lease cannot be relied on any more. A request to stop leaves this empty: the leader
+    /// renews its lease while the work drains.
+    loss: OnceLock<LossCause>,
+    /// Cancelled once `loss` is set.
+    loss_token: CancellationToken,
     phase: watch::Sender<Phase>,
     /// How long work may take to end once it was asked to.
     drain_limit: Duration,
@@ -81,6 +86,8 @@ impl LeaseCell {
             orders: AtomicUsize::new(0),
             cause: OnceLock::new(),
             token: CancellationToken::new(),
+            loss: OnceLock::new(),
+            loss_token: CancellationToken::new(),
             phase: watch::Sender::new(Phase::Open),
             drain_limit,
             lease_max: timing.election_timeout_min + timing.promise,
@@ -124,6 +131,42 @@ impl LeaseCell {
         self.over.store(true, Ordering::Release);
         self.token.cancel();
         self.advance(Phase::Cancelled);
+        if self.loss().is_some() {
+            self.loss_token.cancel();
+        }
+    }
+
+    /// Revokes the lease, and ends it for work that drains, too.
+    pub(crate) fn lose(&self, cause: LossCause) {
+        self.lose_at(self.now(), cause);
+    }
+
+    fn lose_at(&self, now: Time, cause: LossCause) {
+        self.note_loss(cause);
+        self.revoke_at(now, cause);
+    }
+
+    fn note_loss(&self, cause: LossCause) {
+        if self.loss.set(cause).is_ok() && cause == LossCause::LeaseLapsed {
+            // Little time is left of a lapsed lease, and a late acknowledgement does not extend it
+            // (E11).
+            self.drain_until.fetch_min(self.end().before(self.margin()).0, Ordering::AcqRel);
+        }
+    }
+
+    /// Loses the lease if `now` is past `lapses_at` or the drain limit, for whichever came first.
+    fn check_loss(&self, now: Time, lapses_at: Time) {
+        let limit = Time(self.drain_until.load(Ordering::Acquire));
+        if self.loss().is_none() && now >= lapses_at.min(limit) {
+            let lapsed = lapses_at <= limit;
+            self.lose_at(now, if lapsed { LossCause::LeaseLapsed } else { LossCause::DrainLimit });
+        }
+    }
+
+    /// Whether the lease is held at `now`, even if it is being given up. The first *no* is final.
+    pub(crate) fn is_held(&self, now: Time) -> bool {
+        self.check_loss(now, self.end());
+        self.loss().is_none()
     }
 
     /// Makes every guard invalid at once. The caller then tells the driver.
@@ -155,11 +198,10 @@ impl LeaseCell {
 
     fn begin_drain(&self, now: Time, cause: LossCause) {
         if self.cause.set(cause).is_ok() {
-            let limit = now + self.drain_limit;
-            // Little time is left of a lapsed lease, and a late acknowledgement does not extend it
-            // (E11).
-            let lapsed = cause == LossCause::LeaseLapsed;
-            let until = if lapsed { limit.min(self.end().before(self.margin())) } else { limit };
+            if cause == LossCause::LeaseLapsed {
+                self.note_loss(cause);
+            }
+            let until = now + self.drain_limit;
             self.drain_until.fetch_min(until.0, Ordering::AcqRel);
             self.revoked_at.store(now.0, Ordering::Release);
         }
@@ -167,11 +209,10 @@ impl LeaseCell {
 
     /// Asks the work to end shortly before the lease does, and ends it a little later.
     pub(crate) fn tick(&self, now: Time) {
-        if self.phase() == Phase::Open
-            && (self.is_over() || now >= self.end().before(self.margin() * 2))
-        {
+        if self.phase() == Phase::Open && self.is_over() {
             self.revoke_at(now, LossCause::LeaseLapsed);
         }
+        self.check_loss(now, self.lapses_at());
         if self.phase() == Phase::Cancelled && now >= self.expires_at() {
             self.advance(Phase::Expired);
         }
@@ -184,6 +225,11 @@ impl LeaseCell {
             Time::NEVER => Time::NEVER,
             until => until + grace,
         }
+    }
+
+    /// When the lease counts as lapsed, unless it is renewed.
+    fn lapses_at(&self) -> Time {
+        self.end().before(self.margin() * 2)
     }
 
     fn margin(&self) -> Duration {
@@ -209,7 +255,8 @@ impl LeaseCell {
     /// When [`LeaseCell::tick`] has something to do next.
     pub(crate) fn wake_at(&self) -> Time {
         match self.phase() {
-            Phase::Open => self.end().before(self.margin() * 2),
+            Phase::Open => self.lapses_at(),
+            Phase::Cancelled if self.loss().is_none() => self.lapses_at().min(self.expires_at()),
             Phase::Cancelled => self.expires_at(),
             Phase::Expired => Time::NEVER,
         }
@@ -271,7 +318,7 @@ impl LeaseCell {
 
     /// Whether work may begin at `now`: the lease holds, and will for a moment.
     pub(super) fn may_begin(&self, now: Time) -> bool {
-        !self.has_resigned() && self.could_hold(now) && now < self.end().before(self.margin() * 2)
+        !self.has_resigned() && self.could_hold(now) && now < self.lapses_at()
     }
 
     /// Whether every promise to a former leader is over at `now`.
@@ -298,6 +345,14 @@ impl LeaseCell {
 
     pub(crate) fn token(&self) -> &CancellationToken {
         &self.token
+    }
+
+    pub(crate) fn loss(&self) -> Option<LossCause> {
+        self.loss.get().copied()
+    }
+
+    pub(super) fn loss_token(&self) -> &CancellationToken {
+        &self.loss_token
     }
 
     pub(crate) fn phase(&self) -> Phase {
@@ -432,6 +487,41 @@ mod tests {
         assert_eq!(lease.wake_at(), ends);
         lease.tick(ends);
         assert_eq!(lease.phase(), Phase::Expired);
+    }
+
+    fn renew(lease: &LeaseCell, end: u64) {
+        let renewed = Lease { barrier: at(0), end: at(end), committed_at: at(1), revoked: true };
+        lease.publish(&renewed, margin());
+    }
+
+    #[test]
+    fn a_draining_lease_is_held_and_renewed_until_the_drain_limit() {
+        let lease = lease(150);
+        lease.revoke_at(at(100), LossCause::ShuttingDown);
+        renew(&lease, 1000);
+        assert!(!lease.holds(at(299)) && lease.is_held(at(299)));
+        assert!(!lease.is_held(at(300)), "by the clock alone");
+        assert_eq!(lease.loss(), Some(LossCause::DrainLimit));
+        assert_eq!(lease.cause(), Some(LossCause::ShuttingDown));
+    }
+
+    #[test]
+    fn a_lease_that_lapses_during_the_drain_stays_lost() {
+        for is_watched in [false, true] {
+            let lease = lease(150);
+            lease.revoke_at(at(100), LossCause::ShuttingDown);
+            if is_watched {
+                lease.tick(lease.wake_at());
+                assert_eq!(lease.phase(), Phase::Cancelled, "told before it is dropped");
+            } else {
+                assert!(!lease.is_held(at(150)));
+            }
+            assert!(lease.loss_token().is_cancelled());
+            renew(&lease, 1000);
+            assert!(!lease.is_held(at(151)));
+            assert_eq!(lease.loss(), Some(LossCause::LeaseLapsed));
+            assert!(lease.wake_at() < at(150), "the work gets no more time");
+        }
     }
 
     #[test]

@@ -43,6 +43,9 @@ pub(crate) struct Session {
     /// What messages carry of the leadership, once its election is known.
     pub(crate) carried: OnceLock<Vec<(String, String)>>,
     token: CancellationToken,
+    /// Why the lease was over for this work when it ended.
+    loss: OnceLock<LossCause>,
+    loss_token: CancellationToken,
     /// The work was polled after it was asked to end.
     heard: AtomicBool,
     /// The log has said that the end of the leadership waits for this.
@@ -110,6 +113,8 @@ impl Session {
             group: guard.group,
             mail: guard.mail.clone(),
             token: guard.lease.token().child_token(),
+            loss: OnceLock::new(),
+            loss_token: guard.lease.loss_token().child_token(),
             guard: Mutex::new(Some(guard)),
             over: AtomicBool::new(false),
             cause: OnceLock::new(),
@@ -133,6 +138,25 @@ impl Session {
     /// Whether the session lasts and the lease holds. The first *no* is final.
     pub(crate) fn holds(&self, now: Time) -> bool {
         !self.over.load(Ordering::Acquire) && self.lease.holds(now)
+    }
+
+    /// Whether the session lasts and the lease is held, even if it is being given up.
+    pub(crate) fn holds_lease(&self) -> bool {
+        // The end of the session is read last: it is what lets the successor begin.
+        self.lease.is_held(self.lease.now()) && !self.over.load(Ordering::Acquire)
+    }
+
+    /// Why [`Session::holds_lease`] is false, once it is.
+    pub(crate) fn loss(&self) -> LossCause {
+        self.loss.get().copied().or(self.lease.loss()).unwrap_or(LossCause::Stopped)
+    }
+
+    /// Waits until the session is over or the lease is lost, and returns why.
+    pub(crate) async fn lease_lost(&self) -> LossCause {
+        if self.holds_lease() {
+            self.loss_token.cancelled().await;
+        }
+        self.loss()
     }
 
     /// The end of the lease, unless it is renewed; [`Time::ZERO`] once it is over.
@@ -223,8 +247,10 @@ impl Session {
     /// Ends the session: it is invalid from now on, and its share of the guard is dropped.
     fn end(&self, cause: LossCause) {
         let _ = self.cause.set(cause);
+        let _ = self.loss.set(self.lease.loss().unwrap_or(cause));
         self.over.store(true, Ordering::Release);
         self.token.cancel();
+        self.loss_token.cancel();
         if self.running_work.end(&self.liveness) {
             self.send(Command::Look);
         }

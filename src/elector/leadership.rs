@@ -2,12 +2,13 @@
 
 use std::future::Future;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::{Fence, TransferDone, TransferError, current_work};
-use crate::driver::{Caller, Command, LossCause, OwnedSession, Session, StartWhen, Transfer};
+use super::{Fence, Ticker, TransferDone, TransferError, current_work};
+use crate::driver::{self, Caller, Command, LossCause, OwnedSession, Session, StartWhen, Transfer};
 use crate::types::{ClusterId, GroupId, NodeId, Time, TraceContext};
 
 /// Asks work to end. Clones are the same token.
@@ -39,6 +40,38 @@ impl CancelToken {
 /// [`Elector::campaign`](super::Elector::campaign) returns an owner: dropping the last clone ends
 /// the leadership. Clones that are still held at the drain limit, after leadership was given up,
 /// become void, and a log line counts them.
+///
+/// # Asked to stop, or lease lost
+/// A shutdown, a resignation, a transfer and `OnStall::HandOver` *ask the work to stop*. The leader
+/// then keeps renewing its lease until the work has ended, for at most the
+/// [`drain_limit`](super::ElectorBuilder::drain_limit), so that the job in hand can finish.
+///
+/// | | leading | asked to stop | lease lost |
+/// |---|---|---|---|
+/// | start a job: [`is_valid`](Self::is_valid) | `true` | `false` | `false` |
+/// | commit a job: [`holds_lease`](Self::holds_lease) | `true` | `true` | `false` |
+/// | [`lost`](Self::lost), [`token`](Self::token), [`sleep`](Self::sleep), [`ticker`](Self::ticker) | wait | return | return |
+/// | [`lease_lost`](Self::lease_lost) | waits | waits | returns |
+///
+/// `is_exclusive`, `valid_until`, `verify` and `Elector::leadership` follow `is_valid`. `fence`,
+/// `carrier`, `inject` and `link` work in every state.
+///
+/// ```no_run
+/// # use hustings::elector::{BoxError, Fence, Leadership};
+/// # use std::time::Duration;
+/// # async fn call_model() -> Result<String, BoxError> { Ok(String::new()) }
+/// # async fn commit(_: String, _: Fence) -> Result<(), BoxError> { Ok(()) }
+/// async fn work(lead: Leadership) -> Result<(), BoxError> {
+///     let mut ticker = lead.ticker(Duration::from_secs(60));
+///     loop {
+///         ticker.tick().await?; // Ends the work once it is asked to stop.
+///         let answer = call_model().await?;
+///         if lead.holds_lease() {
+///             commit(answer, lead.fence()).await?;
+///         }
+///     }
+/// }
+/// ```
 ///
 /// # When it ends
 /// The token is cancelled, and [`Leadership::lost`] returns, two margins before the lease ends. A
@@ -75,6 +108,9 @@ impl Leadership {
     /// Whether this node leads right now, by its own clock and its lease. Sends no messages, and
     /// costs a few nanoseconds.
     ///
+    /// It is `false` once the work is asked to stop, so that no new job starts; the job in hand
+    /// checks [`Leadership::holds_lease`].
+    ///
     /// The first `false` is final. Work that began at [`StartWhen::Elected`] may get `true` while a
     /// former leader's lease still runs: see [`Leadership::is_exclusive`].
     #[must_use]
@@ -82,8 +118,23 @@ impl Leadership {
         self.session.holds(self.session.lease.now())
     }
 
+    /// Whether this node still holds its lease, even if the work was asked to stop: the job in hand
+    /// may commit. Sends no messages.
+    ///
+    /// While it is `true`, no successor is exclusive. It becomes `false` when the lease lapses, the
+    /// term ends, the drain limit passes, or the work ends. The first `false` is final.
+    ///
+    /// The process can pause between this check and a write, so send [`Leadership::fence`] with the
+    /// write. With [`StartWhen::Elected`] the fence is the only protection: a former leader may
+    /// still hold its lease, and a successor may begin its work before it is exclusive, while this
+    /// is still `true`.
+    #[must_use]
+    pub fn holds_lease(&self) -> bool {
+        self.session.holds_lease()
+    }
+
     /// Whether this node is the only leader right now: the leadership is valid, and every promise
-    /// to a former leader is over.
+    /// to a former leader is over. `false` once the work is asked to stop.
     #[must_use]
     pub fn is_exclusive(&self) -> bool {
         let now = self.session.lease.now();
@@ -105,7 +156,8 @@ impl Leadership {
     }
 
     /// The end of the lease unless it is renewed, on the clock of
-    /// [`clock::now`](crate::clock::now); [`Time::ZERO`] once leadership is lost.
+    /// [`clock::now`](crate::clock::now); [`Time::ZERO`] once leadership is lost or the work is
+    /// asked to stop.
     ///
     /// It may move backwards from one call to the next, since other promises count when the members
     /// change. So call this close to each act, and do not store the result.
@@ -117,11 +169,10 @@ impl Leadership {
     /// Asks a quorum whether this node still leads: a round trip.
     ///
     /// # Errors
-    /// [`LossCause`]; this node does not lead, or gave up meanwhile.
+    /// [`LossCause`]; this node does not lead, or the work was asked to stop. To commit a job
+    /// after that, check [`Leadership::holds_lease`].
     pub async fn verify(&self) -> Result<(), LossCause> {
-        if !self.is_valid() {
-            return Err(self.session.cause().unwrap_or(LossCause::LeaseLapsed));
-        }
+        self.check()?;
         let (caller, answer) = Caller::new();
         self.send(Command::Verify { term: self.session.lease.term, caller });
         let verdict = tokio::select! {
@@ -135,6 +186,60 @@ impl Leadership {
     /// Waits until leadership is lost or being given up, and returns why. Returns at once if it is.
     pub async fn lost(&self) -> LossCause {
         self.session.lost().await
+    }
+
+    /// Waits until [`Leadership::holds_lease`] is `false`, and returns why. A request to stop does
+    /// not end this wait: use it to abort a job that can no longer commit.
+    ///
+    /// At the drain limit [`Elector::while_leader`](super::Elector::while_leader) drops the work
+    /// without polling it again, so only other tasks see [`LossCause::DrainLimit`].
+    pub async fn lease_lost(&self) -> LossCause {
+        self.session.lease_lost().await
+    }
+
+    /// Sleeps on the elector's clock, and returns at once when the work is asked to stop.
+    ///
+    /// Sleeping is no sign of life: keep it shorter than a
+    /// [`work_timeout`](super::ElectorBuilder::work_timeout).
+    ///
+    /// # Errors
+    /// [`LossCause`] if [`Leadership::is_valid`] is `false`. Work that returns this error with `?`
+    /// has ended in order, and runs again when this node next leads.
+    pub async fn sleep(&self, duration: Duration) -> Result<(), LossCause> {
+        self.sleep_until(self.now() + duration).await
+    }
+
+    /// A ticker for periodic work. Its first tick is at once. A period below 1 ms counts as 1 ms.
+    #[must_use]
+    pub fn ticker(&self, period: Duration) -> Ticker {
+        Ticker::new(Leadership::view(self.session.clone(), self.when), period)
+    }
+
+    pub(super) async fn sleep_until(&self, at: Time) -> Result<(), LossCause> {
+        self.check()?;
+        if at <= self.now() {
+            // A loop that never waits must still let its task see a signal, or drop the work.
+            tokio::task::yield_now().await;
+        } else {
+            tokio::select! {
+                biased;
+                cause = self.lost() => return Err(cause),
+                () = driver::until(at, self.session.lease.clock()) => {}
+            }
+        }
+        // After a pause of the process, the timer may fire before the token is cancelled.
+        self.check()
+    }
+
+    pub(super) fn now(&self) -> Time {
+        self.session.lease.now()
+    }
+
+    fn check(&self) -> Result<(), LossCause> {
+        match self.is_valid() {
+            true => Ok(()),
+            false => Err(self.session.cause().unwrap_or(LossCause::LeaseLapsed)),
+        }
     }
 
     /// A token that is cancelled when leadership is lost or being given up: work should end soon.

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::current_work::PolledWork;
 use super::{BoxError, Elector, GiveUp, LeadError, Leadership};
-use crate::driver::{self, Caller, Command, OwnedSession, Session};
+use crate::driver::{self, Caller, Command, LossCause, OwnedSession, Session};
 use crate::quorum::quorum;
 use crate::types::{Millis, Time};
 
@@ -53,6 +53,8 @@ where
             Ending::Returned(Err(error)) if !lost || gives_up(&error) => {
                 Err(LeadError::Work(error))
             }
+            // `lead.sleep(..).await?` and the like.
+            Ending::Returned(Err(error)) if is_caused_by::<LossCause>(&error) => continue,
             Ending::Returned(Err(error)) if resigned => {
                 tracing::warn!(target: "hustings::election", %error, "work failed after it resigned");
                 continue;
@@ -69,8 +71,12 @@ where
 
 /// Whether the error is a [`GiveUp`], or was caused by one.
 fn gives_up(error: &BoxError) -> bool {
+    is_caused_by::<GiveUp>(error)
+}
+
+fn is_caused_by<E: Error + 'static>(error: &BoxError) -> bool {
     let error: &(dyn Error + 'static) = &**error;
-    std::iter::successors(Some(error), |&error| error.source()).any(<dyn Error>::is::<GiveUp>)
+    std::iter::successors(Some(error), |&error| error.source()).any(<dyn Error>::is::<E>)
 }
 
 /// Polls the work until it returns or must have ended. The work is dropped before this returns.

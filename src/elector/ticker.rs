@@ -1,0 +1,40 @@
+//! Ticks for periodic work, which end with the leadership.
+
+use std::time::Duration;
+
+use super::Leadership;
+use crate::driver::LossCause;
+use crate::types::Time;
+
+/// The shortest period. A loop with a period of zero would never let virtual time advance.
+const PERIOD_MIN: Duration = Duration::from_millis(1);
+
+/// Ticks once in each period, until the work is asked to stop. Made by [`Leadership::ticker`].
+///
+/// Missed ticks are not made up. After a long job or a pause of the process, one tick comes at
+/// once, and the next a whole period later. A ticker does not keep the leadership alive.
+#[derive(Debug)]
+pub struct Ticker {
+    lead: Leadership,
+    period: Duration,
+    due: Time,
+}
+
+impl Ticker {
+    pub(super) fn new(lead: Leadership, period: Duration) -> Ticker {
+        Ticker { due: lead.now(), lead, period: period.max(PERIOD_MIN) }
+    }
+
+    /// Waits for the next tick. Cancel safe: a call that is dropped uses up no tick.
+    ///
+    /// # Errors
+    /// [`LossCause`], at once, when the work is asked to stop: see [`Leadership::sleep`].
+    pub async fn tick(&mut self) -> Result<(), LossCause> {
+        self.lead.sleep_until(self.due).await?;
+        let now = self.lead.now();
+        // The usual delay of a timer does not shift the schedule.
+        let is_late = now.since(self.due) > self.period / 10;
+        self.due = if is_late { now } else { self.due } + self.period;
+        Ok(())
+    }
+}
