@@ -49,8 +49,17 @@ pub(crate) async fn until(at: Time, clock: &Clock) {
     }
     let bell = Arc::new(Bell { at, rung: CancellationToken::new() });
     let watched: Weak<Bell> = Arc::downgrade(&bell);
-    watch(watched, at, clock);
+    let _entry = Entry(Watch::of_the_process().enter(at, watched));
     bell.rung.cancelled().await;
+}
+
+/// Leaves the book when it is dropped, so that long sleeps that are cancelled do not pile up.
+struct Entry((Time, u64));
+
+impl Drop for Entry {
+    fn drop(&mut self) {
+        Watch::of_the_process().book().entries.remove(&self.0);
+    }
 }
 
 struct Bell {
@@ -97,12 +106,13 @@ impl Watch {
         watch
     }
 
-    fn enter(&self, at: Time, watched: Weak<dyn Watched>) {
+    fn enter(&self, at: Time, watched: Weak<dyn Watched>) -> (Time, u64) {
         let mut book = self.book();
         let entry = book.enter(at, watched);
         if book.first() == Some(entry) {
             self.alarm.set(at);
         }
+        entry
     }
 
     fn keep(&self) {
