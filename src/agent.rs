@@ -308,6 +308,7 @@ impl Agent {
             otel.kind = kind,
         );
         setup::set_first(&span, "gen_ai.operation.name", operation);
+        crate::elector::fail_if_dropped(&span);
         set(&span, "gen_ai.conversation.id", self.conversation.as_deref());
         span
     }

@@ -45,6 +45,8 @@ mod lease_cell;
 mod mailbox;
 mod members;
 mod observers;
+#[cfg(feature = "telemetry")]
+mod open_spans;
 mod pace;
 mod reconnect;
 mod run;

@@ -62,6 +62,8 @@ pub use crate::transport::{Health, HealthWatch, Unready};
 pub use autopilot::REMOVE_AFTER;
 pub use builder::{DRAIN_LIMIT, ElectorBuilder, FORMER_LIFE_MAX, HEARTBEATS_PER_TRACE};
 pub use carrier::{Carrier, CarrierError};
+#[cfg(feature = "agent")]
+pub(crate) use current_work::fail_if_dropped;
 pub use fence::{FENCE_JUMP_MAX, FENCE_WAIT_MAX, Fence};
 pub use gate::{Entered, FenceGate, FenceRefusal, OutdatedFence, Passing};
 pub use groups::balance;
@@ -325,6 +327,10 @@ impl Elector {
     /// ends before that of the next begins. Dropping this future, or a panic in the work, drops the
     /// work first and then resigns. After a panic the member is not ready
     /// ([`Unready::WorkPanicked`]) until a call waits for leadership again.
+    ///
+    /// Dropped work is logged at `WARN` and recorded for `hustings why`. Its open spans get an error
+    /// status: those given to `Leadership::link`, and those of `hustings::agent` that the work's own
+    /// task made. [`Leadership`] shows how a job finishes and commits during a shutdown.
     ///
     /// A future that blocks its thread cannot be dropped. In that case [`Leadership::is_valid`] is
     /// `false`, the fence protects what the work writes, and the overrun is logged.

@@ -71,7 +71,7 @@ pub(crate) use automatic::Automatic;
 pub use bridge::{LinkOutcome, TRACING_OPENTELEMETRY_VERSION};
 #[cfg(feature = "agent")]
 pub(crate) use bridge::{Relation, authorize, end, join, outgoing, relate, remote};
-pub(crate) use bridge::{caller, caller_baggage, link};
+pub(crate) use bridge::{caller, caller_baggage, link, mark_dropped};
 #[cfg(all(feature = "otel-sdk", feature = "trace"))]
 pub use json::to_json;
 pub use metrics::Metrics;

@@ -12,6 +12,7 @@ mod elector {
     mod contention;
     mod deprecated;
     mod disks;
+    mod draining;
     mod elections;
     mod endings;
     mod groups;

@@ -35,6 +35,7 @@ use contacts::Contacts;
 use outsiders::Outsiders;
 use readiness::Readiness;
 use reports::Reports;
+pub(super) use reports::report;
 use symptoms::Symptoms;
 
 /// Wall clocks that are further apart than this are reported: an election takes a few milliseconds,

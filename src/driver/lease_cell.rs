@@ -289,6 +289,10 @@ impl LeaseCell {
         }
     }
 
+    pub(crate) fn drain_limit(&self) -> Duration {
+        self.drain_limit
+    }
+
     pub(crate) fn clock(&self) -> &Clock {
         &self.clock
     }

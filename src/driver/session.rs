@@ -21,7 +21,7 @@ use super::watchdog::{self, Watched};
 use crate::clock;
 use crate::message::Identity;
 use crate::observer::{Liveness, RunningWork};
-use crate::types::Time;
+use crate::types::{Millis, Time};
 
 /// How long work may delay the end of a leadership before the log says so.
 const WAIT_SAID: Duration = Duration::from_secs(1);
@@ -42,6 +42,8 @@ pub(crate) struct Session {
     cause: OnceLock<LossCause>,
     /// What messages carry of the leadership, once its election is known.
     pub(crate) carried: OnceLock<Vec<(String, String)>>,
+    #[cfg(feature = "telemetry")]
+    pub(crate) open_spans: super::open_spans::OpenSpans,
     token: CancellationToken,
     /// Why the lease was over for this work when it ended.
     loss: OnceLock<LossCause>,
@@ -125,6 +127,8 @@ impl Session {
             over: AtomicBool::new(false),
             cause: OnceLock::new(),
             carried: OnceLock::new(),
+            #[cfg(feature = "telemetry")]
+            open_spans: super::open_spans::OpenSpans::default(),
             heard: AtomicBool::new(false),
             said: AtomicBool::new(false),
             handles,
@@ -220,24 +224,29 @@ impl Session {
 
     /// Logs, once, that the end of the leadership waits for this work, and why.
     fn say_what_waits(&self, cause: LossCause) {
-        if self.over.load(Ordering::Acquire) || self.said.swap(true, Ordering::Relaxed) {
+        let is_over = self.over.load(Ordering::Acquire);
+        // Work that has lost its lease does not drain.
+        let is_lost = self.lease.loss().is_some_and(|loss| loss != LossCause::DrainLimit);
+        if is_over || is_lost || self.said.swap(true, Ordering::Relaxed) {
             return;
         }
-        let why = match &self.handles {
-            Some(_) => "leaderships that campaign() returned are still held",
-            None if self.heard.load(Ordering::Relaxed) => "the work was told to end, and goes on",
-            None => {
-                "nobody polls the work of while_leader(). Await that beside the call that gives leadership up, and not in its \
-                 place: `while_leader_until` does"
-            }
+        let waits_for = match &self.handles {
+            Some(_) => Some("the leaderships that campaign() returned to be dropped"),
+            None => self.heard.load(Ordering::Relaxed).then_some("the work to finish"),
         };
         let (who, term) = (self.who.clone(), self.lease.term.0);
+        let limit = Millis(self.lease.drain_limit());
         // A log that nobody reads must not block the watchdog, which ends the work of others (E13).
-        clock::aside(move || {
-            tracing::warn!(
+        clock::aside(move || match waits_for {
+            Some(what) => tracing::info!(
                 target: "hustings::election", group = %who.group, node = %who.node, term, %cause,
-                "leadership is being given up, and waits until the drain limit: {why}"
-            );
+                "draining: the hand-over waits for {what}, for at most the drain_limit of {limit}"
+            ),
+            None => tracing::warn!(
+                target: "hustings::election", group = %who.group, node = %who.node, term, %cause,
+                "leadership is being given up, and waits until the drain limit: nobody polls the work of while_leader(). Await \
+                 that beside the call that gives leadership up, and not in its place: `while_leader_until` does"
+            ),
         });
     }
 

@@ -375,7 +375,7 @@ impl ElectorBuilder {
     }
 
     /// How long work may take to end once leadership is being given up. Then `while_leader` drops
-    /// it. Default 10 s.
+    /// it. Default 10 s: set it above your longest job, and the platform's grace period above that.
     pub fn drain_limit(mut self, limit: Duration) -> Self {
         self.drain_limit = limit;
         self

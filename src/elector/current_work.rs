@@ -37,6 +37,12 @@ pub(super) fn beside(session: &Session) -> Option<Arc<Session>> {
     found(|work| Arc::ptr_eq(&work.lease, &session.lease))
 }
 
+/// Gives the span an error status if the caller's work is dropped while the span is open.
+#[cfg(feature = "agent")]
+pub(crate) fn fail_if_dropped(span: &tracing::Span) {
+    WORKS.with_borrow(|works| works.iter().for_each(|work| work.open_spans.add(span)));
+}
+
 fn found(is_it: impl Fn(&Session) -> bool) -> Option<Arc<Session>> {
     WORKS.with_borrow(|works| works.iter().rev().find(|work| is_it(work)).cloned())
 }

@@ -262,6 +262,9 @@ impl Leadership {
     /// fence (`raft.fence`) and its election (`raft.election.id`), and repeats the link's trace in
     /// `raft.link.authorized_by`, for viewers that do not show links.
     ///
+    /// If `while_leader` drops the work while the span is open, the span gets an error status and
+    /// `error.type` `work_dropped`.
+    ///
     /// Link the spans of steps, not the first span of a trace: Jaeger takes a first span that has a
     /// link for the rest of a trace that was lost, and calls the whole trace incomplete.
     ///
@@ -279,7 +282,8 @@ impl Leadership {
     /// that is missing, a log line says so once.
     #[cfg(feature = "telemetry")]
     pub fn link(&self, span: &tracing::Span) -> crate::telemetry::LinkOutcome {
-        let Session { who, lease, .. } = &*self.session;
+        let Session { who, lease, open_spans, .. } = &*self.session;
+        open_spans.add(span);
         crate::telemetry::link(span, lease.election(), who, lease.term)
     }
 

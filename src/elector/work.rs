@@ -11,8 +11,9 @@ use std::time::Duration;
 use super::current_work::PolledWork;
 use super::{BoxError, Elector, GiveUp, LeadError, Leadership};
 use crate::driver::{self, Caller, Command, LossCause, OwnedSession, Session};
+use crate::observer::ReportKind;
 use crate::quorum::quorum;
-use crate::types::{Millis, Time};
+use crate::types::{Millis, Term, Time};
 
 /// How long [`Elector::while_leader`] and [`Elector::resign`] wait at most, once leadership is
 /// over, until the other members have heard of it.
@@ -27,8 +28,8 @@ pub const RETRY_MAX: Duration = Duration::from_secs(5);
 enum Ending {
     /// By itself.
     Returned(Result<(), BoxError>),
-    /// It was dropped, since leadership was over.
-    Dropped,
+    /// It was dropped, since the lease was lost or the drain limit had passed.
+    Dropped(LossCause),
 }
 
 pub(super) async fn while_leader<F, Fut>(elector: &Elector, mut work: F) -> Result<(), LeadError>
@@ -48,10 +49,15 @@ where
         let ending = run(session, work(Leadership::view(session.clone(), when))).await;
         let lost = !session.holds(session.lease.now());
         let (resigned, ordered) = (session.lease.has_resigned(), session.lease.has_open_order());
+        let (term, limit) = (session.lease.term, session.lease.drain_limit());
         drop(hold);
         let result = match ending {
             Ending::Returned(Ok(())) if !lost && !ordered => Ok(()),
-            Ending::Returned(Ok(())) | Ending::Dropped => continue,
+            Ending::Returned(Ok(())) => continue,
+            Ending::Dropped(cause) => {
+                warn_of_drop(elector, term, cause, limit);
+                continue;
+            }
             Ending::Returned(Err(error)) if !lost || gives_up(&error) => {
                 Err(LeadError::Work(error))
             }
@@ -96,12 +102,42 @@ async fn run(session: &Arc<Session>, work: impl Future<Output = Result<(), BoxEr
         // run.
         let expired = expired.as_mut().poll(context).is_ready() || session.lease.has_expired();
         if expired {
-            return Poll::Ready(Ending::Dropped);
+            return Poll::Ready(Ending::Dropped(record_drop(session)));
         }
         let _inside = PolledWork::enter(session);
         work.as_mut().poll(context).map(Ending::Returned)
     })
     .await
+}
+
+/// Records that the work is about to be dropped, and returns why.
+fn record_drop(session: &Session) -> LossCause {
+    // The watchdog may not have noted the loss yet.
+    session.lease.tick(session.lease.now());
+    let loss = session.lease.loss().unwrap_or(LossCause::LeaseLapsed);
+    let cause = if loss == LossCause::DrainLimit { "drain_limit" } else { "lease_lost" };
+    #[cfg(feature = "telemetry")]
+    session.open_spans.for_each(|id, dispatch| crate::telemetry::mark_dropped(id, dispatch, cause));
+    let millis = u64::try_from(session.lease.drain_limit().as_millis()).unwrap_or(u64::MAX);
+    let (work_term, drain_limit) = (session.lease.term, Duration::from_millis(millis));
+    session.send(Command::WorkDropped(ReportKind::WorkDropped { work_term, cause, drain_limit }));
+    loss
+}
+
+fn warn_of_drop(elector: &Elector, term: Term, cause: LossCause, limit: Duration) {
+    let why = match cause {
+        LossCause::DrainLimit => format!(
+            "it did not end within the drain_limit of {}. Set drain_limit above the longest job, and wait between jobs with \
+             `lead.sleep` or `lead.ticker`",
+            Millis(limit)
+        ),
+        _ => "its lease was lost. If a pause of the process or the network caused that, set tolerate_pauses above its length"
+            .to_owned(),
+    };
+    tracing::warn!(
+        target: "hustings::election", group = %elector.shared.group, node = %elector.shared.handle.node, term = term.0, %cause,
+        "the work was dropped: {why}"
+    );
 }
 
 /// Waits until the other members have heard of a resignation, if one is on its way: if the process

@@ -24,6 +24,7 @@
 //! {"v":2,"run":{...},"peer_lost":"n2","cause":"silent","silent_ms":201,"role":"leader","term":4}
 //! {"v":2,"run":{...},"peer_regained":"n2","role":"leader","term":4}
 //! {"v":2,"run":{...},"condition":"no_quorum","holds":true,"peers":"n1=tls n2=silent","text":"...","role":"follower","term":4}
+//! {"v":2,"run":{...},"work_dropped":"drain_limit","work_term":4,"drain_limit_ms":10000,"role":"leader","term":4}
 //! ```
 //!
 //! | field | meaning | if absent |

@@ -65,6 +65,16 @@ pub enum ReportKind {
         /// `false` if it ended.
         holds: bool,
     },
+    /// `while_leader` dropped work that had not returned.
+    #[non_exhaustive]
+    WorkDropped {
+        /// The term under which the work began.
+        work_term: Term,
+        /// `drain_limit` if it was asked to stop and ran out of time, or else `lease_lost`.
+        cause: &'static str,
+        /// The member's drain limit: whole milliseconds.
+        drain_limit: Duration,
+    },
 }
 
 /// What a running member reports at its start, about a second after its leader or a contact has

@@ -1,5 +1,6 @@
 //! Joins the application's `tracing` spans to the election: links to it, and the caller of a command.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 #[cfg(feature = "agent")]
@@ -8,9 +9,9 @@ use std::time::SystemTime;
 use opentelemetry::baggage::BaggageExt;
 #[cfg(feature = "agent")]
 use opentelemetry::baggage::KeyValueMetadata;
-use opentelemetry::trace::{SpanContext, TraceContextExt};
+use opentelemetry::trace::{SpanContext, Status, TraceContextExt};
 use opentelemetry::{Context, KeyValue, StringValue};
-use tracing_opentelemetry::OpenTelemetrySpanExt;
+use tracing_opentelemetry::{OpenTelemetrySpanExt, get_otel_context};
 
 use super::spans::{span_context, trace_context};
 use super::{OPENTELEMETRY_VERSION, TARGET, keys};
@@ -79,7 +80,17 @@ pub(crate) fn link(
     authorize(span, election, (&who.cluster, &who.group), term)
 }
 
-/// The same for whoever acts on a leader's order, and knows its term only.
+/// Gives an open span the error status of work that is dropped.
+pub(crate) fn mark_dropped(id: &tracing::span::Id, dispatch: &tracing::Dispatch, cause: &str) {
+    // The layer panics if another thread closes the span at this instant.
+    let context = catch_unwind(AssertUnwindSafe(|| get_otel_context(id, dispatch)));
+    if let Ok(Some(context)) = context {
+        context.span().set_attribute(keys::code(keys::ERROR_TYPE, keys::WORK_DROPPED));
+        context.span().set_status(Status::error(format!("work dropped: {cause}")));
+    }
+}
+
+/// The same as [`link`] for whoever acts on a leader's order, and knows its term only.
 pub(crate) fn authorize(
     span: &tracing::Span,
     election: TraceContext,

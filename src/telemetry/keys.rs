@@ -28,7 +28,11 @@ pub(super) mod span {
     pub(in crate::telemetry) const PEER_LOST: &str = "raft.peer.lost";
     pub(in crate::telemetry) const PEER_REGAINED: &str = "raft.peer.regained";
     pub(in crate::telemetry) const CONDITION: &str = "raft.condition";
+    pub(in crate::telemetry) const WORK_DROPPED: &str = "raft.work.dropped";
 }
+
+/// The `error.type` of spans whose work was dropped.
+pub(super) const WORK_DROPPED: &str = "work_dropped";
 
 /// Values of `raft.link.type`.
 pub(super) mod link {

@@ -101,6 +101,7 @@ impl Checker {
         // What a node says of its own health is no evidence.
         if let Fact::Alive(_)
         | Fact::Condition { .. }
+        | Fact::WorkDropped { .. }
         | Fact::PeerLost { .. }
         | Fact::PeerRegained { .. } = record.fact
         {

@@ -27,6 +27,7 @@ mod agent_state;
 mod campaign;
 mod cause;
 mod diagnose;
+mod dropped;
 mod eras;
 mod fate;
 mod health;

@@ -515,6 +515,15 @@ pub enum Fact {
         /// The condition in words, with addresses and the names of other clusters.
         text: Name,
     },
+    /// `while_leader` dropped work that had not returned.
+    WorkDropped {
+        /// The term under which the work began.
+        term: u64,
+        /// Why: `drain_limit`, `lease_lost`.
+        cause: Name,
+        /// The member's drain limit.
+        drain_limit: Duration,
+    },
 
     /// Events that were left out of a journal, since each only repeated one before.
     Repeated {

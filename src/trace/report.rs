@@ -30,6 +30,9 @@ pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Op
         });
     } else if let Some(peer) = name("peer_regained") {
         return Some(Fact::PeerRegained { peer });
+    } else if let Some(cause) = name("work_dropped") {
+        let (term, drain_limit) = (line.number("work_term")?, millis("drain_limit_ms")?);
+        return Some(Fact::WorkDropped { term, cause, drain_limit });
     } else if let Some(code) = name("condition") {
         return condition(code, line.flag("holds")?, line.text("peers"), line.text("text"), names);
     }
@@ -76,6 +79,11 @@ pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
             silent_for: attributes.seconds("raft.peer.silence"),
         },
         "raft.peer.regained" => Fact::PeerRegained { peer: name("raft.peer.id")? },
+        "raft.work.dropped" => Fact::WorkDropped {
+            term: attributes.number("raft.term.work")?,
+            cause: name("raft.work.drop_cause")?,
+            drain_limit: attributes.seconds("raft.work.drain_limit")?,
+        },
         "raft.condition" => {
             let (code, holds) = (name("raft.condition.kind")?, "raft.condition.holds");
             let [peers, text] =

@@ -17,6 +17,7 @@ use tracing::Level;
 use tracing::field::{Field, Visit};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 
+use crate::support::electors::steady;
 use crate::support::ports;
 use crate::support::waiting::until;
 
@@ -282,10 +283,9 @@ async fn a_shutdown_that_waits_for_work_says_why() {
         let said = async {
             until("it says why", || {
                 let lines = heard(group, name, "");
-                let why = if polls { "goes on" } else { "nobody polls" };
-                lines
-                    .iter()
-                    .any(|line| line.level == Level::WARN && line.field("message").contains(why))
+                let (level, why) =
+                    if polls { (Level::INFO, "draining") } else { (Level::WARN, "nobody polls") };
+                lines.iter().any(|line| line.level == level && line.field("message").contains(why))
             })
             .await;
         };
@@ -295,6 +295,38 @@ async fn a_shutdown_that_waits_for_work_says_why() {
             _ = &mut work, if polls => panic!("it has no end"),
         }
     }
+}
+
+/// A drain warns only if it drops the work. An error from `sleep` is an orderly end.
+#[tokio::test]
+async fn only_a_drain_that_drops_work_warns() {
+    listen();
+    for (group, job) in [("finishes", 1500), ("overruns", 3_600_000)] {
+        let builder = in_memory(&MemoryNetwork::new(1), group, "a").members(["a"]);
+        let builder = builder.timing(steady()).drain_limit(Duration::from_secs(3));
+        let (elector, begun) =
+            (builder.start().await.expect("it starts"), tokio::sync::Notify::new());
+        let work = async |lead: hustings::elector::Leadership| loop {
+            begun.notify_one();
+            tokio::time::sleep(Duration::from_millis(job)).await;
+            lead.sleep(Duration::from_secs(60)).await?;
+        };
+        elector.while_leader_until(begun.notified(), work).await.expect("an orderly end");
+        let lines = heard(group, "a", "");
+        let warnings =
+            lines.iter().filter(|line| line.level <= Level::WARN).map(|line| line.field("message"));
+        let warnings: Vec<_> =
+            warnings.filter(|text| text.contains("work") || text.contains("drain")).collect();
+        match group {
+            "finishes" => assert!(warnings.is_empty(), "{warnings:?}"),
+            _ => assert!(
+                matches!(warnings[..], [text] if text.contains("drain_limit of 3")),
+                "{warnings:?}"
+            ),
+        }
+    }
+    let is_failure = |line: &Line| line.field("error") == "shutting_down";
+    assert!(!HEARD.lock().unwrap().iter().any(is_failure));
 }
 
 /// Who drops a leader says nothing to the others before its process may end.

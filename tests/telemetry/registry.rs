@@ -15,7 +15,8 @@ use opentelemetry_sdk::trace::SpanData;
 use super::audit::Audit;
 use super::stage::*;
 use super::{
-    application, budget, collective, elections, evidence, leaderships, live, plays, sampling, traps,
+    application, budget, collective, dropped, elections, evidence, leaderships, live, plays,
+    sampling, traps,
 };
 
 /// Everything that the tests of the trace play.
@@ -63,6 +64,8 @@ const PLAYS: &[fn()] = &[
     // spans.
     collective::what_the_application_says_stands_in_its_own_entry_and_event,
     evidence::a_leader_reports_a_follower_that_is_cut_off_returns_and_dies,
+    dropped::work_that_is_dropped_at_the_drain_limit_is_reported,
+    dropped::work_that_is_dropped_with_its_lease_is_reported,
     application::an_act_links_to_the_election_that_authorized_it,
 ];
 

@@ -143,7 +143,7 @@ impl Reports {
     }
 }
 
-fn report(at: Time, node: &Node, kind: ReportKind) -> MemberReport {
+pub(in crate::driver) fn report(at: Time, node: &Node, kind: ReportKind) -> MemberReport {
     MemberReport {
         at,
         who: node.identity().clone(),

@@ -39,6 +39,12 @@ impl GroupMut<'_> {
             Command::Campaign { context } => self.campaign(context),
             Command::Shutdown => self.shut_down(),
             Command::WorkEnded { term } => self.end_work(term),
+            Command::WorkDropped(kind) => {
+                let report =
+                    crate::driver::diagnosis::report(self.io.clock.now(), &self.group.node, kind);
+                self.io.observers.show_report(report);
+                Ok(())
+            }
             Command::WorkPanicked => {
                 self.group.has_panicked = true;
                 self.note_panic();

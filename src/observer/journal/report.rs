@@ -69,6 +69,12 @@ enum What<'a> {
         text: String,
         role: &'static str,
     },
+    WorkDropped {
+        work_dropped: &'static str,
+        work_term: Term,
+        drain_limit_ms: u64,
+        role: &'static str,
+    },
 }
 
 impl ReportLine<'_> {
@@ -90,6 +96,10 @@ impl ReportLine<'_> {
                 text: condition.to_string(),
                 role,
             },
+            &ReportKind::WorkDropped { work_term, cause, drain_limit } => {
+                let drain_limit_ms = millis(drain_limit);
+                What::WorkDropped { work_dropped: cause, work_term, drain_limit_ms, role }
+            }
         };
         ReportLine {
             v: JOURNAL_VERSION,

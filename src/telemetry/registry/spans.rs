@@ -520,5 +520,21 @@ pub const SPANS: &[Span] = {
             ],
             &[],
         ),
+        span(
+            "raft.work.dropped",
+            Internal,
+            "",
+            "`while_leader` dropped work that had not returned; always has an error status",
+            &[
+                "raft.election.id",
+                "raft.role",
+                "raft.leader.id",
+                "raft.term.work",
+                "raft.work.drop_cause",
+                "raft.work.drain_limit",
+                "error.type",
+            ],
+            &[],
+        ),
     ]
 };

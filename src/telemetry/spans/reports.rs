@@ -1,5 +1,5 @@
-//! Signs of life, lost and regained peers, and conditions: each a span of one instant, so that it is
-//! exported at once.
+//! Signs of life, lost and regained peers, conditions, and dropped work: each a span of one instant,
+//! so that it is exported at once.
 
 use opentelemetry::KeyValue;
 use opentelemetry::trace::SpanKind;
@@ -17,6 +17,9 @@ pub(super) fn record(trace: &mut Trace, report: &MemberReport) {
     plan.attributes.extend(report.leader.iter().map(|leader| keys::node("raft.leader.id", leader)));
     plan.attributes.extend(attributes);
     let key = trace.tree.root(plan);
+    if let ReportKind::WorkDropped { cause, .. } = report.kind {
+        trace.tree.fail(key, keys::WORK_DROPPED, format!("work dropped: {cause}"));
+    }
     trace.tree.end(key, report.at);
 }
 
@@ -50,6 +53,14 @@ fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
                 keys::flag("raft.condition.holds", *holds),
                 KeyValue::new("raft.condition.text", condition.to_string()),
                 KeyValue::new("raft.peers", causes_text(condition)),
+            ],
+        ),
+        ReportKind::WorkDropped { work_term, cause, drain_limit } => (
+            span::WORK_DROPPED,
+            vec![
+                keys::count("raft.term.work", work_term.0),
+                keys::code("raft.work.drop_cause", cause),
+                keys::seconds("raft.work.drain_limit", *drain_limit),
             ],
         ),
     }

@@ -39,6 +39,8 @@ pub struct Era {
     pub is_told: bool,
     /// Why it gave up before the end: `transferring`.
     pub(super) revoked: Option<(Moment, Name)>,
+    /// When its work was dropped, why, and the drain limit.
+    pub(super) dropped: Option<(Moment, Name, Duration)>,
     /// To whom it handed over, and why.
     pub(super) transfer: Option<(Name, Option<Name>)>,
     /// Whose acknowledgements were missing.
@@ -65,6 +67,7 @@ impl Era {
             last_contact: None,
             is_told: false,
             revoked: None,
+            dropped: None,
             transfer: None,
             missing: Box::default(),
             is_gone: false,
@@ -224,7 +227,9 @@ impl<'h> Drafts<'h> {
             }
         }
         let term = match fact {
-            Fact::LeadershipEnded { term, .. } | Fact::WorkEnded { term } => Some(*term),
+            Fact::LeadershipEnded { term, .. }
+            | Fact::WorkEnded { term }
+            | Fact::WorkDropped { term, .. } => Some(*term),
             _ => event.record.term.or(self.led.get(me).copied()),
         };
         let own = term.and_then(|term| self.by_term.get_mut(&term));
@@ -285,6 +290,9 @@ impl Draft<'_> {
                 let until = era.until.unwrap_or(at);
                 era.worked += self.working_since.take().map_or(Duration::ZERO, |w| until.since(w));
                 era.work_ended = Some(at);
+            }
+            Fact::WorkDropped { cause, drain_limit, .. } => {
+                era.dropped = Some((at, cause.clone(), *drain_limit));
             }
             Fact::Alive(sign) if sign.role == Role::Leader => self.take_sign(at, sign),
             Fact::GuardRevoked { cause, .. } if era.revoked.is_none() => {

@@ -50,7 +50,11 @@ impl Incident {
         match &self.kind {
             IncidentKind::Change { after: None, .. } if !history.is_stopped() => 4,
             IncidentKind::Change { before: None, .. } => 0,
-            IncidentKind::Change { before: Some(before), .. } if era(before).is_given_up() => 1,
+            IncidentKind::Change { before: Some(before), .. }
+                if era(before).is_given_up() && era(before).dropped.is_none() =>
+            {
+                1
+            }
             IncidentKind::Change { .. } | IncidentKind::Apart(_) => 3,
             IncidentKind::Member(node) => match history.roster.life(node, self.from) {
                 _ if self.until.is_none() && !history.is_stopped() => 3,

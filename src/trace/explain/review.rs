@@ -9,6 +9,7 @@ use super::Name;
 use super::account::{Explanation, Wanted};
 use super::cause::{Cause, Finding, list};
 use super::diagnose::Findings;
+use super::dropped::DroppedWork;
 use super::fate::REPEATED;
 use super::health::{Health, Status};
 use super::history::History;
@@ -41,6 +42,8 @@ pub struct Review {
     pub also: Vec<Finding>,
     /// Its cause, and what began it if that was something else.
     causes: Vec<Finding>,
+    /// Work that was dropped in it, or within a minute of it.
+    dropped: Vec<DroppedWork>,
     is_newest: bool,
 }
 
@@ -75,6 +78,7 @@ pub fn review(history: &History, wanted: Wanted) -> Result<Review, String> {
         outage: None,
         also: Vec::new(),
         causes: Vec::new(),
+        dropped: Vec::new(),
         is_newest: wanted == Wanted::Newest,
     };
     let Some((at, distance)) = chosen else { return Ok(review) };
@@ -82,7 +86,9 @@ pub fn review(history: &History, wanted: Wanted) -> Result<Review, String> {
     let Findings { cause, trigger, others } = scene.diagnose();
     review.causes = [cause].into_iter().chain(trigger).collect();
     review.also = others;
+    review.dropped.extend(DroppedWork::of(history, scene.incident));
     for other in neighbours(history, at, review.is_newest) {
+        review.dropped.extend(DroppedWork::of(history, other));
         let Findings { cause, trigger, others } = Scene::new(history, other).diagnose();
         review.also.extend([cause].into_iter().chain(trigger).chain(others));
     }
@@ -237,6 +243,11 @@ impl Review {
         let is_vague = self.state.status == Status::Unknown && self.state.silent_for.is_none();
         actions.extend(self.state.advice().filter(|_| actions.is_empty() || !is_vague));
         actions.dedup();
+        for advice in self.dropped.iter().map(|work| work.advice().to_owned()) {
+            if !actions.contains(&advice) {
+                actions.push(advice);
+            }
+        }
         if actions.is_empty() && self.state.status != Status::Healthy {
             actions.push("run `hustings status`, and start the members that are down.".to_owned());
         }
@@ -270,6 +281,7 @@ impl Review {
             .also
             .iter()
             .map(|other| format!("Also at {}: {}.\n", other.at.clock(), other.diagnosis.summary()));
+        let also = self.dropped.iter().map(|work| format!("{work}\n")).chain(also);
         let (body, closing) = (body(explanation, self.outage), explanation.closing(&self.advice()));
         format!(
             "{head}\nIncident at {} UTC\n{body}{}{closing}",
@@ -294,6 +306,7 @@ impl Review {
                 if key == "cause" { self.advice() } else { finding.advice.clone() }.into();
         }
         json["also"] = self.also.iter().map(Finding::to_json).collect();
+        json["dropped_work"] = self.dropped.iter().map(DroppedWork::to_json).collect();
         json["state"] = self.state.to_json();
         json["advice"] = self.advice().into();
         json["nothing_to_do"] = self.is_nothing_to_do().into();

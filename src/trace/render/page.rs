@@ -208,6 +208,7 @@ fn is_rare(fact: &Fact) -> bool {
             | Fact::Condition { .. }
             | Fact::PeerLost { .. }
             | Fact::PeerRegained { .. }
+            | Fact::WorkDropped { .. }
             | Fact::PersistStalled { .. }
             | Fact::LeadershipEnded { .. }
     )

@@ -169,6 +169,7 @@ fn event(fact: &Fact, in_term: &str) -> String {
         }
         Fact::Alive(sign) => format!("is alive as {}{in_term}", role(sign.role)),
         Fact::PeerLost { peer, cause, .. } => format!("loses {peer}: {}", plain(cause)),
+        Fact::WorkDropped { term, cause, .. } => format!("drops work of T{term}: {}", plain(cause)),
         Fact::PeerRegained { peer } => format!("reaches {peer} again"),
         Fact::Condition { holds: true, text, .. } => format!("warns: {text}"),
         Fact::Condition { condition, .. } => format!("condition ended: {}", plain(condition)),

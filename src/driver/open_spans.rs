@@ -1,0 +1,84 @@
+//! The application's spans that are open under a piece of work, so that they can be marked if the
+//! work is dropped.
+//!
+//! A `tracing::Span` would keep its span open. So only its id is kept here, and the span's data in
+//! the subscriber's registry removes that id when the span closes.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use tracing::dispatcher::WeakDispatch;
+use tracing::span::Id;
+use tracing::{Dispatch, Span};
+use tracing_subscriber::Registry;
+use tracing_subscriber::registry::LookupSpan;
+
+type Spans = Mutex<HashMap<Id, WeakDispatch>>;
+
+#[derive(Debug, Default)]
+pub(crate) struct OpenSpans(Arc<Spans>);
+
+impl OpenSpans {
+    /// Remembers the span until it closes, if a registry keeps it.
+    pub(crate) fn add(&self, span: &Span) {
+        span.with_subscriber(|(id, dispatch)| {
+            let span = dispatch.downcast_ref::<Registry>()?.span(id)?;
+            if lock(&self.0).insert(id.clone(), dispatch.downgrade()).is_none() {
+                let mut extensions = span.extensions_mut();
+                let mut entries = extensions.remove::<Vec<Entry>>().unwrap_or_default();
+                // One span may outlast many leaderships.
+                entries.retain(|entry| entry.spans.strong_count() > 0);
+                entries.push(Entry { id: id.clone(), spans: Arc::downgrade(&self.0) });
+                extensions.insert(entries);
+            }
+            Some(())
+        });
+    }
+
+    /// Visits the spans that are open.
+    pub(crate) fn for_each(&self, visit: impl Fn(&Id, &Dispatch)) {
+        let spans = lock(&self.0).clone();
+        for (id, dispatch) in spans {
+            if let Some(dispatch) = dispatch.upgrade()
+                && let Some(registry) = dispatch.downcast_ref::<Registry>()
+                && registry.span(&id).is_some()
+            {
+                visit(&id, &dispatch);
+            }
+        }
+    }
+}
+
+/// Lies in a span's extensions, and is dropped when the span closes.
+struct Entry {
+    id: Id,
+    spans: Weak<Spans>,
+}
+
+impl Drop for Entry {
+    fn drop(&mut self) {
+        if let Some(spans) = self.spans.upgrade() {
+            lock(&spans).remove(&self.id);
+        }
+    }
+}
+
+fn lock(spans: &Spans) -> MutexGuard<'_, HashMap<Id, WeakDispatch>> {
+    spans.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_span_is_forgotten_when_it_closes() {
+        let _subscriber = tracing::subscriber::set_default(Registry::default());
+        let (open, span) = (OpenSpans::default(), tracing::info_span!("job"));
+        open.add(&span);
+        open.add(&span);
+        assert_eq!(lock(&open.0).len(), 1);
+        drop(span);
+        assert!(lock(&open.0).is_empty());
+    }
+}

@@ -1,0 +1,77 @@
+//! Work that a leader dropped, and the time until work began again.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::Name;
+use super::eras::iso;
+use super::history::History;
+use super::incident::{Incident, IncidentKind};
+use super::moment::{Moment, spoken};
+
+#[derive(Debug, Clone)]
+pub(super) struct DroppedWork {
+    node: Name,
+    term: u64,
+    at: Moment,
+    cause: Name,
+    drain_limit: Duration,
+    /// `None` if the evidence does not show when work began again.
+    workless: Option<Duration>,
+}
+
+impl DroppedWork {
+    pub(super) fn of(history: &History, incident: &Incident) -> Option<DroppedWork> {
+        let IncidentKind::Change { before: Some(before), .. } = incident.kind else { return None };
+        let (era, later) = history.eras()[before..].split_first()?;
+        let (at, cause, drain_limit) = era.dropped.clone()?;
+        // A leader without records may have worked.
+        let next = later.iter().find(|next| next.work_began.is_some() || !next.is_told);
+        let ended = era.work_ended.map_or(at, |ended| ended.min(at));
+        let workless = next.and_then(|next| next.work_began).map(|began| began.since(ended));
+        let (node, term) = (era.leader.clone(), era.term);
+        Some(DroppedWork { node, term, at, cause, drain_limit, workless })
+    }
+
+    pub(super) fn advice(&self) -> &'static str {
+        match self.cause == "drain_limit" {
+            true => {
+                "set `drain_limit` above the longest job, and the platform's grace period above \
+                 that; wait between jobs with `lead.sleep` or `lead.ticker`."
+            }
+            false => {
+                "to keep work through pauses and brief cuts, set `tolerate_pauses` above their length."
+            }
+        }
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        json!({
+            "node": &*self.node,
+            "term": self.term,
+            "at": iso(self.at),
+            "cause": &*self.cause,
+            "drain_limit_s": self.drain_limit.as_secs_f64(),
+            "workless_s": self.workless.map(|workless| workless.as_secs_f64()),
+            "advice": self.advice(),
+        })
+    }
+}
+
+impl fmt::Display for DroppedWork {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Work dropped at {}: {} ", self.at.clock(), self.node)?;
+        match self.cause == "drain_limit" {
+            true => write!(f, "reached its drain limit of {}", spoken(self.drain_limit))?,
+            false => write!(f, "lost its lease")?,
+        }
+        match self.workless {
+            Some(workless) => {
+                write!(f, " in T{}; nobody worked for {}.", self.term, spoken(workless))
+            }
+            None => write!(f, " in T{}; the evidence does not show when work resumed.", self.term),
+        }
+    }
+}

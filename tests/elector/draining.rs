@@ -1,0 +1,231 @@
+//! The job in hand finishes after a request to stop: `holds_lease`, `lease_lost`, `sleep`, `ticker`.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use hustings::elector::{Elector, ElectorBuilder, Fence, Leadership, LossCause, OnStall};
+use hustings::transport::memory::MemoryNetwork;
+use hustings::types::Time;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+use crate::support::electors::{members_with, node, steady};
+use crate::support::waiting::patiently;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+/// Three members whose work is one job, which runs until the test finishes it.
+struct Cluster {
+    network: MemoryNetwork,
+    electors: Vec<Elector>,
+    begun: mpsc::UnboundedReceiver<Job>,
+}
+
+struct Job {
+    at: usize,
+    lead: Leadership,
+    finish: CancellationToken,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Stop {
+    Shutdown,
+    Resign,
+    Transfer,
+}
+
+impl Cluster {
+    async fn start(change: impl Fn(ElectorBuilder) -> ElectorBuilder) -> (Cluster, Job) {
+        let network = MemoryNetwork::new(1);
+        let build = |_, builder: ElectorBuilder| change(builder.timing(steady()).drain_limit(HOUR));
+        let electors = members_with(&network, 3, build).await;
+        let (begin, begun) = mpsc::unbounded_channel();
+        for (at, elector) in electors.iter().cloned().enumerate() {
+            let begin = begin.clone();
+            let work = move |lead| {
+                let finish = CancellationToken::new();
+                let _ = begin.send(Job { at, lead, finish: finish.clone() });
+                async move {
+                    finish.cancelled().await;
+                    Ok(())
+                }
+            };
+            tokio::spawn(async move { elector.while_leader(work).await });
+        }
+        let mut cluster = Cluster { network, electors, begun };
+        let job = patiently(cluster.begun.recv()).await.expect("work begins");
+        (cluster, job)
+    }
+
+    async fn ask(&self, job: &Job, stop: Stop) {
+        let elector = self.electors[job.at].clone();
+        match stop {
+            Stop::Shutdown => drop(tokio::spawn(async move { elector.shutdown().await })),
+            Stop::Resign => job.lead.resign(),
+            Stop::Transfer => drop(job.lead.transfer_to(None)),
+        }
+        patiently(job.lead.lost()).await;
+        assert!(!job.lead.is_valid() && job.lead.holds_lease(), "{stop:?}");
+    }
+
+    /// Waits for exclusive work of a later term. The former job has lost its lease by then.
+    async fn succeed(&mut self, former: &Job) -> LossCause {
+        let cause = tokio::select! {
+            biased;
+            cause = former.lead.lease_lost() => cause,
+            _ = patiently(self.begun.recv()) => panic!("a successor works, and the lease is held"),
+        };
+        assert!(!former.lead.holds_lease());
+        let next = patiently(self.begun.recv()).await.expect("work begins again");
+        assert!(next.lead.fence().get() > former.lead.fence().get());
+        assert!(!former.lead.holds_lease(), "the first false is final");
+        assert_eq!(former.lead.lease_lost().await, cause);
+        cause
+    }
+
+    fn isolate(&self, at: usize) {
+        self.network.isolate(&node(at), &[node((at + 1) % 3), node((at + 2) % 3)]);
+    }
+}
+
+async fn finishes_after(stop: Stop, length: Duration) {
+    let (mut cluster, job) = Cluster::start(|builder| builder).await;
+    cluster.ask(&job, stop).await;
+    tokio::select! {
+        cause = job.lead.lease_lost() => panic!("{stop:?}: lost for {cause}"),
+        _ = cluster.begun.recv() => panic!("{stop:?}: other work began"),
+        () = tokio::time::sleep(length) => {}
+    }
+    let lead = &job.lead;
+    assert!(lead.holds_lease());
+    for elector in &cluster.electors {
+        assert_eq!(elector.view().leader, Some(node(job.at)), "{stop:?}: no hand-over yet");
+    }
+    let mut headers = BTreeMap::new();
+    lead.inject(&mut headers);
+    assert_eq!(Fence::from_carrier("test", "main", &headers), Ok(lead.fence()));
+    assert!(!lead.is_exclusive() && lead.valid_until() == Time::ZERO);
+    assert!(lead.verify().await.is_err() && cluster.electors[job.at].leadership().is_none());
+    job.finish.cancel();
+    assert_eq!(cluster.succeed(&job).await, LossCause::WorkEnded);
+}
+
+#[tokio::test]
+async fn the_lease_is_renewed_until_the_job_has_finished() {
+    let length = steady().promise * 3;
+    tokio::join!(
+        finishes_after(Stop::Shutdown, length),
+        finishes_after(Stop::Resign, length),
+        finishes_after(Stop::Transfer, length),
+    );
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_job_of_twenty_seconds_finishes_during_a_shutdown() {
+        finishes_after(Stop::Shutdown, Duration::from_secs(20)).await;
+    }
+}
+
+#[tokio::test]
+async fn a_partition_ends_the_lease_before_a_successor_works() {
+    let cut = async |stop: Option<Stop>| {
+        let (mut cluster, job) = Cluster::start(|builder| builder).await;
+        if let Some(stop) = stop {
+            cluster.ask(&job, stop).await;
+        }
+        cluster.isolate(job.at);
+        let cause = cluster.succeed(&job).await;
+        assert!(matches!(cause, LossCause::LeaseLapsed | LossCause::Ended(_)), "{stop:?}: {cause}");
+    };
+    tokio::join!(
+        cut(None),
+        cut(Some(Stop::Shutdown)),
+        cut(Some(Stop::Resign)),
+        cut(Some(Stop::Transfer))
+    );
+}
+
+#[tokio::test]
+async fn the_drain_limit_ends_the_lease() {
+    let limit = Duration::from_secs(1);
+    let (mut cluster, job) = Cluster::start(|builder| builder.drain_limit(limit)).await;
+    let asked = Instant::now();
+    cluster.ask(&job, Stop::Shutdown).await;
+    assert_eq!(cluster.succeed(&job).await, LossCause::DrainLimit);
+    assert!(asked.elapsed() >= limit);
+}
+
+#[tokio::test]
+async fn stalled_work_holds_its_lease_until_the_drain_limit() {
+    let limit = Duration::from_secs(1);
+    let change =
+        |builder: ElectorBuilder| builder.drain_limit(limit).work_timeout(limit, OnStall::HandOver);
+    let (mut cluster, job) = Cluster::start(change).await;
+    assert_eq!(patiently(job.lead.lost()).await, LossCause::WorkStalled);
+    assert!(job.lead.holds_lease());
+    assert_eq!(cluster.succeed(&job).await, LossCause::DrainLimit);
+}
+
+#[tokio::test]
+async fn a_leader_that_removes_itself_loses_its_lease() {
+    let (mut cluster, job) =
+        Cluster::start(|builder| builder.drain_limit(Duration::from_secs(1))).await;
+    let (leader, me) = (cluster.electors[job.at].clone(), node(job.at));
+    let removal = tokio::spawn(async move { leader.remove_member(me).await });
+    cluster.succeed(&job).await;
+    removal.abort();
+}
+
+async fn alone() -> Elector {
+    members_with(&MemoryNetwork::new(1), 1, |_, builder| builder.timing(steady()).drain_limit(HOUR))
+        .await
+        .remove(0)
+}
+
+#[tokio::test]
+async fn sleep_and_tick_return_when_asked_to_stop() {
+    let elector = alone().await;
+    let lead = patiently(elector.campaign()).await.expect("it leads");
+    let (began, nap) = (Instant::now(), Duration::from_millis(20));
+    assert_eq!(lead.sleep(nap).await, Ok(()));
+    assert!(began.elapsed() >= nap);
+    let mut ticker = lead.ticker(HOUR);
+    assert_eq!(patiently(ticker.tick()).await, Ok(()), "the first tick is at once");
+    let waits = async {
+        tokio::join!(biased; lead.sleep(Duration::MAX), ticker.tick(), async { lead.resign() })
+    };
+    let stopped = Err(LossCause::Resigning);
+    assert_eq!(patiently(waits).await, (stopped, stopped, ()));
+    assert_eq!(lead.sleep(Duration::ZERO).await, stopped);
+    assert_eq!(lead.ticker(HOUR).tick().await, stopped, "no new job starts");
+}
+
+#[tokio::test]
+async fn missed_ticks_are_not_made_up() {
+    let elector = alone().await;
+    let lead = patiently(elector.campaign()).await.expect("it leads");
+    for (period, at_least) in
+        [(20, 20), (0, 1)].map(|(a, b)| (Duration::from_millis(a), Duration::from_millis(b)))
+    {
+        let mut ticker = lead.ticker(period);
+        ticker.tick().await.expect("it leads");
+        tokio::time::sleep(at_least * 5).await;
+        let resumed = Instant::now();
+        ticker.tick().await.expect("it leads");
+        ticker.tick().await.expect("it leads");
+        assert!(resumed.elapsed() >= at_least, "a period of {period:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_loop_that_sleeps_for_no_time_still_sees_the_signal() {
+    let (elector, signal) = (alone().await, CancellationToken::new());
+    let work = async |lead: Leadership| loop {
+        signal.cancel();
+        lead.sleep(Duration::ZERO).await?;
+    };
+    patiently(elector.while_leader_until(signal.cancelled(), work)).await.expect("an orderly end");
+}
