@@ -1,16 +1,19 @@
 //! The job in hand finishes after a request to stop: `holds_lease`, `lease_lost`, `sleep`, `ticker`.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use hustings::elector::{Elector, ElectorBuilder, Fence, Leadership, LossCause, OnStall};
+use hustings::event::Event;
+use hustings::message::{Request, RequestBody};
 use hustings::transport::memory::MemoryNetwork;
-use hustings::types::Time;
+use hustings::types::{RequestId, Term, Time, TraceContext};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::support::electors::{members_with, node, steady};
-use crate::support::waiting::patiently;
+use crate::support::waiting::{patiently, until};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -170,13 +173,35 @@ async fn stalled_work_holds_its_lease_until_the_drain_limit() {
 }
 
 #[tokio::test]
-async fn a_leader_that_removes_itself_loses_its_lease() {
-    let (mut cluster, job) =
-        Cluster::start(|builder| builder.drain_limit(Duration::from_secs(1))).await;
-    let (leader, me) = (cluster.electors[job.at].clone(), node(job.at));
-    let removal = tokio::spawn(async move { leader.remove_member(me).await });
-    cluster.succeed(&job).await;
-    removal.abort();
+async fn a_higher_term_ends_the_lease_before_the_leader_answers() {
+    let identities = Arc::new(Mutex::new(BTreeMap::new()));
+    let note = |builder: ElectorBuilder| {
+        let identities = identities.clone();
+        builder.observer(move |event: &Event| {
+            identities.lock().unwrap().insert(event.who.node.clone(), event.who.clone());
+        })
+    };
+    let (cluster, job) = Cluster::start(note).await;
+    cluster.ask(&job, Stop::Resign).await;
+    let other = node((job.at + 1) % 3);
+    until("it follows", || cluster.electors[(job.at + 1) % 3].view().leader.is_some()).await;
+    let from = until("it is known", || identities.lock().unwrap().get(&other).cloned()).await;
+    let body = RequestBody::AppendEntries {
+        promise: steady().promise,
+        record: None,
+        committed: None,
+        rank: None,
+        election: TraceContext::NONE,
+        advertised: None,
+        timing: None,
+    };
+    let term = Term(job.lead.fence().get() + 1);
+    let request =
+        Request { from, to: node(job.at), id: RequestId(1), term, body, newer_start: None };
+    let leader = &cluster.electors[job.at];
+    leader.handle(request, TraceContext::NONE, Some(other)).await.expect("an answer");
+    assert!(!job.lead.holds_lease());
+    assert!(matches!(job.lead.lease_lost().await, LossCause::Ended(_)));
 }
 
 async fn alone() -> Elector {
