@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use hustings::elector::{Elector, ElectorBuilder, Fence, Leadership, LossCause, OnStall};
 use hustings::event::Event;
-use hustings::message::{Request, RequestBody};
+use hustings::message::{Request, RequestBody, RequestId};
 use hustings::transport::memory::MemoryNetwork;
-use hustings::types::{RequestId, Term, Time, TraceContext};
+use hustings::types::{Term, Time, TraceContext};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
