@@ -5,11 +5,12 @@ use std::sync::Arc;
 use super::{GroupMut, HasLeft};
 use crate::driver::caller::Caller;
 use crate::driver::command::{Command, Transfer};
+use crate::driver::diagnosis;
 use crate::driver::error::{LossCause, ProclaimError, ResignError, TransferError};
 use crate::driver::guard::Guard;
 use crate::driver::waiter::Waiter;
 use crate::node::Input;
-use crate::observer::{UserCommand, UserCommandKind};
+use crate::observer::{ReportKind, UserCommand, UserCommandKind};
 use crate::types::{Term, TraceContext};
 
 impl GroupMut<'_> {
@@ -39,12 +40,7 @@ impl GroupMut<'_> {
             Command::Campaign { context } => self.campaign(context),
             Command::Shutdown => self.shut_down(),
             Command::WorkEnded { term } => self.end_work(term),
-            Command::WorkDropped(kind) => {
-                let report =
-                    crate::driver::diagnosis::report(self.io.clock.now(), &self.group.node, kind);
-                self.io.observers.show_report(report);
-                Ok(())
-            }
+            Command::WorkDropped(kind) => self.report_drop(kind),
             Command::WorkPanicked => {
                 self.group.has_panicked = true;
                 self.note_panic();
@@ -209,6 +205,13 @@ impl GroupMut<'_> {
         self.step(Input::WorkEnded)?;
         self.drive_willingness()?;
         self.drive_work()
+    }
+
+    /// Reports dropped work, and tells the core if the lease has lapsed.
+    fn report_drop(&mut self, kind: ReportKind) -> Result<(), HasLeft> {
+        let now = self.io.clock.now();
+        self.io.observers.show_report(diagnosis::report(now, &self.group.node, kind));
+        self.receive(Input::Tick)
     }
 
     fn show_command(&mut self, kind: UserCommandKind, context: TraceContext) {

@@ -1,5 +1,7 @@
 //! The spans.
 
+mod reports;
+
 use super::{Kind, Span};
 
 /// The attributes of every span of this crate.
@@ -460,81 +462,10 @@ pub const SPANS: &[Span] = {
             &["raft.election.id", "raft.role"],
             &["elected_by"],
         ),
-        span(
-            "raft.alive",
-            Internal,
-            "",
-            "a sign of life: at the start, a second after the leader or a contact has changed, and \
-             every 5 s; less often with several groups",
-            &[
-                "raft.election.id",
-                "raft.role",
-                "raft.leader.id",
-                "raft.alive.interval",
-                "raft.alive.exclusive",
-                "raft.work.running",
-                "raft.peers",
-                "raft.timeout.min",
-                "raft.driver.lag",
-                "raft.conditions",
-            ],
-            &[],
-        ),
-        span(
-            "raft.peer.lost",
-            Internal,
-            "",
-            "a follower or a voter has not answered for an election timeout, or cannot be called; \
-             again when the cause changes",
-            &[
-                "raft.election.id",
-                "raft.role",
-                "raft.leader.id",
-                "raft.peer.id",
-                "raft.peer.cause",
-                "raft.peer.silence",
-            ],
-            &[],
-        ),
-        span(
-            "raft.peer.regained",
-            Internal,
-            "",
-            "a lost peer is heard again",
-            &["raft.election.id", "raft.role", "raft.leader.id", "raft.peer.id"],
-            &[],
-        ),
-        span(
-            "raft.condition",
-            Internal,
-            "",
-            "a condition began, changed or ended",
-            &[
-                "raft.election.id",
-                "raft.role",
-                "raft.leader.id",
-                "raft.condition.kind",
-                "raft.condition.holds",
-                "raft.condition.text",
-                "raft.peers",
-            ],
-            &[],
-        ),
-        span(
-            "raft.work.dropped",
-            Internal,
-            "",
-            "`while_leader` dropped work that had not returned; always has an error status",
-            &[
-                "raft.election.id",
-                "raft.role",
-                "raft.leader.id",
-                "raft.term.work",
-                "raft.work.drop_cause",
-                "raft.work.drain_limit",
-                "error.type",
-            ],
-            &[],
-        ),
+        reports::ALIVE,
+        reports::PEER_LOST,
+        reports::PEER_REGAINED,
+        reports::CONDITION,
+        reports::WORK_DROPPED,
     ]
 };
