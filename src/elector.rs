@@ -42,6 +42,7 @@ mod orders;
 mod readiness;
 mod statefulset;
 mod status;
+mod ticker;
 mod work;
 
 use std::future::Future;
@@ -61,11 +62,14 @@ pub use crate::transport::{Health, HealthWatch, Unready};
 pub use autopilot::REMOVE_AFTER;
 pub use builder::{DRAIN_LIMIT, ElectorBuilder, FORMER_LIFE_MAX, HEARTBEATS_PER_TRACE};
 pub use carrier::{Carrier, CarrierError};
+#[cfg(feature = "agent")]
+pub(crate) use current_work::fail_if_dropped;
 pub use fence::{FENCE_JUMP_MAX, FENCE_WAIT_MAX, Fence};
 pub use gate::{Entered, FenceGate, FenceRefusal, OutdatedFence, Passing};
 pub use groups::balance;
 pub use leadership::{CancelToken, Leadership};
 pub use readiness::Readiness;
+pub use ticker::Ticker;
 pub use work::{FAREWELL_MAX, RETRY_MAX, RETRY_MIN};
 
 pub use crate::observer::condition::{Condition, ConditionKind, PeerCause, PeerState};
@@ -207,7 +211,8 @@ impl Elector {
     }
 
     /// The leadership under which work runs here, for what runs beside it, such as the handlers of
-    /// an HTTP server. `None` where none does.
+    /// an HTTP server. `None` where none does, and once the work is asked to stop: a handler that
+    /// is under way keeps its value, and checks [`Leadership::holds_lease`] before it commits.
     ///
     /// It is a view like the one that the work has, and keeps nothing alive.
     #[must_use]
@@ -322,6 +327,10 @@ impl Elector {
     /// ends before that of the next begins. Dropping this future, or a panic in the work, drops the
     /// work first and then resigns. After a panic the member is not ready
     /// ([`Unready::WorkPanicked`]) until a call waits for leadership again.
+    ///
+    /// Dropped work is logged at `WARN` and recorded for `hustings why`. Its open spans get an error
+    /// status: those given to `Leadership::link`, and those of `hustings::agent` that the work's own
+    /// task made. [`Leadership`] shows how a job finishes and commits during a shutdown.
     ///
     /// A future that blocks its thread cannot be dropped. In that case [`Leadership::is_valid`] is
     /// `false`, the fence protects what the work writes, and the overrun is logged.

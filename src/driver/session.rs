@@ -21,7 +21,7 @@ use super::watchdog::{self, Watched};
 use crate::clock;
 use crate::message::Identity;
 use crate::observer::{Liveness, RunningWork};
-use crate::types::Time;
+use crate::types::{Millis, Time};
 
 /// How long work may delay the end of a leadership before the log says so.
 const WAIT_SAID: Duration = Duration::from_secs(1);
@@ -42,7 +42,12 @@ pub(crate) struct Session {
     cause: OnceLock<LossCause>,
     /// What messages carry of the leadership, once its election is known.
     pub(crate) carried: OnceLock<Vec<(String, String)>>,
+    #[cfg(feature = "telemetry")]
+    pub(crate) open_spans: super::open_spans::OpenSpans,
     token: CancellationToken,
+    /// Why the lease was over for this work when it ended.
+    loss: OnceLock<LossCause>,
+    loss_token: CancellationToken,
     /// The work was polled after it was asked to end.
     heard: AtomicBool,
     /// The log has said that the end of the leadership waits for this.
@@ -116,10 +121,14 @@ impl Session {
             group: handle.group,
             mail: handle.mail.clone(),
             token: guard.lease.token().child_token(),
+            loss: OnceLock::new(),
+            loss_token: guard.lease.loss_token().child_token(),
             guard: Mutex::new(Some(guard)),
             over: AtomicBool::new(false),
             cause: OnceLock::new(),
             carried: OnceLock::new(),
+            #[cfg(feature = "telemetry")]
+            open_spans: super::open_spans::OpenSpans::default(),
             heard: AtomicBool::new(false),
             said: AtomicBool::new(false),
             handles,
@@ -139,6 +148,25 @@ impl Session {
     /// Whether the session lasts and the lease holds. The first *no* is final.
     pub(crate) fn holds(&self, now: Time) -> bool {
         !self.over.load(Ordering::Acquire) && self.lease.holds(now)
+    }
+
+    /// Whether the session lasts and the lease is held, even if it is being given up.
+    pub(crate) fn holds_lease(&self) -> bool {
+        // The end of the session is read last: it is what lets the successor begin.
+        self.lease.is_held(self.lease.now()) && !self.over.load(Ordering::Acquire)
+    }
+
+    /// Why [`Session::holds_lease`] is false, once it is.
+    pub(crate) fn loss(&self) -> LossCause {
+        self.loss.get().copied().or(self.lease.loss()).unwrap_or(LossCause::Stopped)
+    }
+
+    /// Waits until the session is over or the lease is lost, and returns why.
+    pub(crate) async fn lease_lost(&self) -> LossCause {
+        if self.holds_lease() {
+            self.loss_token.cancelled().await;
+        }
+        self.loss()
     }
 
     /// The end of the lease, unless it is renewed; [`Time::ZERO`] once it is over.
@@ -196,24 +224,29 @@ impl Session {
 
     /// Logs, once, that the end of the leadership waits for this work, and why.
     fn say_what_waits(&self, cause: LossCause) {
-        if self.over.load(Ordering::Acquire) || self.said.swap(true, Ordering::Relaxed) {
+        let is_over = self.over.load(Ordering::Acquire);
+        // Work that has lost its lease does not drain.
+        let is_lost = self.lease.loss().is_some_and(|loss| loss != LossCause::DrainLimit);
+        if is_over || is_lost || self.said.swap(true, Ordering::Relaxed) {
             return;
         }
-        let why = match &self.handles {
-            Some(_) => "leaderships that campaign() returned are still held",
-            None if self.heard.load(Ordering::Relaxed) => "the work was told to end, and goes on",
-            None => {
-                "nobody polls the work of while_leader(). Await that beside the call that gives leadership up, and not in its \
-                 place: `while_leader_until` does"
-            }
+        let waits_for = match &self.handles {
+            Some(_) => Some("the leaderships that campaign() returned to be dropped"),
+            None => self.heard.load(Ordering::Relaxed).then_some("the work to finish"),
         };
         let (who, term) = (self.who.clone(), self.lease.term.0);
+        let limit = Millis(self.lease.drain_limit());
         // A log that nobody reads must not block the watchdog, which ends the work of others (E13).
-        clock::aside(move || {
-            tracing::warn!(
+        clock::aside(move || match waits_for {
+            Some(what) => tracing::info!(
                 target: "hustings::election", group = %who.group, node = %who.node, term, %cause,
-                "leadership is being given up, and waits until the drain limit: {why}"
-            );
+                "draining: the hand-over waits for {what}, for at most the drain_limit of {limit}"
+            ),
+            None => tracing::warn!(
+                target: "hustings::election", group = %who.group, node = %who.node, term, %cause,
+                "leadership is being given up, and waits until the drain limit: nobody polls the work of while_leader(). Await \
+                 that beside the call that gives leadership up, and not in its place: `while_leader_until` does"
+            ),
         });
     }
 
@@ -229,8 +262,10 @@ impl Session {
     /// Ends the session: it is invalid from now on, and its share of the guard is dropped.
     fn end(&self, cause: LossCause) {
         let _ = self.cause.set(cause);
+        let _ = self.loss.set(self.lease.loss().unwrap_or(cause));
         self.over.store(true, Ordering::Release);
         self.token.cancel();
+        self.loss_token.cancel();
         if self.running_work.end(&self.liveness) {
             self.send(Command::Look);
         }
