@@ -50,6 +50,7 @@ mod reconnect;
 mod run;
 mod session;
 mod step;
+pub(crate) mod takeover;
 #[cfg(test)]
 mod tests;
 mod view;

@@ -74,6 +74,8 @@ pub(super) struct Group {
     watch_at: Time,
     published: Published,
     committed: Option<RecordId>,
+    /// The record on the disk at the start was written by a leader.
+    had_leader_at_start: bool,
     /// The nodes of the newest record.
     listed: Vec<NodeId>,
     /// The record whose members the inbox knows.
@@ -116,6 +118,7 @@ impl Group {
             asker: Arc::new(asker),
             id: node.config().group.clone(),
             listed: listed.unwrap_or_else(|| node.config().members.clone()),
+            had_leader_at_start: record.is_some_and(|record| record.id.term.0 > 0),
             pace: Pace::of(&node),
             node,
             members: Members::new(heartbeats.gauges().running_work().clone()),
@@ -181,6 +184,7 @@ impl Group {
         if lease.revoked && !cell.is_over() {
             cell.revoke(revoked_for(events).unwrap_or(LossCause::Stopped));
         }
+        cell.takeover.observe(events, self.had_leader_at_start);
         cell.publish(lease, timing.margin());
     }
 

@@ -9,6 +9,7 @@ use tokio::sync::{SetOnce, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::error::LossCause;
+use super::takeover::Takeover;
 use crate::clock::Clock;
 use crate::config::{Timing, margin_of};
 use crate::promise::Lease;
@@ -33,6 +34,7 @@ pub(crate) enum Phase {
 #[derive(Debug)]
 pub(crate) struct LeaseCell {
     pub(crate) term: Term,
+    pub(crate) takeover: Takeover,
     /// The trace context of the election, once the observers have supplied it.
     election: SetOnce<TraceContext>,
     clock: Clock,
@@ -71,6 +73,7 @@ impl LeaseCell {
     ) -> LeaseCell {
         LeaseCell {
             term,
+            takeover: Takeover::default(),
             election: SetOnce::new(),
             clock,
             margin: AtomicU64::new(nanos(timing.margin())),

@@ -107,6 +107,7 @@ impl Session {
         timeout: Option<(Duration, OnStall)>,
         handles: Option<Weak<OwnedSession>>,
     ) -> Session {
+        guard.lease.takeover.begin_work(guard.lease.now());
         Session {
             running_work: guard.running_work.clone(),
             liveness: guard.running_work.begin(guard.lease.now()),

@@ -182,6 +182,16 @@ impl Leadership {
         &self.session.who.cluster
     }
 
+    #[cfg(feature = "agent")]
+    pub(crate) fn takeover(&self) -> &crate::driver::takeover::Takeover {
+        &self.session.lease.takeover
+    }
+
+    #[cfg(feature = "agent")]
+    pub(crate) fn node(&self) -> &NodeId {
+        &self.session.who.node
+    }
+
     pub(super) fn carried(&self) -> &OnceLock<Vec<(String, String)>> {
         &self.session.carried
     }

@@ -1,0 +1,45 @@
+//! What a leadership knows of the one before it, and of the time between the two.
+
+use std::sync::OnceLock;
+use std::time::SystemTime;
+
+use crate::event::{Event, EventKind, LostLeader};
+use crate::types::Time;
+
+/// The leader before this one.
+#[derive(Debug)]
+#[cfg_attr(not(feature = "agent"), allow(dead_code, reason = "only tasks read it"))]
+pub(crate) enum Predecessor {
+    /// The group has had none.
+    None,
+    /// There was one, but this node has not heard from it since it started.
+    Unheard,
+    /// This node last heard it, or it gave up, at `until`.
+    Heard { lost: LostLeader, until: Time },
+}
+
+/// The beginning of a leadership. Each part is set once.
+#[derive(Debug, Default)]
+pub(crate) struct Takeover {
+    pub(crate) predecessor: OnceLock<Predecessor>,
+    /// When its first work began, by the lease's clock and by the wall clock.
+    pub(crate) work_began: OnceLock<(Time, SystemTime)>,
+}
+
+impl Takeover {
+    /// Takes the predecessor from the events of the step that establishes the leader.
+    pub(super) fn observe(&self, events: &[Event], had_leader_at_start: bool) {
+        for event in events {
+            let EventKind::Established { leaderless, lost, .. } = &event.kind else { continue };
+            let _ = self.predecessor.set(match lost.clone().zip(*leaderless) {
+                Some((lost, gap)) => Predecessor::Heard { lost, until: event.at.before(gap) },
+                None if had_leader_at_start => Predecessor::Unheard,
+                None => Predecessor::None,
+            });
+        }
+    }
+
+    pub(super) fn begin_work(&self, now: Time) {
+        self.work_began.get_or_init(|| (now, SystemTime::now()));
+    }
+}
