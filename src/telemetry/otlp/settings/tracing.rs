@@ -58,8 +58,8 @@ impl Tracing {
     }
 
     /// How long a span waits for others.
-    pub(in super::super) fn delay(&self, of_election: bool) -> Duration {
-        let default = if of_election { ELECTION_DELAY } else { APPLICATION_DELAY };
+    pub(in super::super) fn delay(&self, is_urgent: bool) -> Duration {
+        let default = if is_urgent { ELECTION_DELAY } else { APPLICATION_DELAY };
         self.delay.map_or(default, Duration::from_millis).min(DELAY_MAX)
     }
 
