@@ -292,6 +292,12 @@ impl Leadership {
         &self.session.lease.takeover
     }
 
+    /// Why a leadership that is not valid has ended.
+    #[cfg(feature = "agent")]
+    pub(crate) fn loss_cause(&self) -> LossCause {
+        self.session.cause().unwrap_or(LossCause::LeaseLapsed)
+    }
+
     #[cfg(feature = "agent")]
     pub(crate) fn node(&self) -> &NodeId {
         &self.session.who.node
