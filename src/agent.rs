@@ -25,7 +25,7 @@
 //! |---|---|
 //! | what an agent does | [`Agent`], and [`AgentSpan`] for what comes of it |
 //! | a message between agents | [`inject`] and [`Sender`] |
-//! | work that outlives its leader | [`Task`] |
+//! | work that outlives its leader | [`Task`]: [`run`](Task::run) for each step, [`take_over`](Task::take_over) after a failover |
 //! | how much work waits | [`Backlog`] |
 //! | what the group knows of an agent | [`AgentState`] |
 //! | a service that obeys the newest leader only | [`FenceLayer`], [`FenceGate`](crate::elector::FenceGate), [`Fence::ENTER_SQL`](crate::elector::Fence::ENTER_SQL) |
@@ -53,6 +53,8 @@ mod progress;
 mod recording;
 mod setup;
 mod state;
+mod step;
+mod takeover;
 mod task;
 
 use std::fmt;
@@ -70,6 +72,7 @@ pub use http::{FenceLayer, Fenced, Superseded};
 pub use message::{Sender, inject};
 pub use recording::{AgentSpan, Happening, Relation};
 pub use state::{Activity, AgentState};
+pub use step::{Step, StepError};
 pub use task::Task;
 
 /// The target of all spans of this module, for filters.

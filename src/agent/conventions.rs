@@ -114,7 +114,12 @@ pub const SPANS: &[Entry] = &[
     own("task.announce", "a task begins its trace", &["agent.task.id"]),
     own(
         "task.award",
-        "a step of it is given to a worker",
+        "a step of it is given to a worker, or begins at the leader",
+        &["agent.task.id", "agent.task.step", "agent.task.worker"],
+    ),
+    own(
+        "task.step",
+        "the leader runs a step (INTERNAL), or waits for the worker that does (CLIENT)",
         &["agent.task.id", "agent.task.step", "agent.task.worker"],
     ),
     own(

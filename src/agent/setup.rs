@@ -39,6 +39,19 @@ pub(super) fn miss_provider() {
     }
 }
 
+/// A task was taken over that does not know when it was announced.
+pub(super) fn miss_announcement() {
+    static CHECKED: AtomicBool = AtomicBool::new(false);
+    if is_first(&CHECKED) {
+        tracing::warn!(
+            name: "agent.task.announcement_unknown",
+            target: TARGET,
+            "`take_over` records no time without a leader, because the task may be newer than the \
+             failover: store the whole task with serde, or call `Task::announced_at`"
+        );
+    }
+}
+
 /// True once, and not before a subscriber would show the warning.
 fn is_first(checked: &AtomicBool) -> bool {
     !checked.load(Ordering::Relaxed)

@@ -1,10 +1,11 @@
 //! A piece of work that outlives its leader: one trace, whoever goes on with it.
 
 use std::collections::BTreeMap;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use opentelemetry::trace::{Span as _, SpanBuilder, TraceContextExt, Tracer, TracerProvider};
 use opentelemetry::{KeyValue, global};
+use serde::{Deserialize, Serialize};
 use tracing::Span;
 
 use super::instruments::instruments;
@@ -13,38 +14,54 @@ use super::{Sender, TARGET, set, setup};
 use crate::elector::{Carrier, carrier};
 use crate::telemetry;
 
-/// A task that a leader gives to others, and that the next leader goes on with.
+/// Work in steps that the next leader continues, with one trace for all of it.
 ///
-/// Its trace begins with a short span, `task.announce`, which is exported at once. Whatever is done
-/// for it later is a child of that span, whichever process does it, if a store keeps
-/// what [`Task::inject`] writes beside the task. So a leader that dies takes no more of the trace with it than the
-/// steps that it was in.
+/// Its trace begins with a short span, `task.announce`, which ends at once. Whatever is done for it
+/// later is a child of that span, in whichever process. So a leader that dies loses only the spans
+/// that it had open.
+///
+/// Store the task with serde. That keeps its id, its trace context and when it was announced, and
+/// later releases read it. [The guide](crate::guide::agents) has a whole program.
 ///
 /// ```no_run
-/// # async fn example(lead: hustings::elector::Leadership) {
+/// # use hustings::{BoxError, Leadership};
+/// # async fn example(lead: Leadership) -> Result<(), BoxError> {
 /// use hustings::agent::Task;
 ///
 /// // Whoever takes the request:
-/// let task = Task::announce("trip-44");
-/// let mut context = std::collections::BTreeMap::new();
-/// task.inject(&mut context);
-/// let (id, now) = (task.id().to_owned(), std::time::SystemTime::now()); // all three into the store
+/// let stored = serde_json::to_string(&Task::announce("trip-44"))?;
 ///
 /// // Whoever leads, perhaps much later:
-/// let task = Task::recall_from(id, &context).announced_at(now);
-/// lead.link(&task.award("book", "hotels"));
-/// let mut headers = std::collections::HashMap::new();
-/// task.inject(&mut headers);
-/// lead.inject(&mut headers);
-/// // Send that with `task.key("book")`, and wait for the answer.
-/// task.answered();
+/// let task: Task = serde_json::from_str(&stored)?;
+/// task.take_over(&lead);
+/// task.run(&lead, "book", async |step| {
+///     // Call with `step.headers()`, and write under `step.fence()`.
+///     Ok(())
+/// })
+/// .await?;
+/// lead.link(&task.report("done"));
+/// # Ok(())
 /// # }
 /// ```
-#[derive(Debug, Clone)]
+///
+/// [`award`](Task::award), [`answered`](Task::answered), [`resume`](Task::resume) and
+/// [`waited`](Task::waited) are the parts of those calls, for steps that are not one future.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(from = "Stored", into = "Stored")]
 pub struct Task {
     id: String,
     announced: Sender,
+    announced_at: Option<SystemTime>,
     progress: Progress,
+}
+
+/// A task in its user's store. Fields may be added, but never changed.
+#[derive(Serialize, Deserialize)]
+#[serde(rename = "Task")]
+struct Stored {
+    id: String,
+    context: BTreeMap<String, String>,
+    announced_unix_us: Option<u64>,
 }
 
 impl Task {
@@ -57,7 +74,7 @@ impl Task {
         let announced = Sender::of_span(&span).without_fences();
         // Viewers move a child that is shorter than its parent into that one's time.
         telemetry::end(&span, at);
-        Task { id, announced, progress: Progress::since(at) }
+        Task { id, announced, announced_at: Some(at), progress: Progress::since(at) }
     }
 
     /// A task that was announced before, by what [`traceparent`](Task::traceparent) said then. With
@@ -71,14 +88,14 @@ impl Task {
     /// `tracestate` and baggage. A task keeps no fence, since it outlives its leader.
     pub fn recall_from(id: impl Into<String>, stored: &impl Carrier) -> Task {
         let announced = Sender::of(stored).without_fences();
-        Task { id: id.into(), announced, progress: Progress::default() }
+        Task { id: id.into(), announced, announced_at: None, progress: Progress::default() }
     }
 
     /// When it was announced, by what the store says: how long it waits and takes is measured from
     /// then. Without that it is not.
     #[must_use]
     pub fn announced_at(self, at: SystemTime) -> Task {
-        Task { progress: Progress::since(at), ..self }
+        Task { announced_at: Some(at), progress: Progress::since(at), ..self }
     }
 
     /// What tells it from other tasks.
@@ -129,12 +146,9 @@ impl Task {
     }
 
     /// A leader goes on with what another one has begun: `task.resume`. `from` says who that was and
-    /// how far it came: `planner-0/fence 4/book`.
+    /// how far it came: `planner-0/fence 4/book`. [`take_over`](Task::take_over) finds that out itself.
     pub fn resume(&self, from: &str) -> Span {
-        let span = self.part(tracing::info_span!(target: TARGET, parent: None, "task.resume"));
-        set(&span, "agent.task.resumed_from", Some(from));
-        instruments().resumptions.add(1, &[]);
-        span
+        self.resumption(Some(from))
     }
 
     /// It is over: `task.report`. The outcome is one of a few words: `done`, `cancelled`.
@@ -150,27 +164,68 @@ impl Task {
     /// because a `tracing` span cannot start in the past; if there is none, a warning says so once.
     pub fn waited(&self, what: &str, since: SystemTime) {
         self.progress.lay_since(since);
+        self.record_wait(what, since, SystemTime::now());
+    }
+
+    pub(super) fn announcement(&self) -> Option<SystemTime> {
+        self.announced_at
+    }
+
+    pub(super) fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
+    pub(super) fn resumption(&self, from: Option<&str>) -> Span {
+        let span = self.part(tracing::info_span!(target: TARGET, parent: None, "task.resume"));
+        set(&span, "agent.task.resumed_from", from);
+        instruments().resumptions.add(1, &[]);
+        span
+    }
+
+    pub(super) fn record_wait(&self, what: &str, since: SystemTime, until: SystemTime) {
         let attributes = [
             KeyValue::new("agent.task.id", self.id.clone()),
             KeyValue::new("agent.wait.for", what.to_owned()),
         ];
         let builder = SpanBuilder::from_name("task.wait")
-            .with_start_time(since.min(SystemTime::now()))
+            .with_start_time(since.min(until))
             .with_attributes(attributes);
         let around = self.announced.remote();
-        // It ends as it is dropped.
-        let span = global::tracer_provider().tracer(TARGET).build_with_context(builder, &around);
+        let mut span =
+            global::tracer_provider().tracer(TARGET).build_with_context(builder, &around);
         // The provider that does nothing returns the parent's context.
         if span.span_context().is_valid() && span.span_context() == around.span().span_context() {
             setup::miss_provider();
         }
+        span.end_with_timestamp(until);
     }
 
     /// A span of this task, whatever its caller is in the middle of.
-    fn part(&self, span: Span) -> Span {
+    pub(super) fn part(&self, span: Span) -> Span {
         setup::set_first(&span, "agent.task.id", &self.id);
         self.announced.parents(&span);
         span
+    }
+}
+
+impl From<Task> for Stored {
+    fn from(task: Task) -> Stored {
+        let mut context = BTreeMap::new();
+        task.inject(&mut context);
+        let since = task.announced_at.and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+        let announced_unix_us = since.and_then(|since| since.as_micros().try_into().ok());
+        Stored { id: task.id, context, announced_unix_us }
+    }
+}
+
+impl From<Stored> for Task {
+    fn from(stored: Stored) -> Task {
+        let task = Task::recall_from(stored.id, &stored.context);
+        let since = stored.announced_unix_us.map(Duration::from_micros);
+        match since.and_then(|since| UNIX_EPOCH.checked_add(since)) {
+            Some(at) => task.announced_at(at),
+            None => task,
+        }
     }
 }
 
@@ -186,6 +241,19 @@ impl Eq for Task {}
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_stored_form_stays_readable() {
+        let stored = concat!(
+            r#"{"id":"trip-44","context":{"baggage":"user=alice","#,
+            r#""traceparent":"00-0000000000000000000000000000abcd-000000000000ef01-01","#,
+            r#""tracestate":"vendor=1"},"announced_unix_us":1798262431000001}"#
+        );
+        let task: Task = serde_json::from_str(stored).unwrap();
+        let at = UNIX_EPOCH + Duration::new(1_798_262_431, 1_000);
+        assert_eq!((task.id(), task.announcement()), ("trip-44", Some(at)));
+        assert_eq!(serde_json::to_string(&task).unwrap(), stored);
+    }
 
     #[test]
     fn no_two_steps_have_one_key() {

@@ -8,4 +8,5 @@ mod propagation;
 mod setup;
 mod spans;
 mod state;
+mod steps;
 mod successor;

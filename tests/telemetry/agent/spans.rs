@@ -109,8 +109,11 @@ fn what_is_recorded_is_in_the_table_and_what_is_in_the_table_is_recorded() {
             event.attributes.iter().for_each(|pair| note(of_event, pair.key.as_str()));
         }
     }
-    // The one that goes to the global provider: see below.
-    let played = SPANS.iter().chain(EVENTS).filter(|entry| entry.name != "task.wait");
+    // One goes to the global provider: see below. The other needs a leadership: see `steps`.
+    let played = SPANS
+        .iter()
+        .chain(EVENTS)
+        .filter(|entry| !["task.wait", "task.step"].contains(&entry.name));
     let promised = played.flat_map(|entry| entry.attributes.iter().map(|key| (entry.name, *key)));
     for (name, key) in promised.chain(ANY_SPAN.iter().map(|key| ("any", *key))) {
         assert!(seen.contains(&(name, key.to_owned())), "no {name} had {key}");

@@ -7,7 +7,7 @@ use opentelemetry_sdk::trace::{Sampler, SpanLimits};
 
 use super::environment::Environment;
 
-/// How long a span of an election waits for others, so that a killed process takes little with it.
+/// How long a span of an election or a task waits for others, so that a killed process loses little.
 const ELECTION_DELAY: Duration = Duration::from_millis(200);
 const APPLICATION_DELAY: Duration = Duration::from_secs(5);
 const DELAY_MAX: Duration = Duration::from_secs(86_400);

@@ -1,0 +1,178 @@
+//! One step of a task, run under a leadership.
+
+use std::collections::BTreeMap;
+use std::future::{Future, poll_fn};
+use std::pin::pin;
+use std::task::Poll;
+
+use tracing::{Instrument, Span};
+
+use super::{AgentSpan, TARGET, Task, set};
+use crate::elector::{BoxError, Carrier, Fence, Leadership, LossCause};
+
+/// What a step needs for its writes and its outgoing calls. [`Task::run`] passes it to the step.
+#[derive(Debug, Clone)]
+pub struct Step {
+    fence: Fence,
+    key: String,
+    headers: BTreeMap<String, String>,
+}
+
+/// Why a step has no result, other than by its own error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum StepError {
+    /// Leadership was lost or is being given up. Nothing of the step ran.
+    #[error("the step was not started, and is left to the next leader: {0}")]
+    NotStarted(LossCause),
+    /// The lease ended while the step ran, so it was dropped. Its effects may have happened.
+    #[error("the step was dropped because the lease ended, and is left to the next leader: {0}")]
+    LeaseLost(LossCause),
+}
+
+impl Step {
+    /// The fencing token. Check it in the transaction of each write: see [`Fence::ENTER_SQL`].
+    #[must_use]
+    pub fn fence(&self) -> Fence {
+        self.fence
+    }
+
+    /// The idempotency key, which is the same whichever leader runs the step: [`Task::key`].
+    #[must_use]
+    pub fn key(&self) -> &str {
+        &self.key
+    }
+
+    /// The headers for an outgoing call: `idempotency-key`, the task's `traceparent` and
+    /// `tracestate`, and `baggage` with the fence and the election. A step that makes several
+    /// calls to one service needs a key for each: append to [`key`](Step::key).
+    pub fn headers(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.headers.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
+    /// Sets those headers in a message. They replace what it has under the same names.
+    pub fn inject(&self, into: &mut impl Carrier) {
+        self.headers().for_each(|(name, value)| into.set(name, value.to_owned()));
+    }
+}
+
+impl Task {
+    /// Runs a step in this process. The name must be unique in the task, since it makes the
+    /// idempotency key. Store the result inside `work`, under [`Step::fence`], and skip steps whose
+    /// result is stored.
+    ///
+    /// No step starts once [`Leadership::is_valid`] is false. One that has started goes on while
+    /// [`Leadership::holds_lease`] is true, so it can finish after SIGTERM, within the
+    /// [drain limit](crate::elector::ElectorBuilder::drain_limit).
+    ///
+    /// It records two spans, both linked to the election. `task.award` ends at once, so the trace
+    /// shows the step as begun even if this process is killed. `task.step` covers the work, and has
+    /// an error status unless that returns `Ok`: `error.type` is `error`, `lease_lost`, `dropped`
+    /// or `panic`. The error's text is not recorded.
+    ///
+    /// ```no_run
+    /// # use hustings::{BoxError, Leadership, agent::Task, elector::Fence};
+    /// # async fn ask_the_model(key: &str) -> Result<String, BoxError> { Ok(key.into()) }
+    /// # fn store(fence: Fence, key: &str, answer: &str) -> Result<(), BoxError> { Ok(()) }
+    /// # async fn example(lead: Leadership, task: Task) -> Result<(), BoxError> {
+    /// task.run(&lead, "research", async |step| {
+    ///     let answer = ask_the_model(step.key()).await?;
+    ///     store(step.fence(), step.key(), &answer)
+    /// })
+    /// .await
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// The error of `work`, unchanged, or a [`StepError`].
+    pub async fn run<T, F>(
+        &self,
+        lead: &Leadership,
+        step: &str,
+        work: impl FnOnce(Step) -> F,
+    ) -> Result<T, BoxError>
+    where
+        F: Future<Output = Result<T, BoxError>>,
+    {
+        self.run_on(lead, step, lead.node().as_str(), work).await
+    }
+
+    /// Like [`run`](Task::run), for a step that `worker` does in another process. `call` sends the
+    /// request with [`Step::headers`], and waits for the answer.
+    ///
+    /// # Errors
+    /// The error of `call`, unchanged, or a [`StepError`].
+    pub async fn run_on<T, F>(
+        &self,
+        lead: &Leadership,
+        step: &str,
+        worker: &str,
+        call: impl FnOnce(Step) -> F,
+    ) -> Result<T, BoxError>
+    where
+        F: Future<Output = Result<T, BoxError>>,
+    {
+        if !lead.is_valid() {
+            return Err(StepError::NotStarted(lead.loss_cause()).into());
+        }
+        let mut running = Running::begin(self, lead, step, worker);
+        let given = self.step(lead, step);
+        let work = async { call(given).await }.instrument(running.span.clone());
+        let result = while_leased(lead, work).await;
+        running.error = match &result {
+            Ok(Ok(_)) => None,
+            Ok(Err(_)) => Some("error"),
+            Err(_) => Some("lease_lost"),
+        };
+        result.map_err(StepError::LeaseLost)?
+    }
+
+    fn step(&self, lead: &Leadership, name: &str) -> Step {
+        let key = self.key(name);
+        let mut headers = BTreeMap::from([("idempotency-key".to_owned(), key.clone())]);
+        self.inject(&mut headers);
+        lead.inject(&mut headers);
+        Step { fence: lead.fence(), key, headers }
+    }
+}
+
+/// Polls `work` only while the lease is held.
+async fn while_leased<T>(lead: &Leadership, work: impl Future<Output = T>) -> Result<T, LossCause> {
+    let (mut work, mut lost) = (pin!(work), pin!(lead.lease_lost()));
+    poll_fn(|context| match lost.as_mut().poll(context) {
+        Poll::Ready(cause) => Poll::Ready(Err(cause)),
+        // After a pause this poll may come before the watchdog has run.
+        Poll::Pending if !lead.holds_lease() => Poll::Ready(Err(lead.loss_cause())),
+        Poll::Pending => work.as_mut().poll(context).map(Ok),
+    })
+    .await
+}
+
+/// Ends a step's span and its measurement, however the step ends.
+struct Running<'a> {
+    task: &'a Task,
+    span: Span,
+    error: Option<&'static str>,
+}
+
+impl<'a> Running<'a> {
+    fn begin(task: &'a Task, lead: &Leadership, step: &str, worker: &str) -> Running<'a> {
+        lead.link(&task.award(step, worker));
+        let kind = if worker == lead.node().as_str() { "internal" } else { "client" };
+        let span = tracing::info_span!(target: TARGET, parent: None, "task.step", otel.kind = kind);
+        let span = task.part(span);
+        set(&span, "agent.task.step", Some(step));
+        set(&span, "agent.task.worker", Some(worker));
+        lead.link(&span);
+        Running { task, span, error: Some("dropped") }
+    }
+}
+
+impl Drop for Running<'_> {
+    fn drop(&mut self) {
+        self.task.answered();
+        if let Some(error) = self.error {
+            self.span.failed(if std::thread::panicking() { "panic" } else { error });
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! A leader resumes a task, and records the time in which the task had no leader.
+
+use super::{Task, setup};
+use crate::driver::takeover::Predecessor;
+use crate::elector::Leadership;
+
+impl Task {
+    /// Continues a stored task under this leadership. Call it once for each open task, before its
+    /// steps. It records `task.resume`, and as `task.wait` the time without a leader: from when
+    /// this member last heard the former leader, or that one gave up, until this leadership's work
+    /// began. A later call does not lengthen that.
+    ///
+    /// | the task was announced | `task.resume` | `task.wait` |
+    /// |---|---|---|
+    /// | before the former leader was lost | yes | the time without a leader |
+    /// | while there was no leader | no | from the announcement |
+    /// | after this leadership's work began, or before the group's first leader | no | no |
+    /// | before all members restarted | yes | no: the time is unknown |
+    /// | at an unknown time | if there was a former leader | no, and a warning says so once |
+    ///
+    /// A deserialized task knows when it was announced. After [`recall`](Task::recall), say it with
+    /// [`announced_at`](Task::announced_at).
+    pub fn take_over(&self, lead: &Leadership) {
+        let takeover = lead.takeover();
+        let Some(&(began, began_at)) = takeover.work_began.get() else { return };
+        if self.announcement().is_some_and(|at| at >= began_at) {
+            return;
+        }
+        let (former, lost_at) = match takeover.predecessor.get() {
+            None | Some(Predecessor::None) => return,
+            Some(Predecessor::Unheard) => (None, None),
+            Some(Predecessor::Heard { lost, until }) => (
+                Some(format!("{}/fence {}", lost.leader, lost.term.0)),
+                began_at.checked_sub(began.since(*until)),
+            ),
+        };
+        match (self.announcement(), lost_at) {
+            (Some(at), Some(lost_at)) if at > lost_at => {
+                return self.record_wait("leader", at, began_at);
+            }
+            (Some(_), Some(lost_at)) => self.record_wait("leader", lost_at, began_at),
+            (None, Some(_)) => setup::miss_announcement(),
+            (_, None) => {}
+        }
+        // Until then the former leader has measured the task. If that time is unknown, it is left out.
+        self.progress().lay_since(lost_at.unwrap_or(began_at));
+        lead.link(&self.resumption(former.as_deref()));
+    }
+}
