@@ -16,6 +16,7 @@ mod collector;
 mod conventions;
 mod costs;
 mod graph;
+mod repeated;
 mod request;
 mod stats;
 
@@ -27,6 +28,7 @@ use super::Name;
 pub(super) use collector::Collector;
 pub use costs::{Cost, Costs, Row};
 pub use graph::{Edge, Graph, Node};
+pub use repeated::RepeatedStep;
 pub use request::{Request, requests};
 pub use stats::TaskStats;
 
@@ -107,6 +109,11 @@ impl Act {
     #[must_use]
     pub fn lacks_usage(&self) -> bool {
         self.kind == Kind::Model && self.error.is_none() && self.tokens[0] == 0
+    }
+
+    /// The name of the step, if this is the span of one.
+    fn step(&self) -> Option<&Name> {
+        self.detail.as_ref().filter(|_| matches!(self.kind, Kind::Worked | Kind::Asked))
     }
 
     /// How long it took.

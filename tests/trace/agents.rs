@@ -10,6 +10,7 @@ use crate::support::samples;
 
 mod libraries;
 mod nesting;
+mod steps;
 
 fn acts(times: usize) -> Vec<Act> {
     let mut reader = Reader::new().with_acts();

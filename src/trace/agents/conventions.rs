@@ -45,6 +45,7 @@ pub(super) fn act(span: &Span<'_>, fields: &Fields<'_>, names: &mut Names) -> Op
         Kind::Awarded => text(&["agent.task.worker"]),
         Kind::Waited => text(&["agent.wait.for"]),
         Kind::Reported => text(&["agent.task.outcome"]),
+        Kind::Worked | Kind::Asked if operation == "task.step" => text(&["agent.task.worker"]),
         Kind::Worked | Kind::Asked => text(AGENT).or(Some(subject)),
         Kind::Tool => text(TOOL).or(Some(subject)),
         Kind::Model => {
@@ -101,6 +102,8 @@ fn kind(span: &Span<'_>, named: &str) -> Option<Kind> {
         ("task.announce", _) => Kind::Announced,
         ("task.award", _) => Kind::Awarded,
         ("task.wait" | "wait", _) if has(&["agent.wait.for"]) => Kind::Waited,
+        ("task.step", _) if span.is_client => Kind::Asked,
+        ("task.step", _) => Kind::Worked,
         ("task.resume", _) => Kind::Resumed,
         ("task.report", _) => Kind::Reported,
         // ADK adds a span for the merged results of parallel tool calls.

@@ -1,6 +1,6 @@
 //! The story of a request.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -56,7 +56,7 @@ impl Request {
             lasted: Duration::from_nanos(end.saturating_sub(first.start)),
             waited: time(&[Kind::Waited]),
             worked: time(&[Kind::Worked, Kind::Model, Kind::Tool]),
-            resumed: acts.iter().filter(|act| act.kind == Kind::Resumed).count(),
+            resumed: takeovers(&acts).count(),
             acts,
         })
     }
@@ -99,6 +99,13 @@ impl Request {
     }
 }
 
+/// Each resumption with its index, but only the first of each leadership.
+pub(super) fn takeovers(acts: &[Act]) -> impl Iterator<Item = (usize, &Act)> {
+    let mut seen = HashSet::new();
+    let resumed = acts.iter().enumerate().filter(|(_, act)| act.kind == Kind::Resumed);
+    resumed.filter(move |(_, act)| act.election.as_ref().is_none_or(|id| seen.insert(id)))
+}
+
 /// `, 1910 tokens, 0.000880 EUR`; empty for acts that spend nothing.
 fn spent(acts: &[Act]) -> String {
     let Cost { tokens: [input, output], money, .. } = Cost::of(acts);
@@ -120,11 +127,19 @@ impl Act {
         let detail = self.detail.as_ref().map_or("a step".to_owned(), Name::to_string);
         let mut text = match self.kind {
             Kind::Announced => "the task is announced".to_owned(),
+            Kind::Awarded if self.by.is_some() && self.by == self.about => {
+                format!("{by} begins {detail}")
+            }
             Kind::Awarded => format!("{by} gives {detail} to {about}"),
             Kind::Waited if self.by.is_some() => format!("{by} waits {took} for {about}"),
             Kind::Waited => format!("stalled for {took}: no {about}"),
+            Kind::Resumed if self.detail.is_none() => {
+                format!("{by} takes over, after an unknown time without a leader")
+            }
             Kind::Resumed => format!("{by} takes over from {detail}"),
             Kind::Reported => format!("{by} reports: {about}"),
+            Kind::Worked if self.step().is_some() => format!("{about} runs {detail} for {took}"),
+            Kind::Asked if self.step().is_some() => format!("{about} takes {took} for {detail}"),
             Kind::Worked => format!("{about} works for {took}"),
             Kind::Asked => format!("{about} is asked, and takes {took}"),
             Kind::Model => format!("{by} asks the model {about}: {took}"),
@@ -158,6 +173,7 @@ impl fmt::Display for Request {
             let inner = if matches!(act.kind, Kind::Model | Kind::Tool) { "  " } else { "" };
             writeln!(f, "{since:>9.1} ms  {inner}{}", act.sentence())?;
         }
+        self.repeated_steps().iter().try_for_each(|step| writeln!(f, "{step}"))?;
         f.write_str(&self.summary())
     }
 }

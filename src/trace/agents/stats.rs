@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::request::takeovers;
 use super::{Act, Cost, Kind, Request};
 use crate::trace::Name;
 use crate::trace::explain::{Moment, Spread};
@@ -127,16 +128,18 @@ impl Request {
         if lasted > 0.0 { (1.0 - self.worked.as_secs_f64() / lasted).max(0.0) } else { 0.0 }
     }
 
-    /// For how long it stalled, each time before another leader resumed it.
+    /// For how long it stalled, each time before another leader resumed it, where that is known.
     fn resumptions(&self) -> impl Iterator<Item = Duration> {
-        let resumed = self.acts.iter().enumerate().filter(|(_, act)| act.kind == Kind::Resumed);
-        resumed.map(|(at, act)| {
-            let before = self.acts.get(..at).unwrap_or_default();
+        let mut from = 0;
+        takeovers(&self.acts).filter_map(move |(at, act)| {
+            let before = self.acts.get(std::mem::replace(&mut from, at)..at)?;
             let is_wait = |act: &&Act| act.kind == Kind::Waited && act.by.is_none();
             let wait = before.iter().rev().find(is_wait).map(|wait| wait.start);
-            // Whoever keeps no account of it leaves a gap.
-            let gap = || before.iter().map(|act| act.end).max();
-            Moment(act.start).since(Moment(wait.or_else(gap).unwrap_or(act.start)))
+            // Whoever keeps no account of it leaves a gap. But a leader that was killed in a step
+            // of its own has worked in that gap.
+            let last = before.iter().max_by_key(|act| act.end).filter(|_| act.detail.is_some());
+            let gap = last.filter(|last| last.kind != Kind::Awarded || last.by != last.about);
+            Some(Moment(act.start).since(Moment(wait.or(gap.map(|last| last.end))?)))
         })
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hustings::trace::Name;
-use hustings::trace::agents::{Act, Edge, Graph, Kind, Node, Request};
+use hustings::trace::agents::{Act, Edge, Graph, Kind, Node, RepeatedStep, Request};
 use serde_json::{Value, json};
 
 use super::Sum;
@@ -43,10 +43,20 @@ pub(super) fn request(request: &Request) -> Value {
         "waited_s": request.waited.as_secs_f64(),
         "worked_s": request.worked.as_secs_f64(),
         "resumed": request.resumed,
+        "repeated_steps": request.repeated_steps().iter().map(repeated).collect::<Vec<_>>(),
         "outcome": request.outcome().map(|outcome| &**outcome),
         "error": request.error().map(|error| &**error),
         "total": sum(&Sum::of(&request.acts)),
         "acts": request.acts.iter().map(|each| act(each, request.from.0)).collect::<Vec<_>>(),
+    })
+}
+
+fn repeated(step: &RepeatedStep) -> Value {
+    json!({
+        "step": &*step.step,
+        "worker": &*step.worker,
+        "lost": step.is_lost,
+        "ran_s": step.ran.map(|ran| ran.as_secs_f64()),
     })
 }
 

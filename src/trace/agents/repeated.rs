@@ -1,0 +1,85 @@
+//! Steps of a task that were begun, and then begun again.
+
+use std::collections::HashMap;
+use std::fmt;
+use std::time::Duration;
+
+use super::{Act, Kind, Request};
+use crate::trace::Name;
+use crate::trace::explain::{Moment, spoken};
+
+/// An attempt at a step that failed or lost its leader, and that another attempt followed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RepeatedStep {
+    /// The step.
+    pub step: Name,
+    /// Who had this attempt.
+    pub worker: Name,
+    /// The leader ran it itself, so its work is lost. Another worker may have kept its result.
+    pub is_lost: bool,
+    /// How long the attempt ran: until its span ended, or else until its leader was last heard.
+    /// `None` if the trace shows neither.
+    pub ran: Option<Duration>,
+}
+
+impl Request {
+    /// The attempts that were repeated, in the order of their repetitions.
+    #[must_use]
+    pub fn repeated_steps(&self) -> Vec<RepeatedStep> {
+        let mut attempts: HashMap<&Name, (&Act, Option<&Act>)> = HashMap::new();
+        let (mut last_heard, mut wait) = (HashMap::new(), None);
+        let mut repeated = Vec::new();
+        for act in &self.acts {
+            match (act.kind, &act.detail) {
+                (Kind::Waited, _) if act.by.is_none() && act.about.as_deref() == Some("leader") => {
+                    wait = Some(act.start);
+                }
+                (Kind::Resumed, former) => last_heard.extend(former.as_deref().zip(wait.take())),
+                (Kind::Awarded, Some(step)) => {
+                    let Some((award, span)) = attempts.insert(step, (act, None)) else { continue };
+                    let has_failed = span.is_some_and(|span| span.error.is_some());
+                    if has_failed || award.election != act.election {
+                        repeated.extend(RepeatedStep::of(award, span, &last_heard));
+                    }
+                }
+                (Kind::Worked | Kind::Asked, Some(step)) => {
+                    let attempt = attempts.get_mut(step);
+                    if let Some(attempt) = attempt.filter(|(to, _)| to.election == act.election) {
+                        attempt.1 = Some(act);
+                    }
+                }
+                _ => {}
+            }
+        }
+        repeated
+    }
+}
+
+impl RepeatedStep {
+    /// `last_heard` is by leadership, as a resumption names it: `planner-0/fence 4`.
+    fn of(award: &Act, span: Option<&Act>, last_heard: &HashMap<&str, u64>) -> Option<Self> {
+        let until_last_heard = || {
+            let term = award.election.as_ref()?.rsplit('/').next()?;
+            let at = *last_heard.get(&*format!("{}/fence {term}", &**award.by.as_ref()?))?;
+            (at > award.start).then(|| Moment(at).since(Moment(award.start)))
+        };
+        Some(RepeatedStep {
+            step: award.detail.clone()?,
+            worker: award.about.clone()?,
+            is_lost: award.by == award.about,
+            ran: span.map(Act::took).or_else(until_last_heard),
+        })
+    }
+}
+
+impl fmt::Display for RepeatedStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let RepeatedStep { step, worker, is_lost, ran } = self;
+        let ran = ran.map_or("an unknown time".to_owned(), spoken);
+        match is_lost {
+            true => write!(f, "Lost work: {step} ran on {worker} for {ran}, and was begun again"),
+            false => write!(f, "Repeated: {step} was with {worker} for {ran}, and was given again"),
+        }
+    }
+}
