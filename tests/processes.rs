@@ -13,5 +13,7 @@ mod processes {
     mod replacement;
     mod scraped;
     mod stalls;
+    #[cfg(feature = "_sqlite")]
+    mod task;
     mod upgrade;
 }

@@ -1,0 +1,107 @@
+//! A durable task on SQLite. The leader runs three steps of 3 s each. If it is killed, the next leader
+//! repeats only the step in hand. After SIGTERM that step finishes, and nothing is repeated.
+//!
+//! Start three replicas in one directory, each in its own terminal. Further arguments are new tasks:
+//!
+//! ```text
+//! cargo run --example task -F _sqlite 0
+//! cargo run --example task -F _sqlite 1
+//! cargo run --example task -F _sqlite 2 trip-44
+//! ```
+//!
+//! Spans go to `localhost:4317`, or to `OTEL_EXPORTER_OTLP_ENDPOINT`. With Jaeger there,
+//! `hustings request trip-44 --jaeger http://localhost:16686` shows what happened. In your own crate
+//! this needs the features `agent` and `otlp`, and `rusqlite`, `serde_json` and `tokio`.
+
+#![allow(clippy::print_stdout, reason = "it shows which replica works")]
+
+use std::time::Duration;
+
+use hustings::agent::{Step, Task};
+use hustings::elector::Fence;
+use hustings::{BoxError, Elector, Leadership, telemetry};
+use rusqlite::{Connection, OptionalExtension};
+use tokio::signal;
+
+const STEPS: [&str; 3] = ["research", "write", "review"];
+const TABLES: &str = "CREATE TABLE IF NOT EXISTS tasks (id PRIMARY KEY, task);
+    CREATE TABLE IF NOT EXISTS answers (key PRIMARY KEY, id, answer)";
+const NEXT: &str = "SELECT task, (SELECT count(*) FROM answers WHERE id = tasks.id) AS done
+    FROM tasks WHERE done < 3";
+
+fn submit(db: &Connection, id: &str) -> Result<(), BoxError> {
+    let task = serde_json::to_string(&Task::announce(id))?;
+    db.execute("INSERT OR IGNORE INTO tasks VALUES (?, ?)", (id, task))?;
+    Ok(())
+}
+
+async fn work(lead: Leadership, db: &Connection) -> Result<(), BoxError> {
+    let mut ticker = lead.ticker(Duration::from_millis(100));
+    while ticker.tick().await.is_ok() {
+        let next = db.query_row(NEXT, (), |row| <(String, u8)>::try_from(row));
+        let Some((task, done)) = next.optional()? else { continue };
+        let task: Task = serde_json::from_str(&task)?;
+        task.take_over(&lead);
+        for name in &STEPS[done.into()..] {
+            let step = async |step| commit(db, task.id(), &step, &ask_model(&step).await?);
+            task.run(&lead, name, step).await?;
+        }
+        lead.link(&task.report("done"));
+    }
+    Ok(())
+}
+
+fn commit(db: &Connection, id: &str, step: &Step, answer: &str) -> Result<(), BoxError> {
+    let write = db.unchecked_transaction()?;
+    let bound = write.execute(Fence::BIND_SQL, ("tasks", step.fence().group_key()))?;
+    let entered = write.execute(Fence::ENTER_SQL, ("tasks", step.fence().as_i64()))?;
+    if bound == 0 || entered == 0 {
+        return Err("fenced out: a newer leader or another cluster has written".into());
+    }
+    write.execute("INSERT OR IGNORE INTO answers VALUES (?, ?, ?)", (step.key(), id, answer))?;
+    Ok(write.commit()?)
+}
+
+/// Stands for a paid call, which would send `step.headers()`.
+async fn ask_model(step: &Step) -> Result<String, BoxError> {
+    println!("{} begins, with fence {}", step.key(), step.fence());
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    Ok(format!("answered under fence {}", step.fence()))
+}
+
+#[tokio::main]
+async fn main() -> Result<(), BoxError> {
+    let mut arguments = std::env::args().skip(1);
+    let replica = arguments.next().ok_or("which replica: 0, 1 or 2?")?.parse()?;
+    serve(replica, &["127.0.0.1:7300", "127.0.0.1:7301", "127.0.0.1:7302"], arguments).await
+}
+
+pub(crate) async fn serve(
+    replica: usize,
+    addresses: &[&str],
+    new_tasks: impl IntoIterator<Item = String>,
+) -> Result<(), BoxError> {
+    let exporter = telemetry::init(format!("tasks-{replica}"))?;
+    let elector = Elector::builder()
+        .cluster("tasks")
+        .node(format!("tasks-{replica}"))
+        .listen(*addresses.get(replica).ok_or("which replica: 0, 1 or 2?")?)
+        .peers(addresses.iter().enumerate().map(|(n, at)| (format!("tasks-{n}"), *at)))
+        .data_dir(format!("data/tasks-{replica}"))
+        .tolerate_pauses(Duration::from_secs(2))
+        .drain_limit(Duration::from_secs(10)) // longer than the longest step
+        .start()
+        .await?;
+
+    let db = Connection::open("data/tasks.db")?;
+    db.execute_batch(&[TABLES, Fence::TABLE_SQL, Fence::GROUP_TABLE_SQL].join(";"))?;
+    new_tasks.into_iter().try_for_each(|id| submit(&db, &id))?;
+
+    #[cfg(unix)]
+    let mut shutdown = signal::unix::signal(signal::unix::SignalKind::terminate())?;
+    #[cfg(windows)]
+    let mut shutdown = signal::windows::ctrl_c()?;
+    elector.while_leader_until(shutdown.recv(), |lead| work(lead, &db)).await?;
+    exporter.shutdown();
+    Ok(())
+}

@@ -1,0 +1,118 @@
+//! The example `task` as three processes, with its leader killed or stopped in the middle of a step.
+
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use super::collector::{Collector, Seen};
+use crate::support::waiting::wait_for;
+use crate::support::{ports, process};
+
+#[path = "../../examples/task.rs"]
+#[expect(dead_code, reason = "its `main` has fixed ports")]
+mod example;
+
+/// In a child: its number, and all addresses.
+const REPLICA: &str = "HUSTINGS_TEST_REPLICA";
+
+struct Replicas(Vec<Child>);
+
+impl Drop for Replicas {
+    fn drop(&mut self) {
+        for child in &mut self.0 {
+            let _ = (child.kill(), child.wait());
+        }
+    }
+}
+
+struct Run {
+    spans: Vec<Seen>,
+    /// When the signal was sent, as in a span.
+    signalled: u64,
+    /// The answers in the database, in the order of the steps.
+    answers: Vec<String>,
+}
+
+impl Run {
+    fn named(&self, name: &str) -> Vec<&Seen> {
+        self.spans.iter().filter(|span| span.name == name).collect()
+    }
+
+    fn begun(&self) -> Vec<&str> {
+        self.named("task.award").iter().filter_map(|span| span.text("agent.task.step")).collect()
+    }
+}
+
+/// Signals the leader 1.5 s into the second step. `None` in a child.
+fn run(signal: &str) -> Option<Run> {
+    if process::is_child() {
+        let given = std::env::var(REPLICA).unwrap();
+        let words: Vec<&str> = given.split(' ').collect();
+        let task = (words[0] == "0").then(|| "trip".to_owned());
+        let serving = example::serve(words[0].parse().unwrap(), &words[1..], task);
+        tokio::runtime::Runtime::new().unwrap().block_on(serving).unwrap();
+        return None;
+    }
+    let (collector, folder) = (Collector::start(), tempfile::tempdir().unwrap());
+    let addresses = [(); 3].map(|()| ports::free()).join(" ");
+    let start = |replica| {
+        let mut child = process::child();
+        child.env(REPLICA, format!("{replica} {addresses}")).current_dir(folder.path());
+        child.env("OTEL_EXPORTER_OTLP_ENDPOINT", collector.endpoint());
+        child.env("OTEL_METRICS_EXPORTER", "none").stdout(Stdio::null()).spawn().unwrap()
+    };
+    let replicas = Replicas((0..3).map(start).collect());
+    let find =
+        |key, value| collector.spans().into_iter().find(|span| span.text(key) == Some(value));
+    let begun = wait_for("the second step begins", || find("agent.task.step", "write"));
+    let leader: usize = begun.text("raft.node.id").unwrap()["tasks-".len()..].parse().unwrap();
+    let middle = UNIX_EPOCH + Duration::from_nanos(begun.start) + Duration::from_millis(1500);
+    std::thread::sleep(middle.duration_since(SystemTime::now()).unwrap_or_default());
+    let signalled = UNIX_EPOCH.elapsed().unwrap().as_nanos().try_into().unwrap();
+    let kill = format!("kill -{signal} {}", replicas.0[leader].id());
+    assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
+    wait_for("the task is done", || find("agent.task.outcome", "done"));
+
+    let mut spans = collector.spans();
+    spans.retain(|span| span.name.starts_with("task."));
+    spans.sort_by_key(|span| span.start);
+    assert!(
+        spans.iter().all(|span| span.trace_id == begun.trace_id && !span.is_error),
+        "{spans:#?}"
+    );
+    let db = rusqlite::Connection::open(folder.path().join("data/tasks.db")).unwrap();
+    let mut answers = db.prepare("SELECT answer FROM answers ORDER BY rowid").unwrap();
+    let answers = answers.query_map((), |row| row.get(0)).unwrap().map(Result::unwrap).collect();
+    let run = Run { spans, signalled, answers };
+    let counts =
+        ["task.step", "task.wait", "task.resume", "task.report"].map(|name| run.named(name).len());
+    assert_eq!((counts, run.answers.len()), ([3, 1, 1, 1], 3), "{:#?}", run.spans);
+    Some(run)
+}
+
+#[test]
+fn after_a_kill_only_the_step_in_hand_is_repeated_and_the_gap_is_the_outage() {
+    let Some(run) = run("KILL") else { return };
+    assert_eq!(run.begun(), ["research", "write", "write", "review"]);
+    assert!(run.answers[0] != run.answers[1] && run.answers[1] == run.answers[2]);
+    let (wait, again) = (run.named("task.wait")[0], run.named("task.award")[2]);
+    let apart = Duration::from_nanos(wait.start.abs_diff(run.signalled));
+    assert!(apart < Duration::from_secs(1), "the wait begins {apart:?} from the kill");
+    assert!(run.signalled < wait.end && wait.end <= again.start);
+}
+
+#[test]
+fn after_sigterm_the_step_in_hand_commits_and_is_not_repeated() {
+    let Some(run) = run("TERM") else { return };
+    assert_eq!(run.begun(), ["research", "write", "review"]);
+    assert!(run.answers[0] == run.answers[1] && run.answers[1] != run.answers[2]);
+    assert!(run.named("task.wait")[0].start > run.signalled, "the drain is no outage");
+}
+
+#[test]
+fn the_guide_shows_the_task_and_it_has_at_most_40_lines() {
+    let example = include_str!("../../examples/task.rs");
+    let task =
+        &example[example.find("const STEPS").unwrap()..example.find("\n/// Stands").unwrap()];
+    assert!(task.lines().count() <= 40, "{} lines", task.lines().count());
+    assert!(include_str!("../../src/guide/agents.md").contains(task));
+}
