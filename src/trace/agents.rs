@@ -111,6 +111,11 @@ impl Act {
         self.kind == Kind::Model && self.error.is_none() && self.tokens[0] == 0
     }
 
+    /// Whether the task as a whole waited, and not one agent.
+    fn is_stall(&self) -> bool {
+        self.kind == Kind::Waited && self.by.is_none()
+    }
+
     /// The name of the step, if this is the span of one.
     fn step(&self) -> Option<&Name> {
         self.detail.as_ref().filter(|_| matches!(self.kind, Kind::Worked | Kind::Asked))

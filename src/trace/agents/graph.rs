@@ -64,8 +64,8 @@ impl Graph {
             let caller = |act| above.find(act, |act| act.by.clone());
             let from = match act.kind {
                 Kind::Model | Kind::Tool => caller(act).or_else(|| Some(UNKNOWN.into())),
-                // The worker's own span draws this edge.
-                Kind::Asked if act.step().is_some() => continue,
+                // A step is the leader's own work, or the worker's span draws the edge.
+                _ if act.step().is_some() => continue,
                 Kind::Asked => caller(act),
                 Kind::Worked => {
                     // A call or a tool of the agent's own name has drawn the edge already.

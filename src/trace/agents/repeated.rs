@@ -18,7 +18,7 @@ pub struct RepeatedStep {
     pub worker: Name,
     /// The leader ran it itself, so its work is lost. Another worker may have kept its result.
     pub is_lost: bool,
-    /// How long the attempt ran: until its span ended, or else until its leader was last heard.
+    /// How long the attempt ran: until its span ended or its leader was last heard, whichever came first.
     /// `None` if the trace shows neither.
     pub ran: Option<Duration>,
 }
@@ -32,7 +32,7 @@ impl Request {
         let mut repeated = Vec::new();
         for act in &self.acts {
             match (act.kind, &act.detail) {
-                (Kind::Waited, _) if act.by.is_none() && act.about.as_deref() == Some("leader") => {
+                (Kind::Waited, _) if act.is_stall() && act.about.as_deref() == Some("leader") => {
                     wait = Some(act.start);
                 }
                 (Kind::Resumed, former) => last_heard.extend(former.as_deref().zip(wait.take())),
@@ -68,7 +68,7 @@ impl RepeatedStep {
             step: award.detail.clone()?,
             worker: award.about.clone()?,
             is_lost: award.by == award.about,
-            ran: span.map(Act::took).or_else(until_last_heard),
+            ran: span.map(Act::took).into_iter().chain(until_last_heard()).min(),
         })
     }
 }

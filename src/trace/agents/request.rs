@@ -95,15 +95,28 @@ impl Request {
         };
         let part = |part| format!("{} ({:.0} %)", spoken(part), share(part));
         let spent = spent(&self.acts).replacen(',', ";", 1);
-        format!("Waited {}, agents worked {}{spent}", part(self.waited), part(self.worked))
+        let waited = match self.unknown_gaps() {
+            0 => part(self.waited),
+            _ if self.waited.is_zero() => "an unknown time".to_owned(),
+            _ => format!("at least {}", part(self.waited)),
+        };
+        format!("Waited {waited}, agents worked {}{spent}", part(self.worked))
+    }
+
+    /// How many changes of leader have no recorded wait, and so are missing from `waited`.
+    #[must_use]
+    pub fn unknown_gaps(&self) -> usize {
+        takeovers(&self.acts).filter(|(before, _)| !before.iter().any(Act::is_stall)).count()
     }
 }
 
-/// Each resumption with its index, but only the first of each leadership.
-pub(super) fn takeovers(acts: &[Act]) -> impl Iterator<Item = (usize, &Act)> {
-    let mut seen = HashSet::new();
+/// The first resumption of each leadership, after the acts since the one before.
+pub(super) fn takeovers(acts: &[Act]) -> impl Iterator<Item = (&[Act], &Act)> {
+    let (mut seen, mut from) = (HashSet::new(), 0);
     let resumed = acts.iter().enumerate().filter(|(_, act)| act.kind == Kind::Resumed);
-    resumed.filter(move |(_, act)| act.election.as_ref().is_none_or(|id| seen.insert(id)))
+    resumed
+        .filter(move |(_, act)| act.election.as_ref().is_none_or(|id| seen.insert(id)))
+        .map(move |(at, act)| (&acts[std::mem::replace(&mut from, at)..at], act))
 }
 
 /// `, 1910 tokens, 0.000880 EUR`; empty for acts that spend nothing.

@@ -130,11 +130,8 @@ impl Request {
 
     /// For how long it stalled, each time before another leader resumed it, where that is known.
     fn resumptions(&self) -> impl Iterator<Item = Duration> {
-        let mut from = 0;
-        takeovers(&self.acts).filter_map(move |(at, act)| {
-            let before = self.acts.get(std::mem::replace(&mut from, at)..at)?;
-            let is_wait = |act: &&Act| act.kind == Kind::Waited && act.by.is_none();
-            let wait = before.iter().rev().find(is_wait).map(|wait| wait.start);
+        takeovers(&self.acts).filter_map(|(before, act)| {
+            let wait = before.iter().rev().find(|act| act.is_stall()).map(|wait| wait.start);
             // Whoever keeps no account of it leaves a gap. But a leader that was killed in a step
             // of its own has worked in that gap.
             let last = before.iter().max_by_key(|act| act.end).filter(|_| act.detail.is_some());

@@ -70,6 +70,11 @@ fn a_dropped_step_ran_as_long_as_its_span() {
         request(&[award(1, 0, "n1"), ("task.step", 1, 901, attributes), award(1, 950, "n1")]);
     assert_eq!(ran(&retried), [Some(900)]);
     assert!(retried.to_string().contains("n1 runs write for 900 ms, FAILED: dropped"));
+
+    // A frozen leader ends the span when it wakes, long after it stopped working.
+    let step = ("task.step", 1, 7000, award(1, 0, "n1").3);
+    let failover = [wait(2000, 4500), resume(2, 4500, "n1/fence 1"), award(2, 4501, "n2")];
+    assert_eq!(ran(&request(&[&[award(1, 0, "n1"), step], &failover[..]].concat())), [Some(2000)]);
 }
 
 #[test]
@@ -77,6 +82,7 @@ fn what_the_trace_does_not_show_is_unknown() {
     let restarted =
         request(&[award(1, 0, "n1"), of(2, "task.resume", 9000, &[]), award(2, 9001, "n2")]);
     assert_eq!((restarted.waited, ran(&restarted)), (Duration::ZERO, vec![None]));
+    assert!(restarted.summary().starts_with("Waited an unknown time"));
     assert_eq!(TaskStats::of(&[&restarted]).time_to_resume.len(), 0);
 
     // The leader that was last heard at 8 s is not the one that had the step.

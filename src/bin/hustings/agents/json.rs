@@ -41,6 +41,7 @@ pub(super) fn request(request: &Request) -> Value {
         "from": request.from.to_string(),
         "took_s": request.lasted.as_secs_f64(),
         "waited_s": request.waited.as_secs_f64(),
+        "unknown_gaps": request.unknown_gaps(),
         "worked_s": request.worked.as_secs_f64(),
         "resumed": request.resumed,
         "repeated_steps": request.repeated_steps().iter().map(repeated).collect::<Vec<_>>(),
