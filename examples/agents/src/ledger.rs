@@ -13,7 +13,7 @@ use crate::store::Store;
 const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS tasks (
         id TEXT PRIMARY KEY, trace TEXT NOT NULL, asked INTEGER NOT NULL,
-        touched INTEGER NOT NULL, leader TEXT, fence INTEGER, done INTEGER);
+        leader TEXT, fence INTEGER, done INTEGER);
     CREATE INDEX IF NOT EXISTS open ON tasks (asked) WHERE done IS NULL;
     CREATE TABLE IF NOT EXISTS steps (
         task TEXT NOT NULL, step TEXT NOT NULL, worker TEXT NOT NULL, result TEXT,
@@ -28,15 +28,8 @@ pub struct Ledger(Store);
 #[derive(Debug, Clone)]
 pub struct Open {
     pub task: Task,
-    /// Who went on with it last, and when.
-    pub former: Option<Former>,
-}
-
-#[derive(Debug, Clone)]
-pub struct Former {
-    pub leader: String,
-    pub fence: u64,
-    pub until: SystemTime,
+    /// The fence of the leader that had it last.
+    pub fence: Option<i64>,
 }
 
 /// A step that was given to a worker.
@@ -63,8 +56,7 @@ impl Ledger {
                     return Ok(done);
                 }
                 let task = Task::announce(&*id);
-                let statement =
-                    "INSERT INTO tasks (id, trace, asked, touched) VALUES (?1, ?2, ?3, ?3)";
+                let statement = "INSERT INTO tasks (id, trace, asked) VALUES (?1, ?2, ?3)";
                 ledger.execute(statement, (&id, task.traceparent(), now()))?;
                 Ok(false)
             })
@@ -87,16 +79,12 @@ impl Ledger {
         self.0
             .read(move |ledger| {
                 let mut query = ledger.prepare_cached(
-                    "SELECT id, trace, leader, fence, touched, asked FROM tasks WHERE done IS NULL ORDER BY asked LIMIT 64",
+                    "SELECT id, trace, fence, asked FROM tasks WHERE done IS NULL ORDER BY asked LIMIT 64",
                 )?;
                 let open = query.query_map((), |row| {
                     let (id, trace): (String, String) = (row.get(0)?, row.get(1)?);
-                    let time = |nanos: i64| UNIX_EPOCH + Duration::from_nanos(nanos.unsigned_abs());
-                    let (until, asked) = (time(row.get(4)?), time(row.get(5)?));
-                    let fence = row.get::<_, Option<i64>>(3)?.map_or(0, i64::unsigned_abs);
-                    let leader: Option<String> = row.get(2)?;
-                    let former = leader.map(|leader| Former { leader, fence, until });
-                    Ok(Open { task: Task::recall(id, &trace).announced_at(asked), former })
+                    let asked = UNIX_EPOCH + Duration::from_nanos(row.get::<_, i64>(3)?.unsigned_abs());
+                    Ok(Open { task: Task::recall(id, &trace).announced_at(asked), fence: row.get(2)? })
                 })?;
                 let open = open.collect::<Result<Vec<_>, _>>()?;
                 let is_free = |open: &Open| !in_hand.iter().any(|id| id == open.task.id());
@@ -109,10 +97,10 @@ impl Ledger {
 
     /// A leader goes on with a task.
     pub async fn take(&self, fence: Fence, leader: String, id: String) -> Result<(), BoxError> {
-        let statement = "UPDATE tasks SET leader = ?1, fence = ?2, touched = ?3 WHERE id = ?4";
+        let statement = "UPDATE tasks SET leader = ?1, fence = ?2 WHERE id = ?3";
         self.0
             .write_as(fence, move |ledger| {
-                ledger.execute(statement, (leader, fence.as_i64(), now(), id))?;
+                ledger.execute(statement, (leader, fence.as_i64(), id))?;
                 Ok(())
             })
             .await
@@ -143,7 +131,6 @@ impl Ledger {
         self.0
             .write_as(fence, move |ledger| {
                 ledger.execute(statement, (&id, step, worker))?;
-                ledger.execute("UPDATE tasks SET touched = ?1 WHERE id = ?2", (now(), id))?;
                 Ok(())
             })
             .await
@@ -161,7 +148,6 @@ impl Ledger {
             .write_as(fence, move |ledger| {
                 let statement = "UPDATE steps SET result = ?1 WHERE task = ?2 AND step = ?3";
                 ledger.execute(statement, (result, &id, step))?;
-                ledger.execute("UPDATE tasks SET touched = ?1 WHERE id = ?2", (now(), id))?;
                 Ok(())
             })
             .await

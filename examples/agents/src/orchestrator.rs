@@ -6,16 +6,16 @@ use std::time::{Duration, SystemTime};
 
 use axum::Router;
 use axum::extract::{Path as At, State};
-use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
+use axum::http::{HeaderMap, Method, StatusCode};
 use axum::routing::post;
-use hustings::agent::{Agent, Backlog, Task};
+use hustings::agent::{Agent, Backlog, Step, Task};
 use hustings::{BoxError, Leadership};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tracing::Instrument;
 
 use crate::group::{self, Plan};
-use crate::ledger::{Award, Former, Ledger, Open};
+use crate::ledger::{Award, Ledger, Open};
 use crate::post::{Answer, Post};
 use crate::store::Outdated;
 
@@ -122,17 +122,11 @@ impl Orchestrator {
 
 impl Case {
     async fn take(me: Orchestrator, lead: Leadership, open: Open) -> Result<Case, BoxError> {
-        let Open { task, former } = open;
-        let taken = me.ledger.take(lead.fence(), me.name.clone(), task.id().to_owned());
-        match former.filter(|former| former.fence != lead.fence().get()) {
-            Some(Former { leader, fence, until }) => {
-                task.waited("leader", until);
-                let span = task.resume(&format!("{leader}/fence {fence}"));
-                lead.link(&span);
-                taken.instrument(span).await?;
-            }
-            None => taken.await?,
+        let Open { task, fence } = open;
+        if fence.is_some_and(|fence| fence != lead.fence().as_i64()) {
+            task.take_over(&lead);
         }
+        me.ledger.take(lead.fence(), me.name.clone(), task.id().to_owned()).await?;
         Ok(Case { task, lead, me })
     }
 
@@ -150,7 +144,8 @@ impl Case {
                 worker
             }
         };
-        let answer = self.ask(&step, &worker).await?;
+        let ask = |given| self.ask(given, &step, &worker);
+        let answer = task.run_on(lead, &step, &worker, ask).await?;
         me.ledger.answered(lead.fence(), id, step, answer.clone()).await?;
         Ok(answer)
     }
@@ -189,19 +184,15 @@ impl Case {
 
     /// Asks a worker again and again until it answers, since only it knows whether it has done the step
     /// before.
-    async fn ask(&self, step: &str, worker: &str) -> Result<String, BoxError> {
-        let Case { task, lead, me } = self;
+    async fn ask(&self, given: Step, step: &str, worker: &str) -> Result<String, BoxError> {
+        let Case { task, me, .. } = self;
         let mut headers = HeaderMap::new();
-        headers.insert("idempotency-key", HeaderValue::from_str(&task.key(step))?);
-        task.inject(&mut headers);
-        lead.inject(&mut headers);
-        lead.link(&task.award(step, worker));
+        given.inject(&mut headers);
         let (address, asked) = (&me.plan.doors[worker], SystemTime::now());
         for attempt in 0.. {
             let question = format!("{step} for {}", task.id());
             match me.post.ask(Method::POST, address, "/step", headers.clone(), question).await {
                 Ok(Answer { status: StatusCode::OK, body, .. }) => {
-                    task.answered();
                     if attempt > 0 {
                         task.waited(worker, asked);
                     }
