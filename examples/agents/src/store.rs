@@ -41,7 +41,15 @@ impl Store {
     pub fn open(path: &Path, tables: &str) -> Result<Store, BoxError> {
         let database = Connection::open(path)?;
         database.busy_timeout(Duration::from_secs(10))?;
-        database.pragma_update(None, "journal_mode", "wal")?;
+        // If two processes switch a new file at once, SQLite refuses one without waiting.
+        let began = std::time::Instant::now();
+        while let Err(error) = database.pragma_update(None, "journal_mode", "wal") {
+            let is_busy = error.sqlite_error_code() == Some(rusqlite::ErrorCode::DatabaseBusy);
+            if !is_busy || began.elapsed() > Duration::from_secs(10) {
+                return Err(error.into());
+            }
+            std::thread::sleep(Duration::from_millis(5));
+        }
         // A process that is killed loses nothing; a machine that loses power may lose the last
         // writes. For that, take FULL.
         database.pragma_update(None, "synchronous", "normal")?;
