@@ -53,6 +53,7 @@ mod run;
 mod session;
 mod stalls;
 mod step;
+pub(crate) mod takeover;
 #[cfg(test)]
 mod tests;
 mod view;

@@ -14,5 +14,7 @@ mod processes {
     mod replacement;
     mod scraped;
     mod stalls;
+    #[cfg(feature = "_sqlite")]
+    mod task;
     mod upgrade;
 }

@@ -77,6 +77,8 @@ pub(super) struct Group {
     watch_at: Time,
     published: Published,
     committed: Option<RecordId>,
+    /// The record on the disk at the start was written by a leader.
+    had_leader_at_start: bool,
     /// The nodes of the newest record.
     listed: Vec<NodeId>,
     /// The record whose members the inbox knows.
@@ -119,6 +121,7 @@ impl Group {
             asker: Arc::new(asker),
             id: node.config().group.clone(),
             listed: listed.unwrap_or_else(|| node.config().members.clone()),
+            had_leader_at_start: record.is_some_and(|record| record.id.term.0 > 0),
             pace: Pace::of(&node),
             stalls: Stalls::default(),
             node,
@@ -185,6 +188,7 @@ impl Group {
         if lease.revoked && !cell.is_over() {
             cell.revoke(revoked_for(events).unwrap_or(LossCause::Stopped));
         }
+        cell.takeover.observe(events, self.had_leader_at_start);
         cell.publish(lease, timing.margin());
     }
 

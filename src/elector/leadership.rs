@@ -291,6 +291,22 @@ impl Leadership {
         &self.session.who.cluster
     }
 
+    #[cfg(feature = "agent")]
+    pub(crate) fn takeover(&self) -> &crate::driver::takeover::Takeover {
+        &self.session.lease.takeover
+    }
+
+    /// Why a leadership that is not valid has ended.
+    #[cfg(feature = "agent")]
+    pub(crate) fn loss_cause(&self) -> LossCause {
+        self.session.cause().unwrap_or(LossCause::LeaseLapsed)
+    }
+
+    #[cfg(feature = "agent")]
+    pub(crate) fn node(&self) -> &NodeId {
+        &self.session.who.node
+    }
+
     pub(super) fn carried(&self) -> &OnceLock<Vec<(String, String)>> {
         &self.session.carried
     }

@@ -1,6 +1,6 @@
 //! The story of a request.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -56,7 +56,7 @@ impl Request {
             lasted: Duration::from_nanos(end.saturating_sub(first.start)),
             waited: time(&[Kind::Waited]),
             worked: time(&[Kind::Worked, Kind::Model, Kind::Tool]),
-            resumed: acts.iter().filter(|act| act.kind == Kind::Resumed).count(),
+            resumed: takeovers(&acts).count(),
             acts,
         })
     }
@@ -95,8 +95,28 @@ impl Request {
         };
         let part = |part| format!("{} ({:.0} %)", spoken(part), share(part));
         let spent = spent(&self.acts).replacen(',', ";", 1);
-        format!("Waited {}, agents worked {}{spent}", part(self.waited), part(self.worked))
+        let waited = match self.unknown_gaps() {
+            0 => part(self.waited),
+            _ if self.waited.is_zero() => "an unknown time".to_owned(),
+            _ => format!("at least {}", part(self.waited)),
+        };
+        format!("Waited {waited}, agents worked {}{spent}", part(self.worked))
     }
+
+    /// How many changes of leader have no recorded wait, and so are missing from `waited`.
+    #[must_use]
+    pub fn unknown_gaps(&self) -> usize {
+        takeovers(&self.acts).filter(|(before, _)| !before.iter().any(Act::is_stall)).count()
+    }
+}
+
+/// The first resumption of each leadership, after the acts since the one before.
+pub(super) fn takeovers(acts: &[Act]) -> impl Iterator<Item = (&[Act], &Act)> {
+    let (mut seen, mut from) = (HashSet::new(), 0);
+    let resumed = acts.iter().enumerate().filter(|(_, act)| act.kind == Kind::Resumed);
+    resumed
+        .filter(move |(_, act)| act.election.as_ref().is_none_or(|id| seen.insert(id)))
+        .map(move |(at, act)| (&acts[std::mem::replace(&mut from, at)..at], act))
 }
 
 /// `, 1910 tokens, 0.000880 EUR`; empty for acts that spend nothing.
@@ -120,11 +140,19 @@ impl Act {
         let detail = self.detail.as_ref().map_or("a step".to_owned(), Name::to_string);
         let mut text = match self.kind {
             Kind::Announced => "the task is announced".to_owned(),
+            Kind::Awarded if self.by.is_some() && self.by == self.about => {
+                format!("{by} begins {detail}")
+            }
             Kind::Awarded => format!("{by} gives {detail} to {about}"),
             Kind::Waited if self.by.is_some() => format!("{by} waits {took} for {about}"),
             Kind::Waited => format!("stalled for {took}: no {about}"),
+            Kind::Resumed if self.detail.is_none() => {
+                format!("{by} takes over, after an unknown time without a leader")
+            }
             Kind::Resumed => format!("{by} takes over from {detail}"),
             Kind::Reported => format!("{by} reports: {about}"),
+            Kind::Worked if self.step().is_some() => format!("{about} runs {detail} for {took}"),
+            Kind::Asked if self.step().is_some() => format!("{about} takes {took} for {detail}"),
             Kind::Worked => format!("{about} works for {took}"),
             Kind::Asked => format!("{about} is asked, and takes {took}"),
             Kind::Model => format!("{by} asks the model {about}: {took}"),
@@ -158,6 +186,7 @@ impl fmt::Display for Request {
             let inner = if matches!(act.kind, Kind::Model | Kind::Tool) { "  " } else { "" };
             writeln!(f, "{since:>9.1} ms  {inner}{}", act.sentence())?;
         }
+        self.repeated_steps().iter().try_for_each(|step| writeln!(f, "{step}"))?;
         f.write_str(&self.summary())
     }
 }

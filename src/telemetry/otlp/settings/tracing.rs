@@ -7,7 +7,7 @@ use opentelemetry_sdk::trace::{Sampler, SpanLimits};
 
 use super::environment::Environment;
 
-/// How long a span of an election waits for others, so that a killed process takes little with it.
+/// How long a span of an election or a task waits for others, so that a killed process loses little.
 const ELECTION_DELAY: Duration = Duration::from_millis(200);
 const APPLICATION_DELAY: Duration = Duration::from_secs(5);
 const DELAY_MAX: Duration = Duration::from_secs(86_400);
@@ -58,8 +58,8 @@ impl Tracing {
     }
 
     /// How long a span waits for others.
-    pub(in super::super) fn delay(&self, of_election: bool) -> Duration {
-        let default = if of_election { ELECTION_DELAY } else { APPLICATION_DELAY };
+    pub(in super::super) fn delay(&self, is_urgent: bool) -> Duration {
+        let default = if is_urgent { ELECTION_DELAY } else { APPLICATION_DELAY };
         self.delay.map_or(default, Duration::from_millis).min(DELAY_MAX)
     }
 
