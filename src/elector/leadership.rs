@@ -66,6 +66,12 @@ impl Leadership {
         Leadership { session: hold.session().clone(), _hold: Some(hold), when }
     }
 
+    /// The member that holds this leadership.
+    #[must_use]
+    pub fn node(&self) -> &NodeId {
+        &self.session.who.node
+    }
+
     /// The fencing token of this leadership.
     #[must_use]
     pub fn fence(&self) -> Fence {
