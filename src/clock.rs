@@ -10,6 +10,8 @@
 //! writes then.
 
 mod alarm;
+#[cfg(feature = "testing")]
+mod ambient;
 #[cfg(feature = "sim")]
 mod rated;
 mod threads;
@@ -18,6 +20,8 @@ mod timer;
 use std::time::{Duration, SystemTime};
 
 pub(crate) use alarm::Alarm;
+#[cfg(feature = "testing")]
+pub(crate) use ambient::set as set_ambient;
 pub(crate) use threads::aside;
 pub(crate) use timer::Timer;
 
@@ -27,20 +31,20 @@ use crate::types::Time;
 /// simulation keeps.
 ///
 /// Everything that runs for a node asks this, and never the global [`now`], so that a simulation
-/// can give each node a clock of its own. Without the feature `sim` it is nothing at all, and
-/// asking it is asking the machine.
+/// can give each node a clock of its own. Without the feature `testing` it is nothing at all,
+/// and asking it is asking the machine.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Clock {
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "testing")]
     simulated: Option<std::sync::Arc<dyn Simulated>>,
 }
 
 /// A task of a node.
-#[cfg(feature = "sim")]
+#[cfg(feature = "testing")]
 pub(crate) type Errand = std::pin::Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The interface by which a simulation replaces the machine's clock, randomness, tasks and threads.
-#[cfg(feature = "sim")]
+#[cfg(feature = "testing")]
 pub(crate) trait Simulated: std::fmt::Debug + Send + Sync {
     /// Now, by the clock of this node.
     fn now(&self) -> Time;
@@ -58,14 +62,23 @@ pub(crate) trait Simulated: std::fmt::Debug + Send + Sync {
 
 impl Clock {
     /// A clock that a simulation keeps.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "testing")]
     pub(crate) fn simulated(by: std::sync::Arc<dyn Simulated>) -> Clock {
         Clock { simulated: Some(by) }
     }
 
+    /// The clock for what belongs to no node, such as a gate: that of a test cluster that runs on
+    /// this thread, or else the machine's.
+    pub(crate) fn ambient() -> Clock {
+        Clock {
+            #[cfg(feature = "testing")]
+            simulated: ambient::get(),
+        }
+    }
+
     /// Now, on the clock of the protocol.
     pub(crate) fn now(&self) -> Time {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {
             return simulated.now();
         }
@@ -75,7 +88,7 @@ impl Clock {
     /// A timer for deadlines on this clock. Must be called in a runtime with its I/O and time
     /// drivers enabled.
     pub(crate) fn timer(&self) -> Timer {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {
             return Timer::Simulated(simulated.clone());
         }
@@ -84,15 +97,15 @@ impl Clock {
 
     /// Whether it is the machine's, so that a thread can wait by it.
     pub(crate) fn is_real(&self) -> bool {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "testing")]
         return self.simulated.is_none();
-        #[cfg(not(feature = "sim"))]
+        #[cfg(not(feature = "testing"))]
         true
     }
 
     /// The wall clock. A simulation's stands at the protocol's.
     pub(crate) fn since_epoch(&self) -> Duration {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {
             return simulated.now().since(Time::ZERO);
         }
@@ -102,7 +115,7 @@ impl Clock {
     /// The wall clock, to compare with that of another member. A simulated node has none: its
     /// clock begins anywhere and drifts on purpose.
     pub(crate) fn comparable_wall(&self) -> Option<Duration> {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "testing")]
         if self.simulated.is_some() {
             return None;
         }
@@ -111,7 +124,7 @@ impl Clock {
 
     /// An unpredictable number.
     pub(crate) fn random(&self) -> u64 {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {
             return simulated.random();
         }

@@ -73,6 +73,7 @@
 //! | `tls-no-provider` | no | `tls` without ring, for applications that install a rustls provider |
 //! | `otlp-tls-no-provider` | no | the same for `otlp-tls` |
 //! | `otel-sdk` | no | `ElectionSampler`, for tracer providers that you build yourself |
+//! | `testing` | no | [`TestCluster`](guide::testing): kill, pause and partition members in your tests, in virtual time |
 //! | `sim` | no | the deterministic simulator |
 //! | `trace` | no | exported traces, read back, checked and explained |
 //! | `cli` | no | the tool `hustings` |
@@ -87,7 +88,7 @@
 //! | the core | [`node`] | [`node::Node::step`]: `(state, now, input) -> output`, one file per role |
 //! | *the purity line* | | above it there is no clock, no I/O, no `async`, and randomness only from a seed |
 //! | contracts at the edge | [`clock`], [`wire`], [`storage`], [`transport`], [`observer`] | traits, the implementations that are shipped, and a public contract suite for storages and transports |
-//! | users of the core | `driver`, [`elector`], `telemetry`, `agent`, `sim` | the loop, what applications hold, spans, the simulator |
+//! | users of the core | `driver`, [`elector`], `telemetry`, `agent`, `testing`, `sim` | the loop, what applications hold, spans, the test cluster, the simulator |
 //!
 //! This is what the `driver` does for each input, and what you would write to run the core
 //! yourself:
@@ -170,6 +171,8 @@ pub mod elector;
 pub mod sim;
 #[cfg(feature = "telemetry")]
 pub mod telemetry;
+#[cfg(feature = "testing")]
+pub mod testing;
 // What was exported, read back: it imports nothing of the above.
 #[cfg(feature = "trace")]
 pub mod trace;

@@ -15,7 +15,7 @@ use super::Clock;
 impl Clock {
     /// Runs a task beside the one that runs, on the same runtime.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {
             return simulated.spawn(Box::pin(task));
         }
@@ -28,7 +28,7 @@ impl Clock {
         name: &'static str,
         body: impl Future<Output = ()> + Send + 'static,
     ) -> io::Result<()> {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {
             simulated.thread(name, Box::pin(body));
             return Ok(());
@@ -42,7 +42,7 @@ impl Clock {
         name: &'static str,
         body: impl Future<Output = ()> + Send + 'static,
     ) -> io::Result<()> {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {
             simulated.thread(name, Box::pin(body));
             return Ok(());
@@ -60,7 +60,7 @@ impl Clock {
 
     /// Waits for so long.
     pub(crate) async fn sleep(&self, wait: Duration) {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {
             return simulated.until(simulated.now() + wait).await;
         }
@@ -73,7 +73,7 @@ impl Clock {
         limit: Duration,
         future: impl Future<Output = T>,
     ) -> Option<T> {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "testing")]
         if self.simulated.is_some() {
             return tokio::select! {
                 biased;
@@ -91,7 +91,7 @@ impl Clock {
         limit: Duration,
         future: impl Future<Output = T>,
     ) -> Option<T> {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "testing")]
         if self.simulated.is_some() {
             return self.timeout(limit, future).await;
         }
@@ -110,7 +110,7 @@ impl Clock {
     /// To be awaited after each call that may block its thread: in a simulation such a call returns
     /// at once, and this waits for the time that it would have taken.
     pub(crate) async fn caught_up(&self) {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {
             simulated.caught_up().await;
         }

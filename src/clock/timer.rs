@@ -22,7 +22,7 @@ pub(crate) enum Timer {
     /// To the millisecond.
     Sleep,
     /// Kept by a simulation.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "testing")]
     Simulated(std::sync::Arc<dyn super::Simulated>),
 }
 
@@ -39,7 +39,7 @@ impl Timer {
 
     /// Returns at `at` or soon after. May be dropped and called again with another point.
     pub(crate) async fn until(&mut self, at: Time) {
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "testing")]
         if let Timer::Simulated(simulated) = self {
             return simulated.until(at).await;
         }

@@ -416,8 +416,8 @@ impl ElectorBuilder {
         self
     }
 
-    /// Uses the clock of a simulation.
-    #[cfg(feature = "sim")]
+    /// Uses the clock of a simulation or a test cluster.
+    #[cfg(feature = "testing")]
     pub(crate) fn clock(mut self, clock: Clock) -> Self {
         self.clock = clock;
         self

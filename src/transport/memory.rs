@@ -104,11 +104,11 @@ impl MemoryNetwork {
         MemoryTransport { network: self.clone(), node: node.clone(), start_id: Mutex::new(None) }
     }
 
-    /// The process of a node dies: its connections close, its peers notice, and new connections are
-    /// refused.
+    /// Disconnects a node for good. To its peers it looks like a crash: its connections close, and new
+    /// ones are refused. Its own calls time out.
     ///
-    /// Anything that still runs in this process under its name is cut off for good: its calls time
-    /// out.
+    /// **This does not stop the node's elector or its work.** A leader works on until its lease ends.
+    /// `testing::TestCluster::kill` (feature `testing`) stops them too.
     pub fn kill(&self, node: &NodeId) {
         self.change(|state| {
             if let Some(listener) = state.listeners.remove(node) {

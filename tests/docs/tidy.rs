@@ -41,6 +41,7 @@ const FLOORS: &[(&str, u32)] = &[
     ("elector", 5),
     ("agent", 6),
     ("sim", 6),
+    ("testing", 6),
     ("bin", 7),
     // Pages for people: no code.
     ("guide", 8),

@@ -136,6 +136,6 @@ impl Drop for Pass {
 
 /// A gate works under any executor, also under tokio without its timers.
 pub(crate) async fn sleep(duration: Duration) {
-    let clock = Clock::default();
+    let clock = Clock::ambient();
     driver::until(clock.now() + duration, &clock).await;
 }

@@ -1,0 +1,21 @@
+//! The clocks of the test clusters that were started on this thread. Tokio pauses time only on a
+//! runtime with one thread, so that this reaches every task for which it makes a difference.
+
+use std::cell::RefCell;
+use std::sync::{Arc, Weak};
+
+use super::Simulated;
+
+thread_local!(static CLOCKS: RefCell<Vec<Weak<dyn Simulated>>> = const { RefCell::new(Vec::new()) });
+
+/// Makes it the ambient clock of this thread until it is dropped.
+pub(crate) fn set(clock: Weak<dyn Simulated>) {
+    CLOCKS.with_borrow_mut(|clocks| {
+        clocks.retain(|clock| clock.strong_count() > 0);
+        clocks.push(clock);
+    });
+}
+
+pub(super) fn get() -> Option<Arc<dyn Simulated>> {
+    CLOCKS.try_with(|clocks| clocks.borrow().iter().rev().find_map(Weak::upgrade)).ok().flatten()
+}

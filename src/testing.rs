@@ -1,0 +1,424 @@
+//! A cluster for your tests: real electors that run your work in one process, and that can be killed,
+//! paused and partitioned. The [guide](crate::guide::testing) has an example.
+
+mod disk;
+mod process;
+mod service;
+
+use std::fmt;
+use std::future::Future;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use crate::clock::{self, Simulated};
+use crate::elector::{BoxError, Elector, ElectorBuilder, LeadError, Leadership, StartError};
+use crate::transport::memory::MemoryNetwork;
+use crate::types::{NodeId, Time};
+use disk::Disk;
+use process::{Host, Process, lock};
+use service::{Service, Work};
+
+/// Members named `node-0`, `node-1` and so on, each of which runs the same work under
+/// [`Elector::while_leader_until`].
+///
+/// They run as tasks of the caller's tokio runtime and use its clock, so that
+/// `#[tokio::test(start_paused = true)]` runs them in virtual time. Leases, the drain limit and the
+/// wait of a [`FenceGate`](crate::elector::FenceGate) follow that clock; [`clock::now`] does not.
+/// Under a paused clock a run repeats exactly, unless the work itself is random, as a `select!`
+/// without `biased` is. Dropping the cluster kills every member.
+///
+/// # Tasks that the work spawns
+/// [`kill`](Self::kill) and [`pause`](Self::pause) reach the work's own future, with all that it
+/// awaits, joins or selects. They do not reach a task from `tokio::spawn`, or a thread. That runs on,
+/// and after a kill its [`Leadership`] is invalid. A task in a `JoinSet` that the work owns is
+/// aborted by a kill, but not paused.
+///
+/// # Panics
+/// A panic in the work, such as a failed assertion, stops all members and fails the test: in the call
+/// of the cluster that is waiting, in the next one, or when the cluster is dropped. A panic in a
+/// spawned task goes to its `JoinHandle`, as always.
+///
+/// Methods also panic if a name is no member's, or if they need a running member and it is down.
+pub struct TestCluster {
+    host: Arc<Host>,
+    network: MemoryNetwork,
+    /// Carries heartbeats, and is never paused.
+    carrier: Arc<Process>,
+    /// The ambient clock, which nothing else may keep alive.
+    _ambient: Arc<dyn Simulated>,
+    members: Vec<Member>,
+    work: Arc<Work>,
+    configure: Configure,
+    leader_timeout: Duration,
+}
+
+/// Sets a [`TestCluster`] up.
+#[must_use]
+pub struct TestClusterBuilder {
+    size: usize,
+    seed: u64,
+    configure: Configure,
+    leader_timeout: Duration,
+}
+
+type Configure = Box<dyn Fn(&NodeId, ElectorBuilder) -> ElectorBuilder + Send + Sync>;
+
+struct Member {
+    name: NodeId,
+    disk: Disk,
+    /// Or why there is none.
+    service: Mutex<Result<Arc<Service>, &'static str>>,
+}
+
+impl TestClusterBuilder {
+    /// Changes a member's builder at each of its starts: timing, `start_when`, `drain_limit`, a
+    /// journal. A second call adds to the first.
+    ///
+    /// The builder comes with a cluster name, a disk in memory and no default telemetry; add
+    /// [`telemetry`](ElectorBuilder::telemetry) for spans. The member's name, its peers and the
+    /// transport are set afterwards, and replace yours.
+    pub fn configure(
+        mut self,
+        change: impl Fn(&NodeId, ElectorBuilder) -> ElectorBuilder + Send + Sync + 'static,
+    ) -> Self {
+        let earlier = self.configure;
+        self.configure = Box::new(move |node, builder| change(node, earlier(node, builder)));
+        self
+    }
+
+    /// Seeds the election timeouts and the network's random faults. Default 0.
+    pub fn seed(mut self, seed: u64) -> Self {
+        self.seed = seed;
+        self
+    }
+
+    /// How long [`TestCluster::leader`] waits before it fails the test. Default 60 s.
+    pub fn leader_timeout(mut self, limit: Duration) -> Self {
+        self.leader_timeout = limit;
+        self
+    }
+
+    /// Starts the members, and does not wait for a leader. In the work, [`Leadership::node`] names
+    /// the member that runs it.
+    ///
+    /// # Errors
+    /// [`StartError`] if a member refuses its configuration; nothing runs.
+    pub async fn start<F, Fut>(self, work: F) -> Result<TestCluster, StartError>
+    where
+        F: Fn(Leadership) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
+    {
+        let host = Host::new(self.seed);
+        let carrier = Process::new("the network".to_owned(), &host);
+        let ambient: Arc<dyn Simulated> = Process::new("a gate".to_owned(), &host);
+        clock::set_ambient(Arc::downgrade(&ambient));
+        let member = |number| Member {
+            name: NodeId::new(format!("node-{number}")).expect("a valid name"),
+            disk: Disk::default(),
+            service: Mutex::new(Err("has not started")),
+        };
+        let cluster = TestCluster {
+            network: MemoryNetwork::with_clock(self.seed, carrier.clock()),
+            host,
+            carrier,
+            _ambient: ambient,
+            members: (0..self.size).map(member).collect(),
+            work: Work::new(Arc::new(move |lead| Box::pin(work(lead)))),
+            configure: self.configure,
+            leader_timeout: self.leader_timeout,
+        };
+        for member in &cluster.members {
+            cluster.start(member).await?;
+        }
+        Ok(cluster)
+    }
+}
+
+impl TestCluster {
+    /// Sets up a cluster of `size` members.
+    ///
+    /// # Panics
+    /// If `size` is 0.
+    #[track_caller]
+    pub fn builder(size: usize) -> TestClusterBuilder {
+        assert!(size > 0, "a test cluster needs at least 1 member, and 3 to fail over: got 0");
+        let configure: Configure = Box::new(|_, builder| builder);
+        TestClusterBuilder { size, seed: 0, configure, leader_timeout: Duration::from_secs(60) }
+    }
+
+    /// The names of all members, running or not.
+    #[must_use]
+    pub fn members(&self) -> Vec<NodeId> {
+        self.members.iter().map(|member| member.name.clone()).collect()
+    }
+
+    /// The elector of a running member. A restart makes a new one.
+    #[must_use]
+    #[track_caller]
+    pub fn elector(&self, node: impl AsRef<str>) -> Elector {
+        self.member(node.as_ref()).running("get the elector of").elector.clone()
+    }
+
+    /// The network, for one-way cuts, delay and loss.
+    #[must_use]
+    pub fn network(&self) -> &MemoryNetwork {
+        &self.network
+    }
+
+    /// Waits until a member that is not paused runs the work under a valid leadership, and names it.
+    /// A leader that was just cut off still counts: see [`leader_other_than`](Self::leader_other_than).
+    ///
+    /// # Panics
+    /// After the [`leader_timeout`](TestClusterBuilder::leader_timeout), with each member's state.
+    pub async fn leader(&self) -> NodeId {
+        self.wait_for_leader(None).await
+    }
+
+    /// As [`leader`](Self::leader), for any member but this one.
+    pub async fn leader_other_than(&self, node: impl AsRef<str>) -> NodeId {
+        self.wait_for_leader(Some(&self.member(node.as_ref()).name)).await
+    }
+
+    /// Awaits a future of the test, such as the result of a job.
+    ///
+    /// # Panics
+    /// After `limit`, with each member's state; at once if the work panics.
+    pub async fn within<T>(&self, limit: Duration, future: impl Future<Output = T>) -> T {
+        match self.unless_panicked(tokio::time::timeout(limit, future)).await {
+            Ok(output) => output,
+            Err(_) => panic!("the awaited future was not ready within {limit:?}: {self:#?}"),
+        }
+    }
+
+    /// Kills a member, as `kill -9` does: its work and its elector never run again, nothing is handed
+    /// over, and its peers see their connections close.
+    ///
+    /// The work's future is dropped, so that its destructors do run and release its locks.
+    pub async fn kill(&self, node: impl AsRef<str>) {
+        let member = self.member(node.as_ref());
+        self.end(member, &member.running("kill"), "was killed").await;
+    }
+
+    /// Stops a member, as SIGTERM does: its work is asked to end and has the drain limit to do so,
+    /// then leadership is handed over. Returns when the member has left.
+    ///
+    /// # Errors
+    /// That of the member's [`Elector::while_leader_until`], also if it had returned before.
+    pub async fn stop(&self, node: impl AsRef<str>) -> Result<(), LeadError> {
+        let member = self.member(node.as_ref());
+        let service = member.service("stop");
+        service.signal.cancel();
+        self.unless_panicked(service.ended.cancelled()).await;
+        let Some(result) = lock(&service.result).take() else { return Err(LeadError::Stopped) };
+        self.end(member, &service, "was stopped").await;
+        result
+    }
+
+    /// Starts a member that was killed or stopped, or has left, with its disk as it was.
+    ///
+    /// # Errors
+    /// [`StartError`]; the member stays down.
+    pub async fn restart(&self, node: impl AsRef<str>) -> Result<(), StartError> {
+        let member = self.member(node.as_ref());
+        if let Ok(service) = member.state() {
+            let (name, has_left) = (&member.name, service.ended.is_cancelled());
+            assert!(has_left, "cannot restart {name}: it is running. Kill or stop it first");
+            self.end(member, &service, "has left").await;
+        }
+        // A volatile member tells its starts apart by the clock.
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        self.start(member).await
+    }
+
+    /// Freezes a member for that long, as SIGSTOP does, and returns at once. Its work and its elector
+    /// do not run, its connections stay open, and its clock goes on. Overlapping pauses end with the
+    /// last. On a multi-thread runtime, a poll that is under way finishes.
+    #[track_caller]
+    pub fn pause(&self, node: impl AsRef<str>, length: Duration) {
+        self.member(node.as_ref()).running("pause").process.pause(length);
+    }
+
+    /// Cuts these members off from the others, in both directions, until [`heal`](Self::heal).
+    /// Messages are lost, and no connection closes. It adds to earlier partitions.
+    ///
+    /// # Panics
+    /// If either side is empty.
+    #[track_caller]
+    pub fn partition<N: AsRef<str>>(&self, side: impl IntoIterator<Item = N>) {
+        let (mut inside, mut outside) = (Vec::new(), self.members());
+        for node in side {
+            inside.push(&self.member(node.as_ref()).name);
+        }
+        outside.retain(|node| !inside.contains(&node));
+        assert!(
+            !inside.is_empty() && !outside.is_empty(),
+            "a partition needs members on both sides: name some of them, but not all"
+        );
+        inside.iter().for_each(|node| self.network.isolate(node, &outside));
+    }
+
+    /// Ends all partitions, and every other fault that was set on a single link.
+    #[track_caller]
+    pub fn heal(&self) {
+        self.check();
+        self.network.heal_all();
+    }
+
+    async fn start(&self, member: &Member) -> Result<(), StartError> {
+        let process = Process::new(member.name.to_string(), &self.host);
+        let builder =
+            Elector::builder().cluster("test").storage(member.disk.clone()).without_telemetry();
+        let builder = (self.configure)(&member.name, builder)
+            .node(member.name.as_str())
+            .members(self.members.iter().map(|member| member.name.as_str()))
+            .transport(self.network.transport(&member.name))
+            .clock(process.clock());
+        let elector = builder.start().await.inspect_err(|_| drop(process.kill()))?;
+        let service = Service::run(process, elector, self.work.clone(), self.host.clone());
+        *lock(&member.service) = Ok(service);
+        Ok(())
+    }
+
+    /// Connections close only when no task is left: no peer may react to a crash while the work runs.
+    async fn end(&self, member: &Member, service: &Service, why: &'static str) {
+        *lock(&member.service) = Err(why);
+        for task in service.kill() {
+            if task.await.is_err_and(|error| error.is_panic()) {
+                let _ = self.host.panic.set(format!("a destructor on {} panicked", member.name));
+            }
+        }
+        self.network.kill(&member.name);
+        self.check();
+    }
+
+    async fn wait_for_leader(&self, except: Option<&NodeId>) -> NodeId {
+        let deadline = self.host.now() + self.leader_timeout;
+        loop {
+            let begun = self.work.begun.notified();
+            let (mut leaders, mut wake_at) = (Vec::new(), deadline);
+            for member in self.members.iter().filter(|member| Some(&member.name) != except) {
+                let Ok(service) = member.state() else { continue };
+                match service.process.resumes_at() {
+                    Some(at) => wake_at = wake_at.min(at),
+                    None => leaders.extend(service.elector.leadership()),
+                }
+            }
+            self.check();
+            if let Some(lead) = leaders.iter().max_by_key(|lead| lead.fence().get()) {
+                return lead.node().clone();
+            }
+            assert!(
+                self.host.now() < deadline,
+                "no {}member began to work within the leader_timeout of {:?}: {self:#?}",
+                if except.is_some() { "other " } else { "" },
+                self.leader_timeout
+            );
+            let news = async {
+                tokio::select! {
+                    biased;
+                    () = begun => {}
+                    () = self.host.until(wake_at) => {}
+                }
+            };
+            self.unless_panicked(news).await;
+        }
+    }
+
+    async fn unless_panicked<T>(&self, future: impl Future<Output = T>) -> T {
+        let output = tokio::select! {
+            biased;
+            panic = self.host.panic.wait() => panic!("{panic}"),
+            output = future => output,
+        };
+        self.check();
+        output
+    }
+
+    #[track_caller]
+    fn check(&self) {
+        if let Some(panic) = self.host.panic.get() {
+            panic!("{panic}");
+        }
+    }
+
+    #[track_caller]
+    fn member(&self, name: &str) -> &Member {
+        self.check();
+        let Some(member) = self.members.iter().find(|member| member.name.as_str() == name) else {
+            let last = self.members.len() - 1;
+            panic!("no member is named {name:?}: the members are node-0 to node-{last}");
+        };
+        member
+    }
+}
+
+impl Member {
+    fn state(&self) -> Result<Arc<Service>, &'static str> {
+        lock(&self.service).clone()
+    }
+
+    /// Its service, whose main loop may have returned.
+    #[track_caller]
+    fn service(&self, verb: &str) -> Arc<Service> {
+        match self.state() {
+            Ok(service) => service,
+            Err(why) => panic!("cannot {verb} {}: it {why}. Restart it first", self.name),
+        }
+    }
+
+    #[track_caller]
+    fn running(&self, verb: &str) -> Arc<Service> {
+        let service = self.service(verb);
+        let has_left = service.ended.is_cancelled();
+        assert!(!has_left, "cannot {verb} {}: it {}. Restart it first", self.name, self.describe());
+        service
+    }
+
+    fn describe(&self) -> String {
+        let service = match self.state() {
+            Ok(service) => service,
+            Err(why) => return why.to_owned(),
+        };
+        match (&*lock(&service.result), service.process.resumes_at()) {
+            (Some(Ok(())), _) => "has left, since its work returned Ok or it was stopped".into(),
+            (Some(Err(error)), _) => format!("has left with the error: {error}"),
+            (None, Some(Time::NEVER)) => "is paused for good".into(),
+            (None, Some(at)) => format!("is paused for {:?} more", at.since(service.process.now())),
+            (None, None) => {
+                let view = service.elector.view();
+                format!("is {} in term {}", view.role, view.term.0)
+            }
+        }
+    }
+}
+
+impl Drop for TestCluster {
+    fn drop(&mut self) {
+        for member in &self.members {
+            if let Ok(service) = member.state() {
+                service.kill();
+            }
+        }
+        self.carrier.kill();
+        self.members.iter().for_each(|member| self.network.kill(&member.name));
+        if !std::thread::panicking() {
+            self.check();
+        }
+    }
+}
+
+impl fmt::Debug for TestCluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let states = self.members.iter().map(|member| (member.name.as_str(), member.describe()));
+        f.debug_map().entries(states).finish()
+    }
+}
+
+impl fmt::Debug for TestClusterBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TestClusterBuilder")
+            .field("size", &self.size)
+            .field("seed", &self.seed)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,35 @@
+//! A member's disk: memory that outlives its process.
+
+use std::sync::{Arc, Mutex};
+
+use super::process::lock;
+use crate::record::HardState;
+use crate::storage::memory::VolatileStorage;
+use crate::storage::{Storage, StorageError};
+use crate::types::GroupId;
+
+/// Clones are the same disk.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Disk {
+    states: Arc<Mutex<VolatileStorage>>,
+    addresses: Arc<Mutex<Option<String>>>,
+}
+
+impl Storage for Disk {
+    fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError> {
+        lock(&self.states).load(group)
+    }
+
+    fn save(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
+        lock(&self.states).save(states)
+    }
+
+    fn load_addresses(&mut self) -> Result<Option<String>, StorageError> {
+        Ok(lock(&self.addresses).clone())
+    }
+
+    fn save_addresses(&mut self, text: &str) -> Result<(), StorageError> {
+        *lock(&self.addresses) = Some(text.to_owned());
+        Ok(())
+    }
+}

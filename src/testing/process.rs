@@ -1,0 +1,180 @@
+//! A member's process: tokio tasks that are paused and killed together, on tokio's clock.
+
+use std::future::{Future, pending, poll_fn, ready};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use rand::rngs::Xoshiro256PlusPlus;
+use rand::{RngExt, SeedableRng};
+use tokio::runtime::Handle;
+use tokio::sync::SetOnce;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use crate::clock::{self, Clock, Errand, Simulated};
+use crate::types::Time;
+
+/// What all processes of a cluster share.
+#[derive(Debug)]
+pub(super) struct Host {
+    runtime: Handle,
+    /// One reading of tokio's clock and of the machine's. Protocol time counts on from it, so that
+    /// spans and journals show the time of the start plus the virtual time since.
+    origin: (Instant, Time),
+    random: Mutex<Xoshiro256PlusPlus>,
+    /// The first panic in any process.
+    pub(super) panic: SetOnce<String>,
+}
+
+impl Host {
+    pub(super) fn new(seed: u64) -> Arc<Host> {
+        Arc::new(Host {
+            runtime: Handle::current(),
+            origin: (Instant::now(), clock::now()),
+            random: Mutex::new(Xoshiro256PlusPlus::seed_from_u64(seed)),
+            panic: SetOnce::new(),
+        })
+    }
+
+    pub(super) fn now(&self) -> Time {
+        // Outside the runtime, as on a thread that the work has started, tokio reads the real clock.
+        let _inside = self.runtime.enter();
+        self.origin.1 + Instant::now().saturating_duration_since(self.origin.0)
+    }
+
+    pub(super) fn until(&self, at: Time) -> Errand {
+        let _inside = self.runtime.enter();
+        match self.origin.0.checked_add(at.since(self.origin.1)).filter(|_| at != Time::NEVER) {
+            None => Box::pin(pending()),
+            // Tokio would round it up to its next millisecond.
+            Some(instant) if instant <= Instant::now() => Box::pin(ready(())),
+            Some(instant) => Box::pin(tokio::time::sleep_until(instant)),
+        }
+    }
+}
+
+/// The tasks of one start of a member, or those of the network.
+#[derive(Debug)]
+pub(super) struct Process {
+    state: Arc<State>,
+    tasks: Mutex<Vec<JoinHandle<()>>>,
+}
+
+#[derive(Debug)]
+struct State {
+    name: String,
+    host: Arc<Host>,
+    is_dead: AtomicBool,
+    /// Zero if it was never paused.
+    paused_until: AtomicU64,
+}
+
+impl Process {
+    pub(super) fn new(name: String, host: &Arc<Host>) -> Arc<Process> {
+        let (is_dead, paused_until) = Default::default();
+        let state = Arc::new(State { name, host: host.clone(), is_dead, paused_until });
+        Arc::new(Process { state, tasks: Mutex::default() })
+    }
+
+    /// The clock by which a member's tasks and threads become tasks of this process.
+    pub(super) fn clock(self: &Arc<Process>) -> Clock {
+        Clock::simulated(self.clone())
+    }
+
+    pub(super) fn pause(&self, length: Duration) {
+        self.state.paused_until.fetch_max((self.now() + length).0, Ordering::AcqRel);
+    }
+
+    /// When its pause ends, if it is paused.
+    pub(super) fn resumes_at(&self) -> Option<Time> {
+        self.state.resumes_at()
+    }
+
+    /// No task is polled again. Returns them: each ends once its future has been dropped.
+    pub(super) fn kill(&self) -> Vec<JoinHandle<()>> {
+        self.state.is_dead.store(true, Ordering::Release);
+        let tasks = std::mem::take(&mut *lock(&self.tasks));
+        tasks.iter().for_each(JoinHandle::abort);
+        tasks
+    }
+
+    /// Runs a future. If it panics, the host records that, and the result is `None`.
+    pub(super) async fn catch<T>(&self, future: impl Future<Output = T>) -> Option<T> {
+        let mut future = std::pin::pin!(future);
+        poll_fn(|context| self.state.poll(future.as_mut(), context)).await
+    }
+}
+
+impl State {
+    fn resumes_at(&self) -> Option<Time> {
+        let until = Time(self.paused_until.load(Ordering::Acquire));
+        (until != Time::ZERO && self.host.now() < until).then_some(until)
+    }
+
+    fn poll<F: Future + ?Sized>(
+        &self,
+        future: Pin<&mut F>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<F::Output>> {
+        match catch_unwind(AssertUnwindSafe(|| future.poll(context))) {
+            Ok(polled) => polled.map(Some),
+            Err(panic) => {
+                let text = panic.downcast_ref::<String>().map(String::as_str);
+                let text = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
+                let _ = self.host.panic.set(format!("{} panicked: {text}", self.name));
+                Poll::Ready(None)
+            }
+        }
+    }
+}
+
+impl Simulated for Process {
+    fn now(&self) -> Time {
+        self.state.host.now()
+    }
+
+    fn until(&self, at: Time) -> Errand {
+        self.state.host.until(at)
+    }
+
+    fn random(&self) -> u64 {
+        lock(&self.state.host.random).random()
+    }
+
+    fn spawn(&self, mut task: Errand) {
+        let (state, mut pause) = (self.state.clone(), None);
+        let task = self.state.host.runtime.spawn(poll_fn(move |context| {
+            if state.is_dead.load(Ordering::Acquire) {
+                return Poll::Ready(());
+            }
+            while let Some(until) = state.resumes_at() {
+                if pause.insert(state.host.until(until)).as_mut().poll(context).is_pending() {
+                    return Poll::Pending;
+                }
+            }
+            state.poll(task.as_mut(), context).map(drop)
+        }));
+        let mut tasks = lock(&self.tasks);
+        if self.state.is_dead.load(Ordering::Acquire) {
+            return task.abort();
+        }
+        tasks.retain(|task| !task.is_finished());
+        tasks.push(task);
+    }
+
+    fn thread(&self, _: &'static str, body: Errand) {
+        self.spawn(body);
+    }
+
+    fn caught_up(&self) -> Errand {
+        Box::pin(ready(()))
+    }
+}
+
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

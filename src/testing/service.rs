@@ -1,0 +1,88 @@
+//! One start of a member: an elector, and the main loop that runs the user's work under it.
+
+use std::future::{Future, pending};
+use std::pin::{Pin, pin};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Waker};
+
+use tokio::sync::Notify;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use super::process::{Host, Process, lock};
+use crate::elector::{BoxError, Elector, LeadError, Leadership};
+
+pub(super) type Job = Pin<Box<dyn Future<Output = Result<(), BoxError>> + Send>>;
+pub(super) type WorkFn = Arc<dyn Fn(Leadership) -> Job + Send + Sync>;
+
+/// The user's work, shared by all members.
+pub(super) struct Work {
+    /// Dropped after a panic, which closes the channels that the test may be waiting on.
+    function: Mutex<Option<WorkFn>>,
+    /// Notified when it begins on any member.
+    pub(super) begun: Notify,
+}
+
+impl Work {
+    pub(super) fn new(function: WorkFn) -> Arc<Work> {
+        Arc::new(Work { function: Mutex::new(Some(function)), begun: Notify::new() })
+    }
+}
+
+pub(super) struct Service {
+    pub(super) process: Arc<Process>,
+    pub(super) elector: Elector,
+    /// Stands for SIGTERM.
+    pub(super) signal: CancellationToken,
+    /// Cancelled when the main loop has returned, or was killed.
+    pub(super) ended: CancellationToken,
+    /// What the main loop has returned.
+    pub(super) result: Mutex<Option<Result<(), LeadError>>>,
+}
+
+impl Service {
+    pub(super) fn run(
+        process: Arc<Process>,
+        elector: Elector,
+        work: Arc<Work>,
+        host: Arc<Host>,
+    ) -> Arc<Service> {
+        let (signal, ended, result) = Default::default();
+        let service = Arc::new(Service { process, elector, signal, ended, result });
+        let (this, end) = (service.clone(), service.ended.clone().drop_guard());
+        service.process.clock().spawn(async move {
+            let _end = end;
+            let signal = this.signal.cancelled();
+            tokio::select! {
+                biased;
+                _ = host.panic.wait() => {
+                    this.kill();
+                    lock(&work.function).take();
+                }
+                result = this.elector.while_leader_until(signal, |lead| this.work(&work, lead)) => {
+                    *lock(&this.result) = Some(result);
+                }
+            }
+        });
+        service
+    }
+
+    /// Records a panic at once: `while_leader_until` holds it back while the member leaves, and the
+    /// test may end meanwhile.
+    async fn work(&self, work: &Work, lead: Leadership) -> Result<(), BoxError> {
+        let Some(function) = lock(&work.function).clone() else { return pending().await };
+        work.begun.notify_waiters();
+        match self.process.catch(async move { function(lead).await }).await {
+            Some(result) => result,
+            None => pending().await,
+        }
+    }
+
+    /// See [`Process::kill`].
+    pub(super) fn kill(&self) -> Vec<JoinHandle<()>> {
+        let tasks = self.process.kill();
+        // No driver receives this. It only keeps the elector's drop from warning of a forgotten shutdown.
+        let _ = pin!(self.elector.shutdown()).poll(&mut Context::from_waker(Waker::noop()));
+        tasks
+    }
+}

@@ -1,0 +1,8 @@
+//! The public test cluster, as applications use it.
+
+mod testing {
+    mod failures;
+    mod faults;
+    mod jobs;
+    mod time;
+}
