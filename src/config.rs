@@ -455,7 +455,9 @@ pub enum ConfigError {
         given: u64,
     },
     /// The tolerance for pauses is out of range.
-    #[error("tolerate_pauses {given} must be between 10ms and 5 minutes; tolerate_pauses 2000ms would work")]
+    #[error(
+        "tolerate_pauses {given} must be between 10ms and 5 minutes; tolerate_pauses 2000ms would work"
+    )]
     ToleranceRange {
         /// What was given.
         given: Millis,

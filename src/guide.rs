@@ -41,7 +41,7 @@ pub mod forensics {}
 #[doc = include_str!("guide/guarantees.md")]
 pub mod guarantees {}
 
-#[cfg_attr(doctest, cfg(all(feature = "otel-sdk", feature = "trace")))]
+#[cfg_attr(doctest, cfg(all(feature = "otel-sdk", feature = "testing", feature = "trace")))]
 #[doc = include_str!("guide/links.md")]
 #[doc = include_str!("guide/testing.md")]
 pub mod testing {}

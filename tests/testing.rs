@@ -1,5 +1,7 @@
 //! The public test cluster, as applications use it.
 
+mod support;
+
 mod testing {
     mod failures;
     mod faults;

@@ -94,7 +94,9 @@ impl Timing {
             return Err(ConfigError::ToleranceAndTiming { tolerance, borne: Millis(borne) });
         }
         match fastest_heartbeat {
-            Some(fastest) if fastest > self.heartbeat || self.paced(fastest).pause_borne() < pause => {
+            Some(fastest)
+                if fastest > self.heartbeat || self.paced(fastest).pause_borne() < pause =>
+            {
                 let (fastest, heartbeat) = (Millis(fastest), Millis(self.heartbeat));
                 Err(ConfigError::ToleranceAndFastestHeartbeat { tolerance, fastest, heartbeat })
             }

@@ -190,3 +190,49 @@ async fn dropping_the_cluster_ends_every_task() {
     assert_eq!(commits.all().len(), before);
     assert!(!lead.is_valid());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_job_holds_its_lease_through_a_stop() {
+    let (seen, mut sees) = mpsc::unbounded_channel();
+    let work = move |lead: Leadership| {
+        let seen = seen.clone();
+        async move {
+            sleep(5 * SECOND).await;
+            Ok(seen.send((lead.is_valid(), lead.holds_lease()))?)
+        }
+    };
+    let cluster = tolerant().start(work).await.expect("it starts");
+    cluster.stop(cluster.leader().await).await.expect("it leaves");
+    assert_eq!(sees.try_recv(), Ok((false, true)));
+}
+
+/// A cluster that bore more than production does would pass tests that should fail.
+#[tokio::test(start_paused = true)]
+async fn the_default_timing_speeds_up_and_then_loses_its_work_to_a_short_pause() {
+    let (cluster, mut commits) = jobs::start(TestCluster::builder(3), 11 * SECOND).await;
+    let lead = commits.next(&cluster).await.lead;
+    cluster.pause(lead.node(), 40 * MS);
+    cluster.within(SECOND, lead.lost()).await;
+}
+
+#[test]
+fn starts_stops_and_the_kill_of_a_whole_cluster_log_no_warning() {
+    if crate::support::process::passed_in_child() {
+        return;
+    }
+    let log = tempfile::NamedTempFile::new().expect("a file");
+    let writer = Mutex::new(log.reopen().expect("a file"));
+    tracing_subscriber::fmt().with_writer(writer).init();
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_time().start_paused(true).build().expect("a runtime").block_on(async {
+        let (cluster, mut commits) = jobs::start(tolerant(), 10 * MS).await;
+        let first = commits.next(&cluster).await.lead;
+        cluster.stop(first.node()).await.expect("it leaves");
+        cluster.restart(first.node()).await.expect("it starts");
+        sleep(30 * SECOND).await;
+        drop(cluster);
+        sleep(SECOND).await;
+    });
+    let log = std::fs::read_to_string(log.path()).expect("text");
+    assert!(log.contains("INFO") && !log.contains("WARN") && !log.contains("ERROR"), "{log}");
+}

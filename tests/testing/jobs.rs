@@ -11,11 +11,7 @@ pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);
 
 pub(super) fn tolerant() -> TestClusterBuilder {
-    TestCluster::builder(3).configure(|_, builder| {
-        builder
-            .timing(hustings::Timing { heartbeat: 250 * MS, ..hustings::Timing::of(SECOND) })
-            .fastest_heartbeat(250 * MS)
-    })
+    TestCluster::builder(3).configure(|_, builder| builder.tolerate_pauses(2 * SECOND))
 }
 
 #[derive(Debug, Clone)]

@@ -116,3 +116,15 @@ async fn spans_show_the_time_of_the_start_plus_the_virtual_time() {
     assert!(last.abs_diff(began.elapsed()) < 2 * SECOND, "{last:?} of {:?}", began.elapsed());
     hustings::assert_trace_holds!(spans);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_sleep_and_the_ticker_of_a_leadership_are_virtual() {
+    let (cluster, mut commits) = jobs::start(tolerant(), SECOND).await;
+    let (lead, began) = (commits.next(&cluster).await.lead, Instant::now());
+    lead.sleep(20 * SECOND).await.expect("it leads");
+    let mut ticker = lead.ticker(5 * SECOND);
+    for _ in 0..3 {
+        ticker.tick().await.expect("it leads");
+    }
+    assert_eq!(began.elapsed(), 30 * SECOND);
+}
