@@ -1,0 +1,10 @@
+//! The public test cluster, as applications use it.
+
+mod support;
+
+mod testing {
+    mod failures;
+    mod faults;
+    mod jobs;
+    mod time;
+}
