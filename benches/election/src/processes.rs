@@ -3,6 +3,8 @@
 //! Counts from just before the signal until the times that the members name, all on the one clock of
 //! the machine. With several groups each figure is that of the last one.
 
+pub mod pauses;
+
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -12,16 +14,17 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::{available_parallelism, scope};
 use std::time::{Duration, Instant};
 
-use hustings::clock::Anchor;
+use hustings::clock::{self, Anchor};
 use hustings::types::Time;
 use rustix::process::{Pid, Signal, kill_process};
 
+use self::pauses::Cost;
 use crate::ports;
 use crate::spans::EXPORTED_WITHIN;
 use crate::usage::Usage;
 
 /// What went wrong, for a person.
-pub type Failure = Box<dyn std::error::Error>;
+pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// The members.
 pub const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -30,7 +33,7 @@ pub const NAMES: [&str; 3] = ["a", "b", "c"];
 const TOLD_MAX: usize = 40;
 /// And how much of each.
 const SHOWN_MAX: usize = 160;
-/// The losses of leaders are spread over that: longer than an interval between two heartbeats.
+/// Trials are spread over that, or over an interval between two heartbeats if that is longer.
 const PHASE: Duration = Duration::from_millis(100);
 /// A leader that has not found its pace by then goes on without.
 const PACE_LIMIT: Duration = Duration::from_secs(22);
@@ -38,7 +41,7 @@ const PACE_LIMIT: Duration = Duration::from_secs(22);
 const LIMIT: Duration = Duration::from_secs(120);
 
 /// What is measured.
-pub trait System {
+pub trait System: Send {
     /// Makes what the members need in the folder of the cluster.
     ///
     /// # Errors
@@ -64,6 +67,11 @@ pub trait System {
         false
     }
 
+    /// Whether work begins before its leader is exclusive.
+    fn works_when_elected(&self) -> bool {
+        false
+    }
+
     /// Whether leaders find their own interval between heartbeats, and say so.
     fn finds_pace(&self) -> bool {
         false
@@ -77,18 +85,26 @@ pub enum Said {
     Campaigns,
     /// It was elected.
     Leads,
+    /// It does not lead, or not any more.
+    StepsDown,
     /// It knows who leads.
     Follows,
     /// It leads, and no former leader can act any more.
     IsExclusive,
     /// Its work has made a first guarded write.
     Wrote,
+    /// Its work was cancelled.
+    Cancelled,
     /// Its call that hands over has returned.
     Returned,
     /// It syncs its disk, which takes so long.
     Syncs(Duration),
+    /// It leads this term.
+    Term(u64),
     /// It has started, with this interval between heartbeats.
     Timing(Duration),
+    /// It has started, and refuses votes for so long.
+    Quarantine(Duration),
     /// It leads, and has gone to this interval between heartbeats.
     Pace(Duration),
 }
@@ -123,6 +139,8 @@ pub struct Trial {
     pub began: Anchor,
     /// The [`FIGURES`] that the system tells.
     pub times: [Option<Duration>; FIGURES.len()],
+    /// By how much the term rose, if the system tells it.
+    pub terms: Option<u64>,
     /// The interval between the heartbeats of the lost leader.
     pub heartbeat: Option<Duration>,
     /// How often the busier survivor synced its disk until the last of those times.
@@ -157,6 +175,12 @@ struct Heard {
     said: Said,
 }
 
+#[derive(Debug, Clone, Copy, Default)]
+struct Doing {
+    leads: bool,
+    works: bool,
+}
+
 /// A cluster, whose members are killed when it is dropped; its folder is removed.
 pub struct Cluster {
     system: Box<dyn System>,
@@ -168,9 +192,15 @@ pub struct Cluster {
     /// The interval between heartbeats that leaders begin with, and that this one has gone to.
     timing: Option<Duration>,
     pace: Option<Duration>,
-    elections: usize,
-    /// How many leaders were lost.
-    lost: u32,
+    /// The newest term that was led in the first group, if the system tells it.
+    term: Option<u64>,
+    /// What each member does in the first group.
+    doing: [Doing; NAMES.len()],
+    /// From then on every member may vote, and longer promises are over.
+    calm_at: Time,
+    cost: Cost,
+    /// How many losses and pauses there were.
+    trials: u32,
     told: VecDeque<String>,
     sender: Sender<(usize, String)>,
     lines: Receiver<(usize, String)>,
@@ -202,8 +232,11 @@ impl Cluster {
             members: Vec::new(),
             timing: None,
             pace: None,
-            elections: 0,
-            lost: 0,
+            term: None,
+            doing: Default::default(),
+            calm_at: Time::ZERO,
+            cost: Cost::default(),
+            trials: 0,
             told: VecDeque::new(),
             sender,
             lines,
@@ -246,8 +279,15 @@ impl Cluster {
         }
         for at in members {
             self.members[at] = self.spawn(at)?;
+            self.doing[at] = Doing::default();
         }
         Ok(())
+    }
+
+    /// Makes the members forget how they have stumbled.
+    fn restart_all(&mut self) -> Result<(), Failure> {
+        self.restart(0..NAMES.len())?;
+        self.wait("nobody leads", |heard| heard.said == Said::Leads)
     }
 
     /// The next line that says something.
@@ -260,17 +300,42 @@ impl Cluster {
                 self.told.pop_front();
             }
             let Some((at, group, said)) = self.system.read(&line) else { continue };
-            match said {
-                Said::Leads => {
-                    self.leaders[group] = self.leaders[group].max((at, member));
-                    (self.pace, self.elections) = (None, self.elections + 1);
-                }
-                Said::Timing(heartbeat) => self.timing = self.timing.or(Some(heartbeat)),
-                Said::Pace(heartbeat) => self.pace = Some(heartbeat),
-                _ => {}
-            }
-            return Some(Heard { member, at, group, said });
+            let heard = Heard { member, at, group, said };
+            self.record(&heard);
+            return Some(heard);
         }
+    }
+
+    fn record(&mut self, &Heard { member, at, group, said }: &Heard) {
+        let mut of_another_group = Doing::default();
+        let doing = if group == 0 { &mut self.doing[member] } else { &mut of_another_group };
+        match said {
+            Said::Leads => {
+                self.leaders[group] = self.leaders[group].max((at, member));
+                (self.pace, doing.leads) = (None, true);
+                self.cost.elections += 1;
+            }
+            Said::StepsDown => {
+                self.cost.step_downs += usize::from(std::mem::take(&mut doing.leads))
+            }
+            Said::Wrote => doing.works = true,
+            Said::Cancelled => {
+                doing.works = false;
+                self.cost.lost_work += 1;
+            }
+            Said::Term(term) if group == 0 => self.term = self.term.max(Some(term)),
+            Said::Timing(heartbeat) => self.timing = self.timing.or(Some(heartbeat)),
+            Said::Pace(heartbeat) => self.pace = Some(heartbeat),
+            _ => {}
+        }
+        let heartbeat = self.timing.unwrap_or(Duration::from_millis(50));
+        let restless = match said {
+            Said::Leads | Said::Follows | Said::Pace(_) => heartbeat * 8,
+            // The next heartbeat gives it a rank.
+            Said::Quarantine(length) => length + heartbeat,
+            _ => return,
+        };
+        self.calm_at = self.calm_at.max(at + restless);
     }
 
     fn listen(&mut self, length: Duration) {
@@ -297,10 +362,10 @@ impl Cluster {
         Ok(())
     }
 
-    /// How many leaders were elected so far.
-    pub fn elections(&mut self) -> usize {
+    /// What was lost so far, with the first election.
+    pub fn cost(&mut self) -> Cost {
         self.listen(Duration::ZERO);
-        self.elections
+        self.cost
     }
 
     /// The interval between the heartbeats of the leader, if that is known.
@@ -315,13 +380,33 @@ impl Cluster {
         Usage::of(self.members.iter().map(Child::id))
     }
 
-    /// Waits until the leader has found its pace, and longer promises are over. On a machine that is
-    /// too busy it finds none, and goes on as it is.
+    /// Waits until the leader has found its pace, and quarantines and longer promises are over. On a
+    /// machine that is too busy it finds no pace, and goes on as it is.
     pub fn settle(&mut self) {
         let until = Instant::now() + PACE_LIMIT;
         self.listen(Duration::ZERO);
         while self.system.finds_pace() && self.pace.is_none() && self.hear(until).is_some() {}
-        self.listen(self.timing.unwrap_or(Duration::from_millis(50)) * 8);
+        self.listen(self.calm_at.since(clock::now()));
+    }
+
+    /// Waits until a member leads the first group, and works if the system has work.
+    fn recover(&mut self) -> Result<(), Failure> {
+        let until = Instant::now() + LIMIT;
+        self.listen(Duration::ZERO);
+        loop {
+            let Doing { leads, works } = self.doing[self.leaders[0].1];
+            if leads && (works || !self.system.is_hustings()) {
+                return Ok(());
+            }
+            self.hear(until).ok_or_else(|| self.failure("nobody leads and works"))?;
+        }
+    }
+
+    /// What was promised last is the older the later a trial begins between two heartbeats: that is
+    /// spread evenly, or every trial would meet the same moment.
+    fn shift_phase(&mut self) {
+        self.trials += 1;
+        self.listen(PHASE.max(self.heartbeat().unwrap_or_default()).mul_f64(evenly(self.trials)));
     }
 
     /// The one member that leads every group, once the others have handed over to it.
@@ -335,7 +420,7 @@ impl Cluster {
             for other in (0..NAMES.len()).filter(|other| *other != leader) {
                 self.order_transfer(other, leader)?;
             }
-            self.settle();
+            self.listen(self.timing.unwrap_or(PHASE) * 8);
             self.settle();
         }
         Err(self.failure("no member keeps all groups"))
@@ -358,10 +443,8 @@ impl Cluster {
     /// Nobody was elected, or the lost one does not come back.
     pub fn lose_leader(&mut self, loss: Loss) -> Result<Trial, Failure> {
         self.settle();
-        // What was promised last is the older the later the leader goes between two heartbeats: that
-        // is spread evenly, or every trial would meet the same moment.
-        self.lost += 1;
-        self.listen(PHASE.mul_f64((f64::from(self.lost) * 0.618_034).fract()));
+        self.recover()?;
+        self.shift_phase();
         let leader = self.only_leader()?;
         let (process, began) = (Pid::from_child(&self.members[leader]), Anchor::now());
         match loss {
@@ -374,8 +457,7 @@ impl Cluster {
         if loss == Loss::Stop && self.system.finds_pace() {
             // A silence is a stumble to the others, after which they stay slow for longer and longer.
             self.listen(EXPORTED_WITHIN);
-            self.restart(0..NAMES.len())?;
-            self.wait("nobody leads", |heard| heard.said == Said::Leads)?;
+            self.restart_all()?;
         } else if loss != Loss::Transfer {
             self.restart(leader..leader + 1)?;
             self.wait("the lost leader does not come back", |heard| {
@@ -390,13 +472,16 @@ impl Cluster {
         let mut trial = Trial {
             began,
             times: Default::default(),
+            terms: None,
             heartbeat: self.heartbeat(),
             syncs: 0,
             disk: None,
         };
+        let term = self.term;
         let is_told = |figure: &usize| match FIGURES[*figure].1 {
             Said::Leads | Said::Follows => true,
             Said::Returned => loss == Loss::Transfer,
+            Said::IsExclusive if self.system.works_when_elected() => false,
             _ => self.system.is_hustings(),
         };
         let of_each_group = |figure| (0..self.leaders.len()).map(move |group| (figure, group));
@@ -418,6 +503,7 @@ impl Cluster {
                 trial.times[figure] = trial.times[figure].max(after);
             }
         }
+        trial.terms = self.term.zip(term).map(|(now, before)| now - before);
         let last = trial.times.into_iter().max().flatten();
         let votes = syncs.iter().flatten().filter(|(after, _)| *after < trial.elected());
         trial.disk = votes.map(|(_, took)| *took).max();
@@ -434,6 +520,11 @@ impl Drop for Cluster {
         }
         let _ = std::fs::remove_dir_all(&self.folder);
     }
+}
+
+/// The next of a sequence that fills the range from 0 to 1 evenly, wherever it ends.
+fn evenly(at: u32) -> f64 {
+    (f64::from(at) * 0.618_034).fract()
 }
 
 /// Does it while other threads want every core.

@@ -16,12 +16,15 @@ use crate::processes::{Failure, NAMES, Said, System};
 /// | setting | |
 /// |---|---|
 /// | `heartbeat=MS`, `fastest=MS` | the configured interval between heartbeats, and the shortest one |
+/// | `tolerate=MS` | pauses of that length are tolerated |
+/// | `elected` | work begins when its leader is elected, and does not wait until that is exclusive |
 /// | `groups=N` | so many groups, all led by the member that is lost |
 /// | `resident=MIB` | so much more memory in use |
 /// | `refused` | a refused connection counts as the death of a leader |
 /// | `tls` | mutual TLS, by certificates that `openssl` makes |
 /// | `off` | telemetry is turned off; by default it is on, and finds no provider |
 /// | `traced` | every span is exported |
+/// | `journal=FOLDER` | each member appends its events to a file there, for `hustings why` |
 #[derive(Debug, Clone)]
 pub struct Hustings {
     /// Where `member` is.
@@ -62,12 +65,16 @@ impl System for Hustings {
         let said = match what {
             "campaigns" => Said::Campaigns,
             "leads" => Said::Leads,
+            "term" => Said::Term(number.parse().ok()?),
+            "steps-down" => Said::StepsDown,
             "follows" => Said::Follows,
             "exclusive" => Said::IsExclusive,
             "wrote" => Said::Wrote,
+            "cancelled" => Said::Cancelled,
             "returned" => Said::Returned,
             "syncs" => Said::Syncs(Duration::from_nanos(number.parse().ok()?)),
             "timing" => Said::Timing(Duration::from_nanos(number.parse().ok()?)),
+            "quarantine" => Said::Quarantine(Duration::from_nanos(number.parse().ok()?)),
             "pace" => Said::Pace(Duration::from_nanos(number.parse().ok()?)),
             _ => return None,
         };
@@ -82,9 +89,16 @@ impl System for Hustings {
         true
     }
 
+    fn works_when_elected(&self) -> bool {
+        self.settings.iter().any(|setting| setting == "elected")
+    }
+
     fn finds_pace(&self) -> bool {
-        self.groups() == 1
-            && self.number("fastest").unwrap_or(10) < self.number("heartbeat").unwrap_or(50)
+        // A timing that is given is kept, unless a shortest interval is given too.
+        let is_given = self.number::<u64>("heartbeat").or(self.number("tolerate")).is_some();
+        let fastest = self.number("fastest").or((!is_given).then_some(10));
+        let heartbeat = self.number("heartbeat").unwrap_or(50);
+        self.groups() == 1 && fastest.is_some_and(|fastest: u64| fastest < heartbeat)
     }
 }
 
@@ -145,6 +159,7 @@ impl System for Etcd {
     fn read(&self, line: &str) -> Option<(Time, usize, Said)> {
         let said = match () {
             () if line.contains(" became leader at term ") => Said::Leads,
+            () if line.contains(" became follower at term ") => Said::StepsDown,
             () if line.contains(" elected leader ") => Said::Follows,
             () if line.contains(" changed leader ") => Said::Follows,
             () => return None,
@@ -159,7 +174,7 @@ impl System for Etcd {
 }
 
 /// hashicorp/raft, by a program `hashicorp-node` on PATH. That takes the flags below, and prints a
-/// line of JSON whenever its member sees another leader:
+/// line of JSON whenever its member sees another leader, or none (`""`):
 /// `{"boottime_ns":1173422291708,"is_leader":false,"leader":"a"}`.
 #[derive(Debug, Clone, Copy)]
 pub struct Hashicorp {
@@ -182,7 +197,11 @@ impl System for Hashicorp {
 
     fn read(&self, line: &str) -> Option<(Time, usize, Said)> {
         let line: Value = serde_json::from_str(line).ok()?;
-        let said = if line["is_leader"] == true { Said::Leads } else { Said::Follows };
-        (line["leader"] != "").then_some((Time(line["boottime_ns"].as_u64()?), 0, said))
+        let said = match () {
+            () if line["leader"] == "" => Said::StepsDown,
+            () if line["is_leader"] == true => Said::Leads,
+            () => Said::Follows,
+        };
+        Some((Time(line["boottime_ns"].as_u64()?), 0, said))
     }
 }

@@ -18,8 +18,8 @@ use std::time::Duration;
 
 use hustings::clock;
 use hustings::config::Timing;
-use hustings::elector::{BoxError, Elector, ElectorBuilder, Leadership};
-use hustings::event::{Event, EventKind};
+use hustings::elector::{BoxError, Elector, ElectorBuilder, Leadership, StartWhen};
+use hustings::event::{Event, EventKind, Role};
 use hustings::record::HardState;
 use hustings::storage::file::FileStorage;
 use hustings::storage::{Storage, StorageError};
@@ -52,6 +52,9 @@ async fn main() -> Result<(), BoxError> {
             }
             "heartbeat" => builder = builder.timing(Timing::of(milliseconds()?)),
             "fastest" => builder = builder.fastest_heartbeat(milliseconds()?),
+            "tolerate" => builder = builder.tolerate_pauses(milliseconds()?),
+            "elected" => builder = builder.start_when(StartWhen::Elected),
+            "journal" => builder = builder.journal(Path::new(number).join(format!("{name}.jsonl"))),
             "refused" => builder = builder.trust_connection_refused(),
             "tls" => builder = builder.tls(Tls::from_directory(folder.join("tls").join(name))?),
             "off" => builder = builder.without_telemetry(),
@@ -100,6 +103,7 @@ async fn serve(electors: Vec<Elector>, resource: File, teller: &Teller) -> Resul
                     teller.tell(clock::now(), group, "wrote", 0);
                 }
                 lead.lost().await;
+                teller.tell(clock::now(), group, "cancelled", 0);
                 Ok(())
             };
             elector.while_leader_until(stopped.changed(), work).await
@@ -154,7 +158,12 @@ impl Teller {
     fn observe(&self, event: &Event) {
         let (what, number) = match &event.kind {
             EventKind::ElectionStarted { .. } => ("campaigns", 0),
-            EventKind::Elected { .. } => ("leads", 0),
+            EventKind::Started { quarantine, .. } => ("quarantine", nanos(*quarantine)),
+            EventKind::Elected { .. } => {
+                self.tell(event.at, &event.who.group, "term", event.term.0);
+                ("leads", 0)
+            }
+            EventKind::RoleChanged { from: Role::Leader } => ("steps-down", 0),
             EventKind::LeaderChanged { leader, .. } if *leader != event.who.node => ("follows", 0),
             EventKind::BecameExclusive { .. } => ("exclusive", 0),
             EventKind::PaceChanged { heartbeat, .. } => ("pace", nanos(*heartbeat)),
