@@ -4,11 +4,12 @@
 //! the machine. With several groups each figure is that of the last one.
 
 pub mod pauses;
+mod system;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io::{BufRead, BufReader, Write};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::path::PathBuf;
+use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::{available_parallelism, scope};
@@ -18,7 +19,8 @@ use hustings::clock::{self, Anchor};
 use hustings::types::Time;
 use rustix::process::{Pid, Signal, kill_process};
 
-use self::pauses::Cost;
+use self::pauses::{Cost, evenly};
+pub use self::system::{Said, System};
 use crate::ports;
 use crate::spans::EXPORTED_WITHIN;
 use crate::usage::Usage;
@@ -39,75 +41,6 @@ const PHASE: Duration = Duration::from_millis(100);
 const PACE_LIMIT: Duration = Duration::from_secs(22);
 /// Longer than anything here takes: then the measurement has failed.
 const LIMIT: Duration = Duration::from_secs(120);
-
-/// What is measured.
-pub trait System: Send {
-    /// Makes what the members need in the folder of the cluster.
-    ///
-    /// # Errors
-    /// It cannot be made.
-    fn prepare(&self, _folder: &Path) -> Result<(), Failure> {
-        Ok(())
-    }
-
-    /// What starts the member `at` this place of [`NAMES`], also for another time. Only its standard
-    /// output is read, since each line costs the machine a moment that an election may need.
-    fn command(&self, at: usize, addresses: &[String], folder: &Path) -> Command;
-
-    /// What a line of a member's output says, of when, and of which group.
-    fn read(&self, line: &str) -> Option<(Time, usize, Said)>;
-
-    /// How many groups each member has.
-    fn groups(&self) -> usize {
-        1
-    }
-
-    /// Whether members say more than who leads, and hand over when they are told to.
-    fn is_hustings(&self) -> bool {
-        false
-    }
-
-    /// Whether work begins before its leader is exclusive.
-    fn works_when_elected(&self) -> bool {
-        false
-    }
-
-    /// Whether leaders find their own interval between heartbeats, and say so.
-    fn finds_pace(&self) -> bool {
-        false
-    }
-}
-
-/// What a member says.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Said {
-    /// It has decided to campaign.
-    Campaigns,
-    /// It was elected.
-    Leads,
-    /// It does not lead, or not any more.
-    StepsDown,
-    /// It knows who leads.
-    Follows,
-    /// It leads, and no former leader can act any more.
-    IsExclusive,
-    /// Its work has made a first guarded write.
-    Wrote,
-    /// Its work was cancelled.
-    Cancelled,
-    /// Its call that hands over has returned.
-    Returned,
-    /// It syncs its disk, which takes so long.
-    Syncs(Duration),
-    /// It leads this term.
-    Term(u64),
-    /// It has started, with this interval between heartbeats.
-    Timing(Duration),
-    /// It has started, and refuses votes for so long.
-    Quarantine(Duration),
-    /// It leads, and has gone to this interval between heartbeats.
-    Pace(Duration),
-}
 
 /// How a leader is lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -520,11 +453,6 @@ impl Drop for Cluster {
         }
         let _ = std::fs::remove_dir_all(&self.folder);
     }
-}
-
-/// The next of a sequence that fills the range from 0 to 1 evenly, wherever it ends.
-fn evenly(at: u32) -> f64 {
-    (f64::from(at) * 0.618_034).fract()
 }
 
 /// Does it while other threads want every core.

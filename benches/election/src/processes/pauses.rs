@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{Cluster, Failure, NAMES, evenly};
+use super::{Cluster, Failure, NAMES};
 
 /// The lengths that [`Cluster::longest_pause`] tries, in milliseconds.
 const LENGTHS: [u64; 24] = [
@@ -170,4 +170,9 @@ impl Cluster {
         self.recover()?;
         Ok(self.cost().since(before))
     }
+}
+
+/// The next of a sequence that fills the range from 0 to 1 evenly, wherever it ends.
+pub(super) fn evenly(at: u32) -> f64 {
+    (f64::from(at) * 0.618_034).fract()
 }
