@@ -98,12 +98,12 @@ async fn serve(electors: Vec<Elector>, resource: File, teller: &Teller) -> Resul
         groups.spawn(async move {
             let (resource, teller, group) = (&resource, &teller, elector.group());
             let work = |lead: Leadership| async move {
+                let _working = Working(teller, group);
                 if lead.is_valid() {
                     resource.write_all_at(&lead.fence().get().to_be_bytes(), 0)?;
                     teller.tell(clock::now(), group, "wrote", 0);
                 }
                 lead.lost().await;
-                teller.tell(clock::now(), group, "cancelled", 0);
                 Ok(())
             };
             elector.while_leader_until(stopped.changed(), work).await
@@ -112,6 +112,15 @@ async fn serve(electors: Vec<Elector>, resource: File, teller: &Teller) -> Resul
     signal(SignalKind::terminate())?.recv().await;
     drop(stop);
     Ok(groups.join_all().await.into_iter().collect::<Result<(), _>>()?)
+}
+
+/// Tells when work ends. After a long pause it is dropped, and never sees that it was cancelled.
+struct Working<'a>(&'a Teller, &'a GroupId);
+
+impl Drop for Working<'_> {
+    fn drop(&mut self) {
+        self.0.tell(clock::now(), self.1, "cancelled", 0);
+    }
 }
 
 fn take_orders(electors: Vec<Elector>, teller: Teller) {
