@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Redirect, Response};
@@ -25,6 +26,7 @@ pub(crate) async fn main() -> Result<(), BoxError> {
         .peers((0..3).map(|n| (format!("counter-{n}"), format!("127.0.0.1:732{n}"))))
         .advertise(format!("http://127.0.0.1:733{replica}"))
         .data_dir(format!("data/counter-{replica}"))
+        .tolerate_pauses(Duration::from_secs(2))
         .start()
         .await?;
 

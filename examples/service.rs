@@ -5,9 +5,11 @@
 //! cargo run --example service 0    # and 1, and 2, in terminals of their own
 //! ```
 
+use std::time::Duration;
+
 use axum::{Router, routing::get};
 use hustings::{BoxError, Elector, Leadership};
-use tokio::{net::TcpListener, signal, time};
+use tokio::{net::TcpListener, signal};
 
 #[tokio::main]
 pub(crate) async fn main() -> Result<(), BoxError> {
@@ -19,6 +21,7 @@ pub(crate) async fn main() -> Result<(), BoxError> {
         .listen(format!("127.0.0.1:730{replica}"))
         .peers((0..3).map(|n| (format!("planner-{n}"), format!("127.0.0.1:730{n}"))))
         .data_dir(format!("data/planner-{replica}"))
+        .tolerate_pauses(Duration::from_secs(2))
         .start()
         .await?;
 
@@ -37,7 +40,7 @@ pub(crate) async fn main() -> Result<(), BoxError> {
 async fn work(lead: Leadership) -> Result<(), BoxError> {
     while lead.is_valid() {
         tracing::info!("act, and send the fencing token {} with every write", lead.fence());
-        time::sleep(time::Duration::from_secs(1)).await;
+        lead.sleep(Duration::from_secs(1)).await?;
     }
     Ok(())
 }

@@ -5,10 +5,12 @@
 //! cargo run --example systemd 0    # and 1, and 2, in terminals of their own
 //! ```
 
+use std::time::Duration;
+
 use hustings::{BoxError, Elector, Leadership};
 #[cfg(unix)]
 use sd_notify::{NotifyState, notify, watchdog_enabled};
-use tokio::{signal, time};
+use tokio::signal;
 
 #[tokio::main]
 pub(crate) async fn main() -> Result<(), BoxError> {
@@ -20,6 +22,7 @@ pub(crate) async fn main() -> Result<(), BoxError> {
         .listen(format!("127.0.0.1:734{replica}"))
         .peers((0..3).map(|n| (format!("planner-{n}"), format!("127.0.0.1:734{n}"))))
         .data_dir(std::env::var("STATE_DIRECTORY").unwrap_or(format!("data/unit-{replica}")))
+        .tolerate_pauses(Duration::from_secs(2))
         .start()
         .await?;
 
@@ -41,7 +44,7 @@ async fn report(elector: Elector) -> std::io::Result<()> {
     }
     notify(&[NotifyState::Ready])?;
     let Some(limit) = watchdog_enabled() else { return Ok(()) };
-    let mut ticks = time::interval(limit / 3);
+    let mut ticks = tokio::time::interval(limit / 3);
     // A member that stands still for longer than the limit is killed and started anew.
     loop {
         ticks.tick().await;
@@ -54,7 +57,7 @@ async fn report(elector: Elector) -> std::io::Result<()> {
 async fn work(lead: Leadership) -> Result<(), BoxError> {
     while lead.is_valid() {
         tracing::info!("act, and send the fencing token {} with every write", lead.fence());
-        time::sleep(time::Duration::from_secs(1)).await;
+        lead.sleep(Duration::from_secs(1)).await?;
     }
     Ok(())
 }

@@ -13,6 +13,10 @@
 pub mod service {}
 
 #[doc = include_str!("guide/links.md")]
+#[doc = include_str!("guide/jobs.md")]
+pub mod jobs {}
+
+#[doc = include_str!("guide/links.md")]
 #[doc = include_str!("guide/operations.md")]
 pub mod operations {}
 
