@@ -47,7 +47,7 @@ fn pauses_of_any_members_cost_no_work() {
 #[test]
 fn fenced_work_does_not_wait_for_the_tolerance_after_a_kill() {
     let mut cluster = Cluster::plain(&IDS);
-    let options = ["--tolerate-pauses", "60000", "--start-when", "elected"];
+    let options = ["--tolerate-pauses", "4000", "--start-when", "elected"];
     IDS.iter().for_each(|id| cluster.start_with(id, &options));
     let works = |cluster: &Cluster, but: &str| {
         IDS.into_iter().find(|id| *id != but && cluster.says(id, "leading as elected"))
@@ -56,10 +56,12 @@ fn fenced_work_does_not_wait_for_the_tolerance_after_a_kill() {
     for id in IDS.into_iter().filter(|id| *id != leader) {
         line_with(&cluster, id, &format!("leader {leader} of T"));
     }
+    // A member that learned the first record from a peer votes one promise after its start.
+    sleep(Duration::from_millis(4700));
     let killed = Instant::now();
     cluster.kill(leader);
     wait_for("a successor", || works(&cluster, leader));
-    assert!(killed.elapsed() < Duration::from_secs(5), "{:?}", killed.elapsed());
+    assert!(killed.elapsed() < Duration::from_secs(3), "{:?}", killed.elapsed());
 }
 
 #[test]
