@@ -308,11 +308,6 @@ impl Leadership {
         self.session.cause().unwrap_or(LossCause::LeaseLapsed)
     }
 
-    #[cfg(feature = "agent")]
-    pub(crate) fn node(&self) -> &NodeId {
-        &self.session.who.node
-    }
-
     pub(super) fn carried(&self) -> &OnceLock<Vec<(String, String)>> {
         &self.session.carried
     }
