@@ -10,6 +10,7 @@ mod stored;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +18,10 @@ use super::by_node::ByNode;
 use crate::record::MEMBERS_MAX;
 use crate::transport::{ADDRESSES_LEN_MAX, AddressRule};
 use crate::types::NodeId;
+
+/// How long a member listens before it bootstraps where nodes join by themselves: it takes a name
+/// server to find them.
+pub(super) const LISTENING_WITH_RULE: Duration = Duration::from_secs(2);
 
 pub(super) use stored::AddressStore;
 

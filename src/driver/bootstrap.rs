@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::addresses::Addresses;
+use super::addresses::{Addresses, LISTENING_WITH_RULE};
 use super::group::Group;
 use crate::config::Timing;
 use crate::node::{Consent, Node};
@@ -15,8 +15,6 @@ use crate::types::{NodeId, Time};
 
 /// A running member redials a peer within 0.4 election timeouts, and within half a second.
 const LISTENING_MAX: Duration = Duration::from_secs(1);
-/// Where nodes join by themselves, it takes a name server to find them.
-pub(super) const LISTENING_WITH_RULE: Duration = Duration::from_secs(2);
 
 /// What the groups of a member share about bootstrapping.
 #[derive(Debug)]

@@ -69,11 +69,15 @@ fn lock(spans: &Spans) -> MutexGuard<'_, HashMap<Id, WeakDispatch>> {
 
 #[cfg(test)]
 mod tests {
+    use tracing_subscriber::layer::{self, SubscriberExt};
+
     use super::*;
 
     #[test]
     fn a_span_is_forgotten_when_it_closes() {
-        let _subscriber = tracing::subscriber::set_default(Registry::default());
+        // A registry without a layer never closes a span.
+        let registry = Registry::default().with(layer::Identity::new());
+        let _subscriber = tracing::subscriber::set_default(registry);
         let (open, span) = (OpenSpans::default(), tracing::info_span!("job"));
         open.add(&span);
         open.add(&span);

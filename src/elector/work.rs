@@ -62,7 +62,11 @@ where
                 Err(LeadError::Work(error))
             }
             // `lead.sleep(..).await?` and the like.
-            Ending::Returned(Err(error)) if is_caused_by::<LossCause>(&error) => continue,
+            Ending::Returned(Err(error))
+                if lost && is_caused_by::<LossCause>(&error) && !gives_up(&error) =>
+            {
+                continue;
+            }
             Ending::Returned(Err(error)) if resigned => {
                 tracing::warn!(target: "hustings::election", %error, "work failed after it resigned");
                 continue;

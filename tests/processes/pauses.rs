@@ -3,7 +3,10 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use hustings::transport::grpc::{Security, status};
+
 use super::member::{Cluster, wait_for};
+use crate::support::waiting::PATIENCE;
 
 const IDS: [&str; 3] = ["a", "b", "c"];
 
@@ -53,11 +56,13 @@ fn fenced_work_does_not_wait_for_the_tolerance_after_a_kill() {
         IDS.into_iter().find(|id| *id != but && cluster.says(id, "leading as elected"))
     };
     let leader = wait_for("a leader", || works(&cluster, ""));
-    for id in IDS.into_iter().filter(|id| *id != leader) {
-        line_with(&cluster, id, &format!("leader {leader} of T"));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    for id in IDS {
+        wait_for("every member to be ready", || {
+            let asked = status::ask(cluster.address(id), None, &Security::Loopback, PATIENCE);
+            runtime.block_on(asked).ok().filter(|status| status.ready)
+        });
     }
-    // A member that learned the first record from a peer votes one promise after its start.
-    sleep(Duration::from_millis(4700));
     let killed = Instant::now();
     cluster.kill(leader);
     wait_for("a successor", || works(&cluster, leader));

@@ -7,7 +7,7 @@ use super::conditions::Finding;
 use super::contacts::Contacts;
 use super::readiness::is_listed;
 use crate::config::Timing;
-use crate::driver::bootstrap::LISTENING_WITH_RULE;
+use crate::driver::addresses::LISTENING_WITH_RULE;
 use crate::event::{Alarm, Event, EventKind, Outcome};
 use crate::node::Node;
 use crate::observer::condition::{ConditionKind, PeerCause, PeerState};

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use hustings::elector::Elector;
+use hustings::elector::{Cause, Elector};
 use hustings::event::Event;
 use hustings::observer::{Gauges, Notice, Observer};
 use hustings::telemetry::init;
@@ -63,6 +63,8 @@ async fn an_election_is_traced_whole_while_the_observers_block() {
     blocking.iter().for_each(|observer| observer.brake.set(true));
     network.kill(&old);
     let new = until("a successor", || all[survivor].leader().filter(|it| it.node != old)).await;
+    let winner = &all[(0..3).find(|at| node(*at) == new.node).unwrap()];
+    until("the election's end", || winner.view().cause == Cause::Established).await;
     blocking.iter().for_each(|observer| observer.brake.set(false));
     for member in &all {
         member.shutdown().await;
