@@ -27,6 +27,7 @@ async fn main() -> Result<(), BoxError> {
         .listen(format!("127.0.0.1:733{replica}"))
         .peers((0..3).map(|n| (format!("scraped-{n}"), format!("127.0.0.1:733{n}"))))
         .data_dir(format!("data/scraped-{replica}"))
+        .tolerate_pauses(std::time::Duration::from_secs(2))
         .start()
         .await?;
     Ok(elector.while_leader_until(signal::ctrl_c(), work).await?)

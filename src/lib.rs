@@ -4,6 +4,8 @@
 //! can show who asked whom, who voted how, why, and how long it took.
 //!
 //! ```no_run
+//! use std::time::Duration;
+//!
 //! use hustings::{BoxError, Elector, Leadership};
 //!
 //! #[tokio::main]
@@ -18,6 +20,7 @@
 //!             ("planner-2", "127.0.0.1:7302"),
 //!         ])
 //!         .data_dir("/var/lib/planner")
+//!         .tolerate_pauses(Duration::from_secs(2))
 //!         .start()
 //!         .await?;
 //!     let stop = tokio::signal::ctrl_c();
@@ -27,7 +30,7 @@
 //! async fn work(lead: Leadership) -> Result<(), BoxError> {
 //!     while lead.is_valid() {
 //!         // Act, and send `lead.fence()` with every write.
-//!         tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+//!         lead.sleep(Duration::from_secs(1)).await?;
 //!     }
 //!     Ok(())
 //! }
@@ -51,6 +54,7 @@
 //! | page | for |
 //! |---|---|
 //! | [`guide::service`] | embedding: the main loop, HTTP beside it, where the leader is |
+//! | [`guide::jobs`] | long jobs: which timing, finishing the job in hand at a deploy |
 //! | [`guide::operations`] | first start, probes, Kubernetes, members, lost disks, timing |
 //! | [`guide::telemetry`] | traces, metrics, log lines, your own spans |
 //! | [`guide::agents`] | groups of agents: one trace for a request, whoever leads; nothing done twice |
