@@ -43,13 +43,8 @@ impl Blocking {
     }
 }
 
-#[tokio::test]
-async fn an_election_is_traced_whole_while_the_observers_block() {
-    if process::passed_in_child() {
-        return;
-    }
-    let receiver = Receiver::grpc(None);
-    let exporter = init(to(&format!("http://{}", receiver.address()), By::Grpc)).unwrap();
+/// Returns the successor's term.
+async fn fail_over_while_blocked() -> u64 {
     let (network, blocking) = (MemoryNetwork::new(1), <[Blocking; 3]>::default());
     let all = members_with(&network, 3, |at, builder| {
         builder.timing(steady()).observer(blocking[at].clone())
@@ -69,10 +64,22 @@ async fn an_election_is_traced_whole_while_the_observers_block() {
     for member in &all {
         member.shutdown().await;
     }
+    new.term.0
+}
+
+#[test]
+fn an_election_is_traced_whole_while_the_observers_block() {
+    if process::passed_in_child() {
+        return;
+    }
+    let receiver = Receiver::grpc(None);
+    let exporter = init(to(&format!("http://{}", receiver.address()), By::Grpc)).unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let term = runtime.block_on(fail_over_while_blocked());
     assert!(exporter.shutdown());
 
     let spans = receiver.whole_spans();
-    let id = format!("test/main/{}", new.term.0);
+    let id = format!("test/main/{term}");
     let won = spans.iter().find(|span| {
         span.name == "raft.election.won" && format!("{:?}", span.attributes).contains(&id)
     });
