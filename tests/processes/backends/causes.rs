@@ -126,7 +126,7 @@ fn each_trouble_has_its_alert() {
         drop(hall.runtime.block_on(flapping.campaign()).expect("it leads"));
     }
     starved.block_on(starving.campaign()).expect("it leads");
-    let silence = r#"min(raft_leader_contact_age_seconds{raft_cluster_id="cut"}) > 3"#;
+    let silence = r#"min(raft_leader_contact_age_seconds{raft_cluster_id="cut"}) > 6"#;
     wait_for("a long silence", || prometheus.answer(silence));
     cut.shape_all(|link| link.cut = false);
 

@@ -35,6 +35,8 @@ fn stage(
 ) -> (Cluster, Vec<(String, u64)>) {
     let mut cluster = Cluster::new(&MEMBERS, traces);
     cluster.report_to(prometheus);
+    // Spans wait for a collector that is away. With so little room, those of heartbeats are dropped.
+    cluster.set("OTEL_BSP_MAX_QUEUE_SIZE", "1");
     MEMBERS.into_iter().for_each(|id| start(&mut cluster, id, traces));
 
     // Each leader dies as soon as it may work, and comes back.
