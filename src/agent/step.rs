@@ -24,7 +24,7 @@ pub struct Step {
 pub enum StepError {
     /// Leadership was lost or is being given up. Nothing of the step ran.
     #[error("the step was not started, and is left to the next leader: {0}")]
-    NotStarted(LossCause),
+    NotStarted(#[source] LossCause),
     /// The lease ended while the step ran, so it was dropped. Its effects may have happened.
     #[error("the step was dropped because the lease ended, and is left to the next leader: {0}")]
     LeaseLost(LossCause),

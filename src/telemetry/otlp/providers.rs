@@ -104,7 +104,7 @@ impl Providers {
         let mut meters = 0;
         for provider in nodes.meters.into_values().chain(application) {
             let done = done.clone();
-            // The SDK waits for longer than it is told to.
+            // The SDK's shutdown ignores its timeout, so it runs on a thread that can be abandoned.
             let close = move || done.send(provider.shutdown().is_ok());
             let _ = thread::Builder::new().name("hustings-otlp-close".to_owned()).spawn(close);
             meters += 1;
