@@ -22,6 +22,7 @@ use std::time::{Duration, SystemTime};
 pub(crate) use alarm::Alarm;
 #[cfg(feature = "testing")]
 pub(crate) use ambient::set as set_ambient;
+#[cfg(feature = "grpc")]
 pub(crate) use threads::aside;
 pub(crate) use timer::Timer;
 

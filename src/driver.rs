@@ -39,9 +39,11 @@ mod diagnosis;
 mod error;
 mod group;
 mod guard;
+mod handovers;
 mod heartbeats;
 mod io;
 mod lease_cell;
+mod lifecycle;
 mod mailbox;
 mod maintenance;
 mod members;
@@ -77,6 +79,8 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use applicants::Applicant;
 pub(crate) use caller::Caller;
 use command::AddressCheck;
+#[doc(hidden)]
+pub use command::WorkEnd;
 pub(crate) use command::{Command, DrainChange, MemberChange, Transfer};
 pub use command::{OnStall, StartWhen, TransferDone};
 pub use error::{
@@ -84,6 +88,7 @@ pub use error::{
     StartError, StatusError, TransferError,
 };
 pub(crate) use guard::{Delivery, Guard};
+pub use lifecycle::{RETRY_MAX, RETRY_MIN};
 use mailbox::{Mail, MailSender};
 pub(crate) use maintenance::Failback;
 pub(crate) use session::{OwnedSession, Session};

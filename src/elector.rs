@@ -54,9 +54,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
+#[doc(hidden)]
+pub use crate::driver::WorkEnd;
 pub use crate::driver::{
     BoxError, Cause, Events, GiveUp, LeadError, LossCause, MembershipError, OnStall, ProclaimError,
-    ResignError, StartError, StartWhen, StatusError, TransferDone, TransferError, View, ViewWatch,
+    RETRY_MAX, RETRY_MIN, ResignError, StartError, StartWhen, StatusError, TransferDone,
+    TransferError, View, ViewWatch,
 };
 pub use crate::message::Willingness;
 pub use crate::transport::{Health, HealthWatch, Unready};
@@ -72,10 +75,12 @@ pub use groups::balance;
 pub use leadership::{CancelToken, Leadership};
 pub use readiness::Readiness;
 pub use ticker::Ticker;
-pub use work::{FAREWELL_MAX, RETRY_MAX, RETRY_MIN};
+pub use work::FAREWELL_MAX;
 
 pub use crate::observer::condition::{Condition, ConditionKind, PeerCause, PeerState};
-pub use crate::observer::{CollectiveState, DiskState, MemberState, STATUS_LEN_MAX};
+pub use crate::observer::{
+    CollectiveState, DiskState, MemberState, STATUS_LEN_MAX, WorkFailure, WorkState,
+};
 #[cfg(feature = "telemetry")]
 pub use crate::telemetry::LinkOutcome;
 
@@ -83,6 +88,7 @@ use crate::clock::Clock;
 use crate::driver::{Caller, Command, Delivery, Guard, Handle, OwnedSession, Session, Transfer};
 use crate::event::{Change, Role};
 use crate::message::{Reply, Request};
+use crate::observer::HandoverReason;
 use crate::observer::explain::{ElectionSummary, Recent};
 use crate::record::{Member, PROCLAIMED_LEN_MAX};
 use crate::transport::HandleError;
@@ -174,13 +180,16 @@ impl Shared {
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        let view = self.handle.view.borrow();
+        let view = self.handle.view.borrow().clone();
         if view.role == Role::Leader && !self.leaves() {
-            tracing::warn!(
-                target: "hustings::election", group = %self.group, node = %self.handle.node, term = view.term.0,
-                "the last handle of a leader was dropped: it resigns in the background. If the process exits first, \
-                 the next leader must wait for the lease to expire: await `shutdown` or `while_leader_until` first"
-            );
+            let (group, node, term) = (self.group.clone(), self.handle.node.clone(), view.term.0);
+            crate::logging::promptly(move || {
+                tracing::warn!(
+                    target: "hustings::election", %group, %node, term,
+                    "the last handle of a leader was dropped: it resigns in the background. If the process exits first, \
+                     the next leader must wait for the lease to expire: await `shutdown` or `while_leader_until` first"
+                );
+            });
         }
         self.handle.send(Command::Shutdown);
     }
@@ -228,6 +237,12 @@ impl Elector {
         leadership.is_valid().then_some(leadership)
     }
 
+    /// The state of this member's work: see [the lifecycle](crate::guide::work).
+    #[must_use]
+    pub fn work_state(&self) -> WorkState {
+        self.shared.handle.gauges.running_work().summary().state
+    }
+
     /// Watches what this node knows, beginning with the latest view. A slow reader skips views, and
     /// delays nothing.
     #[must_use]
@@ -256,8 +271,9 @@ impl Elector {
     /// not still votes, campaigns last, and hands leadership to a member that is willing. Dropping
     /// this future cancels the call.
     ///
-    /// Dropping the returned leadership resigns in the background. A program that is about to end
-    /// should await [`Elector::shutdown`] first.
+    /// Dropping the returned leadership resigns in the background. If the work has failed, call
+    /// [`Leadership::fail`] instead. A program that is about to end should await
+    /// [`Elector::shutdown`] first.
     ///
     /// This forces no election; [`Elector::campaign_now`] does. Calls that overlap share one
     /// leadership. Once the work of a term has ended, a new call waits for the next term.
@@ -345,7 +361,8 @@ impl Elector {
     /// If the work returns `Ok` while this node leads, it has finished: the node resigns, and this
     /// returns once the others have heard of that, or after [`FAREWELL_MAX`]. Work that has
     /// resigned or ordered a transfer has not finished. An error after leadership was lost is only
-    /// logged, and the call waits again, unless it is [`GiveUp`].
+    /// logged, and the call waits again, unless it is [`GiveUp`]. An error while this node leads is
+    /// a [failure](crate::guide::work#failures): the next willing member takes over.
     ///
     /// **After this has returned, the member is not willing to lead:** it votes, campaigns last,
     /// and hands leadership to any member that is willing. Call this again, or shut down.
@@ -395,9 +412,9 @@ impl Elector {
     /// until this has returned.
     ///
     /// The work runs as under [`Elector::while_leader`]. If it fails while this node leads, the
-    /// node resigns, the error is logged at `WARN`, and the work begins again on a member that is
-    /// willing. This member is willing again after [`RETRY_MIN`], and after twice as long with each
-    /// further failure, up to [`RETRY_MAX`]. Work that should not begin again returns [`GiveUp`];
+    /// error is logged at `WARN`, and the work starts again on the next willing member, with a
+    /// backoff from [`RETRY_MIN`] to [`RETRY_MAX`] while failures repeat.
+    /// Work that should not begin again returns [`GiveUp`];
     /// work that returns `Ok` has finished. In both cases this member leaves and stops voting. It
     /// also leaves before a panic of the work continues in the caller.
     ///
@@ -432,7 +449,7 @@ impl Elector {
             None => Err(ResignError::AfterThisWork),
             Some(Ok(resigned)) => {
                 resigned?;
-                work::farewell(self).await;
+                work::farewell(self, None).await;
                 Ok(())
             }
             Some(Err(_)) => Err(ResignError::Stopped),
@@ -448,8 +465,16 @@ impl Elector {
     /// [`TransferError::AfterThisWork`] at once inside the work of [`Elector::while_leader`]. The
     /// other variants document whether this node still leads.
     pub async fn transfer_to(&self, to: Option<NodeId>) -> Result<TransferDone, TransferError> {
+        self.transfer_for(to, HandoverReason::Request).await
+    }
+
+    async fn transfer_for(
+        &self,
+        to: Option<NodeId>,
+        reason: HandoverReason,
+    ) -> Result<TransferDone, TransferError> {
         let (caller, outcome) = Caller::new();
-        let transfer = Transfer { term: None, to, context: caller_context(), caller };
+        let transfer = Transfer { term: None, to, reason, context: caller_context(), caller };
         self.shared.handle.send(Command::Transfer(transfer));
         leadership::transferred(current_work::of(&self.shared.handle), outcome).await
     }

@@ -21,6 +21,10 @@ pub mod service {}
 pub mod jobs {}
 
 #[doc = include_str!("guide/links.md")]
+#[doc = include_str!("../docs/work.md")]
+pub mod work {}
+
+#[doc = include_str!("guide/links.md")]
 #[doc = include_str!("../docs/configuration.md")]
 pub mod configuration {}
 

@@ -152,6 +152,8 @@ pub mod node;
 // ---------------------------------------- the purity line ----------------------------------------
 // Floor 3: contracts at the edge.
 pub mod clock;
+#[doc(hidden)]
+pub mod logging;
 pub mod observer;
 pub mod status;
 pub mod storage;

@@ -324,8 +324,9 @@ pub enum ReplyBody {
         promised: Duration,
         /// What the voter's disk holds.
         durable: Option<RecordId>,
-        /// Whether the voter stands in its own right. An older member does not say: it contends.
-        #[serde(default)]
+        /// Whether the voter is available to lead; an older member omits it and counts as willing.
+        /// Serde writes only the values that every release reads; [`wire`](crate::wire) keeps all.
+        #[serde(default, serialize_with = "serialize_for_any_release")]
         willingness: Willingness,
         /// The answerer's wall clock, since 1970, if the request was traced and otherwise every few
         /// seconds; filled in beside the core, which reads no wall clock.
@@ -344,8 +345,8 @@ pub enum ReplyBody {
     },
 }
 
-/// Whether a node stands in its own right, or why it stands back. Who stands back votes like
-/// anybody; it is the last to stand, and hands over to one that contends.
+/// Whether a member is available to lead, and if not, why. An unwilling member still votes, but
+/// campaigns last and hands over to a willing one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -363,6 +364,26 @@ pub enum Willingness {
     /// A write has been under way for too long: its own vote would not be durable, and it does not
     /// stand at all.
     StorageStalled,
+    /// Willing, but its work failed in the last ten minutes: other willing members come first.
+    WorkFailed,
+    /// It has just restarted, and refuses leadership until its restart quarantine is over.
+    Quarantined,
+    /// It is drained, and runs no work.
+    Drained,
+    /// It is a witness, and never runs work.
+    Witness,
+}
+
+fn serialize_for_any_release<S: serde::Serializer>(
+    willingness: &Willingness,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    match *willingness {
+        Willingness::WorkFailed => Willingness::Willing,
+        Willingness::Quarantined | Willingness::Drained | Willingness::Witness => Willingness::Idle,
+        released => released,
+    }
+    .serialize(serializer)
 }
 
 impl Willingness {
@@ -373,6 +394,10 @@ impl Willingness {
         Willingness::Unfit,
         Willingness::WorkRunning,
         Willingness::StorageStalled,
+        Willingness::WorkFailed,
+        Willingness::Quarantined,
+        Willingness::Drained,
+        Willingness::Witness,
     ];
 
     /// The stable name, as in traces and the journal.
@@ -384,6 +409,10 @@ impl Willingness {
             Willingness::Unfit => "unfit",
             Willingness::WorkRunning => "work_running",
             Willingness::StorageStalled => "storage_stalled",
+            Willingness::WorkFailed => "work_failed",
+            Willingness::Quarantined => "quarantined",
+            Willingness::Drained => "drained",
+            Willingness::Witness => "witness",
         }
     }
 
@@ -396,7 +425,18 @@ impl Willingness {
             Willingness::Unfit => "avoids leading, the application reports itself unfit",
             Willingness::WorkRunning => "unable to lead, work from an earlier term still runs",
             Willingness::StorageStalled => "unable to lead, storage stalled",
+            Willingness::WorkFailed => {
+                "available to lead after the others, its work failed recently"
+            }
+            Willingness::Quarantined => "unable to lead until its restart quarantine ends",
+            Willingness::Drained => "drained, runs no work",
+            Willingness::Witness => "a witness, runs no work",
         }
+    }
+
+    /// Whether a call waits for leadership or works under it, and the application is fit.
+    pub(crate) fn is_willing(self) -> bool {
+        matches!(self, Willingness::Willing | Willingness::WorkFailed)
     }
 
     /// Whether it may stand at all, be it as the last.

@@ -51,7 +51,7 @@ use crate::event::{
 };
 use crate::message::{RequestId, Willingness};
 use crate::record::HardState;
-use crate::types::{Term, Time};
+use crate::types::{NodeId, Term, Time};
 
 pub(crate) use bootstrap::Consent;
 pub use io::{Input, Output, Persist};
@@ -213,7 +213,11 @@ impl Node {
             (Role::Follower(follower), Input::Campaign) => follower.campaign_by_order(common),
 
             (Role::Leader(leader), Input::Transfer(to)) => {
-                leader.transfer(common, to.as_ref(), TransferCause::Api)
+                let cause = match common.wants_to_lead {
+                    Willingness::Drained | Willingness::Witness => TransferCause::Idle,
+                    _ => TransferCause::Api,
+                };
+                leader.transfer(common, to.as_ref(), cause)
             }
             (Role::Leader(leader), Input::Resign) => leader.revoke(common, Revocation::Resigning),
             (Role::Leader(leader), Input::Revoke(cause)) => leader.revoke(common, *cause),
@@ -326,7 +330,12 @@ impl Node {
         let cause = LossOfLeader::SteppedDown;
         let lost = LostLeader { leader: me.clone(), term, last_contact, cause };
         common.history.lose_leader(lost, None);
-        let wait = common.election_timeout(Trigger::ElectionTimeout);
+        let wait = match &self.role {
+            Role::Leader(leader) if leader.successor_after_failure.as_ref() == Some(&me) => {
+                Wait::until(Trigger::LeaderResigned, common.now)
+            }
+            _ => common.election_timeout(Trigger::ElectionTimeout),
+        };
         self.enter(Next::Wait(wait));
         self.common.emit(EventKind::LeaderLost {
             leader: me,
@@ -362,6 +371,15 @@ impl Node {
 
 /// What the user does.
 impl Node {
+    /// Makes a leader whose work has failed hand over to this member, if it is ready, instead of
+    /// resigning. If that is the leader itself, it resigns and campaigns at once. It holds for the
+    /// current leadership.
+    pub(crate) fn set_successor_after_failure(&mut self, successor: Option<NodeId>) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.successor_after_failure = successor;
+        }
+    }
+
     fn change_willingness(&mut self, willingness: Willingness, why: Option<String>) {
         let before = std::mem::replace(&mut self.common.wants_to_lead, willingness);
         if before == willingness {

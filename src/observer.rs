@@ -14,6 +14,7 @@ mod deprecated;
 pub mod explain;
 mod gauges;
 pub mod journal;
+mod lifecycle;
 pub mod log;
 mod peers;
 mod repeats;
@@ -32,12 +33,13 @@ pub use deprecated::*;
 #[cfg(feature = "telemetry")]
 pub(crate) use gauges::TelemetryProbe;
 pub use gauges::{DriverGauges, Gauges, Lag, ObserverBacklog, Traffic};
+pub use lifecycle::{HandoverReason, WorkFailure, WorkState};
 pub use peers::{PeerGauges, Peers};
 pub use report::{MemberReport, PeerContact, ReportKind, SignOfLife};
 pub use reservation::Reservation;
 pub use sample::{ClockOffset, HeartbeatSample, SampleKind};
-pub(crate) use work::Liveness;
 pub use work::RunningWork;
+pub(crate) use work::{FailedRun, Liveness, WorkSummary};
 
 /// Receives every event of a node, in order. A closure `FnMut(&Event)` is an observer.
 ///

@@ -87,6 +87,12 @@ pub struct Settings {
     pub start_when: Option<StartWhen>,
     /// How long work may take to end at a handover.
     pub drain_limit: Option<Duration>,
+    /// Work that shows no progress for this long is stopped and handed over.
+    pub work_timeout: Option<Duration>,
+    /// For `hustings run`: the signal that asks the command to stop, such as `TERM`.
+    pub stop_signal: Option<String>,
+    /// For `hustings run`: `group` or `command`, the processes that get the stop signal.
+    pub stop_target: Option<String>,
     /// Votes, and never runs work.
     pub witness: bool,
     /// A member with a higher priority is preferred as successor.

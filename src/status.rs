@@ -61,6 +61,12 @@ pub struct Status {
     pub unready: Option<String>,
     /// Whether work runs under its leadership: `no`, `yes`, `stalled`.
     pub working: String,
+    /// The state of its work; `None` from a release that does not say.
+    #[serde(default)]
+    pub work: Option<WorkStatus>,
+    /// How many log lines its process has dropped, because the log was blocked or closed.
+    #[serde(default)]
+    pub log_lines_dropped: u64,
     /// Whether it is drained: [`Elector::drain`](crate::Elector::drain).
     #[serde(default)]
     pub drained: bool,
@@ -108,6 +114,36 @@ pub struct MemberStatus {
     /// known of the member that is asked, and to the leader of all. It begins with `[drained]` or
     /// `[witness]` for such a member.
     pub says: Option<String>,
+}
+
+/// The state of a member's work, and its failures since the member started.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WorkStatus {
+    /// Its [`WorkState::code`](crate::observer::WorkState::code).
+    pub state: String,
+    /// The number of failures.
+    pub failures: u64,
+    /// The newest failure.
+    pub last_failure: Option<FailureStatus>,
+}
+
+/// A failure of a member's work.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FailureStatus {
+    /// Its [`WorkFailure::code`](crate::observer::WorkFailure::code).
+    pub kind: String,
+    /// The error, exit status or signal as text.
+    pub message: String,
+    /// The command's exit status, if it exited.
+    pub exit_status: Option<i32>,
+    /// The number of the signal that ended the command, if one did.
+    pub signal: Option<i32>,
+    /// The term under which the work ran.
+    pub term: u64,
+    /// How many milliseconds ago it failed.
+    pub ago_ms: u64,
 }
 
 /// Whether a member's elections are exported as traces, and if not, why.
@@ -223,6 +259,8 @@ pub enum Order {
         /// The name that it must have.
         member: Option<NodeId>,
     },
+    /// Like a transfer to the best successor, and recorded as the first step of the leader's removal.
+    HandOverForRemoval,
 }
 
 impl Order {

@@ -298,6 +298,16 @@ pub fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
+/// A duration, rounded down to milliseconds.
+pub(crate) fn whole_millis(duration: Duration) -> Duration {
+    Duration::new(duration.as_secs(), duration.subsec_millis() * 1_000_000)
+}
+
+/// The longest prefix of at most `len_max` bytes that ends between two characters.
+pub(crate) fn truncated(text: &str, len_max: usize) -> &str {
+    (0..=len_max.min(text.len())).rev().find_map(|end| text.get(..end)).unwrap_or_default()
+}
+
 /// A trace context on its way between nodes: the W3C trace id, span id and flags.
 ///
 /// The core passes it on and never reads it: untrusted input of fixed size, without effect on the

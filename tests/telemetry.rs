@@ -23,6 +23,7 @@ mod telemetry {
     mod live;
     mod logs;
     mod metrics;
+    mod outcomes;
     mod plays;
     mod registry;
     mod sampling;

@@ -6,5 +6,6 @@ mod testing {
     mod failures;
     mod faults;
     mod jobs;
+    mod lifecycle;
     mod time;
 }

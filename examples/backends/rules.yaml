@@ -44,6 +44,15 @@ groups:
           summary: "{{ $labels.raft_cluster_id }} has a leader, but no work is running"
           runbook: docs/alerts.md#raftleaderwithoutwork
 
+      - alert: RaftWorkFailing
+        expr: max by (raft_cluster_id, raft_group_id) (raft_work_failing unless raft:gone) > 0
+        for: 1m
+        labels:
+          severity: page
+        annotations:
+          summary: "The work of {{ $labels.raft_cluster_id }} keeps failing"
+          runbook: docs/alerts.md#raftworkfailing
+
       # Uses the highest term of any member. A rolling restart of five members takes five terms.
       - alert: RaftLeadershipFlaps
         expr: max by (raft_cluster_id, raft_group_id) (raft_node_term) - min_over_time((max by (raft_cluster_id, raft_group_id) (raft_node_term))[10m:10s]) > 6

@@ -286,3 +286,24 @@ tests:
             value: 1
           - labels: '{raft_node_id="year-near"}'
             value: 1
+
+  # In `loop` the work fails for five minutes. In `twice` it fails on two members and then runs. In `dead` the failing member is killed.
+  - interval: 10s
+    input_series:
+      - series: 'raft_work_failing{raft_cluster_id="loop", raft_group_id="main", raft_node_id="a"}'
+        values: '0x5 1x29 0x30'
+      - series: 'raft_work_failing{raft_cluster_id="twice", raft_group_id="main", raft_node_id="a"}'
+        values: '0x5 1x1 0x58'
+      - series: 'raft_work_failing{raft_cluster_id="dead", raft_group_id="main", raft_node_id="a"}'
+        values: '0x5 1'
+      - series: 'raft_node_term{raft_cluster_id="dead", raft_group_id="main", raft_node_id="a"}'
+        values: '1x6'
+    promql_expr_test:
+      - expr: count by (raft_cluster_id) (ALERTS{alertname="RaftWorkFailing", alertstate="firing"})
+        eval_time: 2m10s
+        exp_samples:
+          - labels: '{raft_cluster_id="loop"}'
+            value: 1
+      - expr: count by (raft_cluster_id) (ALERTS{alertname="RaftWorkFailing", alertstate="firing"})
+        eval_time: 7m
+        exp_samples: []

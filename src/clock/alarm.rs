@@ -31,7 +31,7 @@ impl Alarm {
             use rustix::time::{TimerfdClockId, TimerfdFlags};
             match rustix::time::timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC) {
                 Ok(descriptor) => return Alarm::Descriptor(descriptor),
-                Err(error) => super::aside(move || {
+                Err(error) => crate::logging::defer(move || {
                     tracing::info!(target: "hustings::driver", %error, "timerfd is unavailable: the watchdog falls back to 1 ms resolution");
                 }),
             }
@@ -46,7 +46,7 @@ impl Alarm {
             Alarm::Descriptor(descriptor) => {
                 let at = at.min(clock::now() + NAP_MAX);
                 if let Err(error) = super::timer::arm(descriptor, at) {
-                    super::aside(move || {
+                    crate::logging::defer(move || {
                         tracing::warn!(target: "hustings::driver", %error, "failed to rearm the timerfd");
                     });
                 }

@@ -117,11 +117,11 @@ impl Clock {
     }
 }
 
-/// Runs something rare, such as a log line, on a thread of its own, which may block for good: a log
-/// that nobody reads must not delay a deadline.
+/// Runs a call that may block for good, such as a DNS lookup, on a thread of its own.
+#[cfg(feature = "grpc")]
 pub(crate) fn aside(what: impl FnOnce() + Send + 'static) {
     // If no thread can be started, there is no way left to report it.
-    drop(thread::Builder::new().name("hustings-word".into()).spawn(what));
+    drop(thread::Builder::new().name("hustings-lookup".into()).spawn(what));
 }
 
 thread_local! {

@@ -65,7 +65,7 @@ impl Timer {
 
 #[cfg(target_os = "linux")]
 fn say(words: &'static str, error: std::io::Error) {
-    clock::aside(move || tracing::warn!(target: "hustings::driver", %error, "{words}"));
+    crate::logging::defer(move || tracing::warn!(target: "hustings::driver", %error, "{words}"));
 }
 
 #[cfg(target_os = "linux")]

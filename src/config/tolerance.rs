@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{ConfigError, LATENESS_MAX, MILLION, Timing, margin_of, scaled};
-use crate::types::{Millis, nanos};
+use crate::types::{Millis, nanos, whole_millis};
 
 /// The shortest tolerance. A sound machine's timers are late by half of it.
 pub const TOLERANCE_MIN: Duration = Duration::from_millis(10);
@@ -126,10 +126,6 @@ fn check_range(pause: Duration) -> Result<(), ConfigError> {
         true => Ok(()),
         false => Err(ConfigError::ToleranceRange { given: Millis(pause) }),
     }
-}
-
-fn whole_millis(duration: Duration) -> Duration {
-    Duration::new(duration.as_secs(), duration.subsec_millis() * 1_000_000)
 }
 
 #[cfg(test)]

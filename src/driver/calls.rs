@@ -114,7 +114,8 @@ impl Calls {
             let error = CallError::Unreachable("too many calls to it are under way".into());
             return answer.settle(Err(error));
         };
-        let farewell = matches!(request.body, RequestBody::Resign).then(|| self.farewell(group));
+        let ends_leadership = matches!(request.body, RequestBody::Resign | RequestBody::TimeoutNow);
+        let farewell = ends_leadership.then(|| self.farewell(group));
         let question = Ballot::of(request.body.kind()).map(|_| self.question(group));
         let (transport, clock) = (self.transport.clone(), self.clock.clone());
         let distance = matches!(request.body, RequestBody::PreVote { .. }).then(|| {

@@ -1,6 +1,7 @@
 //! What users order, and what whoever works for them reports.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
@@ -10,7 +11,7 @@ use super::caller::Caller;
 use super::error::{LossCause, MembershipError, ProclaimError, ResignError, TransferError};
 use super::guard::{Delivery, Guard};
 use crate::event::Change;
-use crate::observer::CollectiveState;
+use crate::observer::{CollectiveState, HandoverReason, WorkFailure};
 use crate::types::{NodeId, Term, TraceContext};
 
 /// When user work may begin.
@@ -37,6 +38,32 @@ pub enum OnStall {
     HandOver,
 }
 
+/// How one run of work ended. It is public for `hustings run` only, and not part of the API.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum WorkEnd {
+    /// It finished, and the member resigns.
+    Finished,
+    /// It finished. The member keeps leadership, and starts no more work in this term.
+    FinishedUntilNextTerm,
+    /// It finished. The member keeps leadership, and starts it again, after a backoff if it was short.
+    FinishedToRepeat,
+    /// It failed, and the member hands over.
+    Failed(WorkFailure),
+    /// It ended because it was asked to, or its caller cancelled it.
+    Stopped,
+    /// It was ended by force, at the drain limit or with the lease.
+    Killed,
+}
+
+/// A run of work that has ended.
+#[derive(Debug)]
+pub(crate) struct EndedRun {
+    pub(crate) term: Term,
+    pub(crate) ran: Duration,
+    pub(crate) end: WorkEnd,
+}
+
 /// A transfer that came about: another node leads.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -54,6 +81,8 @@ pub(crate) enum Command {
     WaiterGone,
     /// Nobody took this guard: it is for the next one who waits.
     Unclaimed { guard: Arc<Guard> },
+    /// One call's work has ended. Other calls may still work in the same term.
+    RunEnded(EndedRun),
     /// The last guard of this term was dropped.
     WorkEnded { term: Term },
     /// `while_leader` has dropped work: a report for the observers.
@@ -99,6 +128,7 @@ pub(crate) struct Transfer {
     pub(crate) term: Option<Term>,
     /// The successor; the best one if none is named.
     pub(crate) to: Option<NodeId>,
+    pub(crate) reason: HandoverReason,
     /// The caller's.
     pub(crate) context: TraceContext,
     pub(crate) caller: Caller<Result<TransferDone, TransferError>>,

@@ -19,14 +19,14 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::standby::Standby;
+use super::standby::NoWork;
 use crate::event::{Event, EventKind};
 use crate::message::{Reason, Reply, RequestBody, Verdict};
 use crate::node::{Input, Node, Output};
 use crate::observer::condition::{
     Condition, ConditionKind, ConditionNews, PeerCause, PeerState, same_founding,
 };
-use crate::observer::{ClockOffset, DriverGauges, MemberReport};
+use crate::observer::{ClockOffset, DriverGauges, MemberReport, WorkFailure};
 use crate::transport::Unready;
 use crate::types::{ClusterHash, NodeId, StartId, Time};
 use anomalies::Anomalies;
@@ -261,9 +261,11 @@ impl Diagnosis {
         self.is_stale |= self.symptoms.record_work(stalled_since);
     }
 
-    /// Records why this member runs no work, if it is drained or a witness.
-    pub(super) fn record_standby(&mut self, standby: Option<Standby>) {
-        (self.symptoms.standby, self.is_stale) = (standby, true);
+    /// Records the last failure of the work, while failures repeat.
+    pub(super) fn record_failing(&mut self, failure: Option<&WorkFailure>) {
+        if self.symptoms.failing.as_ref() != failure {
+            (self.symptoms.failing, self.is_stale) = (failure.cloned(), true);
+        }
     }
 
     /// Records what the transport reports about this node's certificates.
@@ -300,8 +302,13 @@ impl Diagnosis {
     }
 
     /// The conditions to report: what began, what lasts long enough to be reported again, and what
-    /// ended. `leads_idly`: this node leads, and nobody works.
-    pub(super) fn news(&mut self, now: Time, node: &Node, leads_idly: bool) -> Vec<ConditionNews> {
+    /// ended. `leads_idly`: why this node leads without work, if it does.
+    pub(super) fn news(
+        &mut self,
+        now: Time,
+        node: &Node,
+        leads_idly: Option<NoWork>,
+    ) -> Vec<ConditionNews> {
         if !self.is_stale && now < self.next_at {
             return Vec::new();
         }

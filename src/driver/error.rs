@@ -331,8 +331,11 @@ pub enum TransferError {
     /// was changed.
     #[error("the successor still runs work from an earlier term")]
     WorkRunning,
-    /// The successor could not be brought up to date in time. This node still leads.
-    #[error("the successor could not be brought up to date in time")]
+    /// The successor could not be brought up to date in time, or stayed in its restart quarantine.
+    /// This node still leads.
+    #[error(
+        "the successor was not ready in time: it is behind, or has just restarted. Try again once it is ready"
+    )]
     CalledOff,
     /// The successor did not take over. This node has resigned, and an election follows.
     #[error("the successor did not take over: an election follows")]

@@ -1,6 +1,7 @@
 //! One group of the driver: its core, what is published of it, and the calls that wait for it.
 
 mod outcomes;
+mod work;
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -11,13 +12,13 @@ use tokio::sync::watch;
 use super::advertisement::Advertisement;
 use super::applicants::Applicants;
 use super::calls::Asker;
-use super::command::StartWhen;
 use super::diagnosis::Diagnosis;
 use super::error::LossCause;
-use super::guard::{Delivery, Guard};
+use super::guard::Guard;
+use super::handovers::Handovers;
 use super::heartbeats::HeartbeatSampler;
 use super::lease_cell::LeaseCell;
-use super::mailbox::MailSender;
+use super::lifecycle::Lifecycle;
 use super::maintenance::Maintenance;
 use super::members::Members;
 use super::observers::{Observed, Observers};
@@ -67,6 +68,8 @@ pub(super) struct Group {
     pub(super) advertisement: Advertisement,
     pub(super) applicants: Applicants,
     pub(super) maintenance: Maintenance,
+    pub(super) lifecycle: Lifecycle,
+    pub(super) handovers: Handovers,
     pub(super) pace: Option<Pace>,
     pub(super) stalls: Stalls,
     /// Work has panicked, and no call has waited for leadership since.
@@ -128,6 +131,8 @@ impl Group {
             stalls: Stalls::default(),
             node,
             members: Members::new(heartbeats.gauges().running_work().clone()),
+            lifecycle: Lifecycle::new(heartbeats.gauges().running_work().clone()),
+            handovers: Handovers::default(),
             heartbeats,
             diagnosis,
             advertisement,
@@ -219,14 +224,7 @@ impl Group {
                 deadline = deadline.min(work.lease.end());
             }
         }
-        if let Some(lease) = self.node.lease()
-            && self.work.is_none()
-            && lease.begin() > now
-            && self.waiters.iter().any(|waiter| matches!(waiter, Waiter::Lead { .. }))
-        {
-            deadline = deadline.min(lease.begin());
-        }
-        deadline
+        deadline.min(self.work_due(now))
     }
 
     /// What the observers are shown of the group.
@@ -328,58 +326,6 @@ impl Group {
         }
     }
 
-    /// Whether work can begin that the core has to hear of.
-    pub(super) fn can_start_work(&mut self, now: Time) -> bool {
-        self.waiters.retain(|waiter| !waiter.is_gone());
-        self.work.is_none() && self.waiters.iter().any(|waiter| self.may_lead(waiter, now))
-    }
-
-    fn may_lead(&self, waiter: &Waiter, now: Time) -> bool {
-        let (Waiter::Lead { when, .. }, Some(lease)) = (waiter, &self.lease) else {
-            return false;
-        };
-        match when {
-            _ if self.maintenance.standby().is_some() => false,
-            StartWhen::Exclusive => lease.has_begun(now) && lease.may_begin(now),
-            StartWhen::Elected => lease.may_begin(now),
-        }
-    }
-
-    /// Gives the guard of the term to those who wait, after the core has accepted the work.
-    pub(super) fn hand_out(&mut self, now: Time, mail: &MailSender) {
-        let Some(lease) = &self.lease else { return };
-        let guard = match &self.work {
-            Some(work) if !Arc::ptr_eq(&work.lease, lease) => return,
-            Some(work) => match work.guard.upgrade() {
-                Some(guard) => guard,
-                None => return,
-            },
-            None if self.node.working() == Some(lease.term) => {
-                let who = self.node.identity().clone();
-                let running_work = self.heartbeats.gauges().running_work().clone();
-                let guard =
-                    Arc::new(Guard::new(who, lease.clone(), mail.issuer(self.index), running_work));
-                let guard_ref = Arc::downgrade(&guard);
-                self.work =
-                    Some(Work { lease: lease.clone(), guard: guard_ref, overrun_reported: false });
-                guard
-            }
-            None => return,
-        };
-        for mut waiter in std::mem::take(&mut self.waiters) {
-            let ready = self.may_lead(&waiter, now);
-            match &mut waiter {
-                Waiter::Lead { caller, .. } if ready => caller.answer(Delivery::of(guard.clone())),
-                _ => self.waiters.push(waiter),
-            }
-        }
-    }
-
-    /// Whether work runs, or a call waits for leadership.
-    pub(super) fn is_wanted(&self) -> bool {
-        self.work.is_some() || self.waiters.iter().any(Waiter::wants_leadership)
-    }
-
     /// Whether the application is fit to lead.
     pub(super) fn set_fit(&mut self, fit: bool, why: String) {
         self.willingness.set_fit(fit, why);
@@ -391,35 +337,13 @@ impl Group {
         let standby = self.maintenance.standby();
         self.willingness.set_standby(standby);
         self.members.set_standby(standby);
-        self.diagnosis.record_standby(standby);
     }
 
     /// This member's willingness as an input of the core, if that is new.
     pub(super) fn willingness_news(&mut self, now: Time) -> Option<Input> {
         let wanted = self.is_wanted();
+        self.willingness.has_failed = self.lifecycle.has_failed_recently();
         self.willingness.news(now, wanted, self.node.timing().heartbeat)
-    }
-
-    /// Whether a call that waits can join work that runs.
-    pub(super) fn can_join_work(&self, now: Time) -> bool {
-        let current =
-            |work: &Work| self.lease.as_ref().is_some_and(|lease| Arc::ptr_eq(lease, &work.lease));
-        self.work.as_ref().is_some_and(current)
-            && self.waiters.iter().any(|waiter| self.may_lead(waiter, now))
-    }
-
-    /// Ends the work of `term`. Returns whether the core has to hear of it.
-    pub(super) fn end_work(&mut self, term: Term) -> bool {
-        self.work.take_if(|work| work.lease.term == term).is_some()
-    }
-
-    /// Ends the work of `term`, which nobody took. Returns whether the core has to hear of it.
-    pub(super) fn decline_work(&mut self, term: Term, now: Time) -> bool {
-        let ended = self.end_work(term);
-        if ended {
-            self.willingness.decline(now);
-        }
-        ended
     }
 
     /// Nodes that need not be reached any more: removed, or not added after all.
@@ -466,13 +390,6 @@ impl Group {
     pub(super) fn resumes_shutdown(&mut self, now: Time) -> bool {
         let done = |until: &mut Time| now >= *until || !self.node.is_admitting_disk();
         self.shutdown_waits.take_if(done).is_some()
-    }
-
-    /// Whether it leads, and no work runs or waits.
-    pub(super) fn leads_idly(&self) -> bool {
-        let established = self.node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
-        let is_barred = self.work.is_none() && self.maintenance.standby().is_some();
-        established && !self.is_leaving && (is_barred || !self.is_wanted())
     }
 
     pub(super) fn holds_lease(&self, lease: &Arc<LeaseCell>) -> bool {

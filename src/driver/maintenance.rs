@@ -1,5 +1,5 @@
-//! Drained members, witnesses and failback. The core knows none of them: it sees a member that is
-//! idle, and transfers.
+//! The state behind the transfers that the driver starts by itself: from a drained member or a
+//! witness, after a failure, and for failback.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -7,12 +7,17 @@ use std::time::Duration;
 use super::by_node::ByNode;
 use super::members::{is_member, members};
 use super::standby::Standby;
-use crate::message::{ReplyBody, Willingness};
+use crate::message::{ReplyBody, RequestBody, Willingness};
 use crate::node::{Input, Node};
 use crate::types::{Incarnation, NodeId, Term, Time};
 
 /// After failbacks that did not last, the wait grows to so many times the stable period.
 const BACKOFF_MAX: u32 = 32;
+
+/// How long a leader on standby stays although a voter out of its reach campaigns: at first, and at
+/// most. That voter may be on standby, too.
+const ROTATION_MIN: Duration = Duration::from_secs(1);
+const ROTATION_MAX: Duration = Duration::from_secs(30);
 
 /// The settings of failback.
 #[derive(Debug, Clone, Copy)]
@@ -29,6 +34,12 @@ pub(super) struct Maintenance {
     pub(super) is_drained: bool,
     /// When a leader on standby last began a transfer.
     pub(super) handed_over: Option<(Term, Time)>,
+    /// When a leader on standby last passed leadership to another such member, and after how long.
+    rotated: Option<(Time, Duration)>,
+    /// The member that last sent this leader a pre-vote or a probe, and in which term.
+    asked_by: Option<(Term, NodeId)>,
+    /// The last term in which this leader heard of another member's failed work.
+    pub(super) failure_seen_in: Option<Term>,
     failback: Option<Failback>,
     /// When the last failback began, and how long it had waited.
     failed_back: Option<(Time, Duration)>,
@@ -50,6 +61,9 @@ impl Maintenance {
             is_witness,
             is_drained: false,
             handed_over: None,
+            rotated: None,
+            asked_by: None,
+            failure_seen_in: None,
             failback,
             failed_back: None,
             streaks: ByNode::new(),
@@ -61,12 +75,26 @@ impl Maintenance {
         self.is_witness.then_some(Standby::Witness).or(drained)
     }
 
-    /// Before a step: extends or ends the streak of the follower that has answered.
+    /// Before a step: notes who asks this leader for a vote, whose work has failed, and the streak of
+    /// the follower that has answered.
     pub(super) fn record_input(&mut self, now: Time, node: &Node, input: &Input) {
-        let (Some(_), Input::Reply(reply)) = (self.failback, input) else { return };
+        if let Input::Request { request, .. } = input
+            && matches!(request.body, RequestBody::PreVote { .. })
+            && node.lease().is_some()
+            && is_member(node, &request.from.node)
+        {
+            self.asked_by = Some((node.term(), request.from.node.clone()));
+        }
+        let Input::Reply(reply) = input else { return };
         let ReplyBody::Append { willingness, .. } = reply.body else { return };
+        if willingness == Willingness::WorkFailed {
+            self.failure_seen_in = Some(node.term());
+        }
+        if self.failback.is_none() {
+            return;
+        }
         let from = &reply.from;
-        let is_fit = willingness == Willingness::Willing && !from.amnesiac;
+        let is_fit = willingness.is_willing() && !from.amnesiac;
         if !is_fit || !reply.verdict.is_granted() || !is_member(node, &from.node) {
             self.streaks.remove(&from.node);
             return;
@@ -80,6 +108,32 @@ impl Maintenance {
                 self.streaks.insert(&from.node, streak);
             }
         }
+    }
+
+    /// The leader, if this follower is on standby and the input is another member's campaign. That
+    /// member does not hear the leader, and a probe tells the leader so.
+    pub(super) fn leader_to_alert(&self, node: &Node, input: &Input) -> Option<NodeId> {
+        let (Some(_), Input::Request { request, .. }) = (self.standby(), input) else {
+            return None;
+        };
+        let is_campaign = matches!(request.body, RequestBody::PreVote { last: Some(_) })
+            && is_member(node, &request.from.node);
+        let is_third =
+            |leader: &&NodeId| ![&request.from.node, &node.config().node].contains(leader);
+        node.leader().filter(|leader| is_campaign && is_third(leader)).cloned()
+    }
+
+    /// The member that has alerted this leader, if it is time to pass leadership on. That counts as
+    /// an attempt, and the next one waits twice as long.
+    pub(super) fn take_rotation(&mut self, now: Time, node: &Node) -> Option<NodeId> {
+        let wait = match self.rotated {
+            Some((at, waited)) if now.since(at) < ROTATION_MAX * 10 => ROTATION_MAX.min(waited * 2),
+            _ => ROTATION_MIN,
+        };
+        let is_due = now.since(node.lease()?.committed_at) >= wait;
+        let (_, asker) = self.asked_by.take_if(|(term, _)| is_due && *term == node.term())?;
+        self.rotated = Some((now, wait));
+        Some(asker)
     }
 
     /// The member that this leader fails back to now, if any. That counts as an attempt.

@@ -8,6 +8,7 @@ use super::standby::Standby;
 use crate::event::{Event, EventKind, Role};
 use crate::message::{
     Identity, Reason, Reply, ReplyBody, Request, RequestBody, RequestId, RequestKind, Verdict,
+    Willingness,
 };
 use crate::node::{Input, Node, Output};
 use crate::observer::{CollectiveState, DiskState, MemberState, RunningWork};
@@ -37,6 +38,7 @@ pub(super) struct Members {
 struct Seen {
     at: Time,
     incarnation: Incarnation,
+    priority: u8,
     term: Term,
     role: Option<Role>,
     /// A request of it has come, so that it has the right address of this node.
@@ -179,6 +181,7 @@ impl Members {
             let seen = Seen {
                 at: now,
                 incarnation: from.incarnation,
+                priority: from.priority,
                 term: Term::default(),
                 role: None,
                 has_called: false,
@@ -200,7 +203,7 @@ impl Members {
         if seen.incarnation != from.incarnation {
             seen.status = None;
         }
-        (seen.at, seen.incarnation) = (now, from.incarnation);
+        (seen.at, seen.incarnation, seen.priority) = (now, from.incarnation, from.priority);
         Some(seen)
     }
 
@@ -245,8 +248,7 @@ impl Members {
     /// Sets whether this member is drained or a witness, which its status then begins with.
     pub(super) fn set_standby(&mut self, standby: Option<Standby>) {
         self.own.standby = standby;
-        let said = self.own.said.clone();
-        let status = standby.map(|standby| standby.mark(said.as_deref())).or(said);
+        let status = Standby::status(standby, self.own.said.as_ref());
         if self.own.status() == status.as_ref() {
             return;
         }
@@ -256,7 +258,7 @@ impl Members {
 
     /// The application's status, if the leader is to be told it now. It is told again each second: an
     /// acknowledgement may be lost, and leaders change. A member on standby tells it every time,
-    /// since a new leader must not hand over to it.
+    /// since a new leader of release b7a8ccd knows it by nothing else.
     pub(super) fn status_to_send(&mut self, now: Time) -> Option<Arc<str>> {
         let status = self.own.status.as_ref()?;
         let is_told = self.own.status_sent.is_some_and(|sent| now.since(sent) < TELL_MIN);
@@ -272,11 +274,16 @@ impl Members {
         Standby::read(node.willingness_of(name), self.seen.get(name)?.status.as_deref())
     }
 
-    /// On a leader: whether that other member has a sound disk, and is not on standby.
-    pub(super) fn can_succeed(&self, node: &Node, name: &NodeId) -> bool {
+    /// On a leader: whether that other member would accept leadership now.
+    pub(super) fn can_lead(&self, node: &Node, name: &NodeId) -> bool {
         self.seen.get(name).is_some_and(|seen| seen.disk == DiskState::Good)
-            && self.standby_of(node, name).is_none()
-            && node.can_transfer(Some(name)).is_ok()
+            && node.willingness_of(name) != Some(Willingness::Quarantined)
+            && node.reaches(name)
+    }
+
+    /// The priority that another member gave in its last message.
+    pub(super) fn priority_of(&self, name: &NodeId) -> u8 {
+        self.seen.get(name).map_or(0, |seen| seen.priority)
     }
 
     /// The state to publish, if the application's status has changed, or if this node leads and a

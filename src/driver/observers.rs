@@ -22,7 +22,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::heartbeats::HeartbeatSampler;
 use super::lease_cell::LeaseCell;
 use super::members::{Members, establishes};
-use crate::clock::{self, Clock};
+use crate::clock::Clock;
 use crate::config::Timing;
 use crate::event::{Ballot, Event, EventKind};
 use crate::message::{Request, RequestId, RequestKind};
@@ -394,7 +394,7 @@ impl Observers {
         drop(feed);
         if clock.timeout(FINISH_MAX, ended).await.is_none() {
             let waiting = driver_gauges.observers().waiting();
-            clock::aside(move || {
+            crate::logging::defer(move || {
                 tracing::warn!(
                     target: "hustings::driver", waiting,
                     "the observers did not finish within {FINISH_MAX:?}: shutting down without their last events"

@@ -12,16 +12,15 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use super::Handle;
-use super::command::{Command, OnStall};
+use super::command::{Command, EndedRun, OnStall, WorkEnd};
 use super::error::LossCause;
 use super::guard::Guard;
 use super::lease_cell::{LeaseCell, Phase};
 use super::mailbox::{Mail, MailSender};
 use super::watchdog::{self, Watched};
-use crate::clock;
 use crate::message::Identity;
-use crate::observer::{Liveness, RunningWork};
-use crate::types::{Millis, Time};
+use crate::observer::{Liveness, RunningWork, WorkFailure};
+use crate::types::{Millis, Time, whole_millis};
 
 /// How long work may delay the end of a leadership before the log says so.
 const WAIT_SAID: Duration = Duration::from_secs(1);
@@ -39,6 +38,9 @@ pub(crate) struct Session {
     /// Taken out at the end.
     guard: Mutex<Option<Arc<Guard>>>,
     over: AtomicBool,
+    began: Time,
+    /// How the work ended, if that is known before the session ends. The first is kept.
+    work_end: OnceLock<WorkEnd>,
     cause: OnceLock<LossCause>,
     /// What messages carry of the leadership, once its election is known.
     pub(crate) carried: OnceLock<Vec<(String, String)>>,
@@ -90,6 +92,11 @@ impl OwnedSession {
         hold
     }
 
+    /// Whether no other call works under the same leadership.
+    pub(crate) fn is_last(&self) -> bool {
+        self.0.running_work.count() == 1
+    }
+
     pub(crate) fn session(&self) -> &Arc<Session> {
         &self.0
     }
@@ -99,6 +106,7 @@ impl Drop for OwnedSession {
     fn drop(&mut self) {
         // Here, and not with the guard: the driver's thread may hold the last share of that.
         if std::thread::panicking() {
+            self.0.set_work_end(WorkEnd::Failed(WorkFailure::of_error("the work panicked")));
             self.0.send(Command::WorkPanicked);
         }
         self.0.end(LossCause::WorkEnded);
@@ -124,14 +132,16 @@ impl Session {
             token: guard.lease.token().child_token(),
             loss: OnceLock::new(),
             loss_token: guard.lease.loss_token().child_token(),
-            guard: Mutex::new(Some(guard)),
             over: AtomicBool::new(false),
+            began: guard.lease.now(),
+            work_end: OnceLock::new(),
             cause: OnceLock::new(),
             carried: OnceLock::new(),
             #[cfg(feature = "telemetry")]
             open_spans: super::open_spans::OpenSpans::default(),
             heard: AtomicBool::new(false),
             said: AtomicBool::new(false),
+            guard: Mutex::new(Some(guard)),
             handles,
         }
     }
@@ -211,11 +221,24 @@ impl Session {
         let stalled = now >= until;
         if self.running_work.set_stalled(&self.liveness, stalled) {
             if stalled && then == OnStall::HandOver {
-                self.lease.revoke(LossCause::WorkStalled);
+                self.give_up_stalled(now);
             }
             self.send(Command::Look);
         }
         if stalled { now + limit.min(STALLED_LOOK) } else { until }
+    }
+
+    /// Work that was already asked to stop, or was paused past its lease, has not failed.
+    fn give_up_stalled(&self, now: Time) {
+        if self.lease.may_begin(now) {
+            self.set_work_end(WorkEnd::Failed(WorkFailure::Stalled));
+            self.lease.revoke(LossCause::WorkStalled);
+        }
+    }
+
+    /// Records how the work has ended, unless that is known already.
+    pub(crate) fn set_work_end(&self, end: WorkEnd) {
+        let _ = self.work_end.set(end);
     }
 
     /// The work was polled after it was asked to end.
@@ -238,7 +261,7 @@ impl Session {
         let (who, term) = (self.who.clone(), self.lease.term.0);
         let limit = Millis(self.lease.drain_limit());
         // A log that nobody reads must not block the watchdog, which ends the work of others (E13).
-        clock::aside(move || match waits_for {
+        crate::logging::defer(move || match waits_for {
             Some(what) => tracing::info!(
                 target: "hustings::election", group = %who.group, node = %who.node, term, %cause,
                 "draining: the handover waits for {what}, for at most the drain_limit of {limit}"
@@ -271,7 +294,20 @@ impl Session {
             self.send(Command::Look);
         }
         let guard = self.guard.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if guard.is_some() {
+            self.send(Command::RunEnded(self.ended_run()));
+        }
         drop(guard);
+    }
+
+    fn ended_run(&self) -> EndedRun {
+        let is_given_back = self.handles.is_some() && self.lease.cause().is_none();
+        let unreported = if is_given_back { WorkEnd::Finished } else { WorkEnd::Stopped };
+        EndedRun {
+            term: self.lease.term,
+            ran: whole_millis(self.lease.now().since(self.began)),
+            end: self.work_end.get().cloned().unwrap_or(unreported),
+        }
     }
 
     /// Ends a session whose handles are held beyond the drain limit, and logs how many there are.
@@ -279,7 +315,7 @@ impl Session {
         self.end(LossCause::WorkEnded);
         let (who, term, handles) = (self.who.clone(), self.lease.term.0, handles.strong_count());
         // The watchdog's thread ends the work of others, too.
-        clock::aside(move || {
+        crate::logging::defer(move || {
             tracing::warn!(
                 target: "hustings::election", group = %who.group, term, handles,
                 "leaderships that campaign() returned are still held after the drain limit: they are now invalid, \

@@ -4,15 +4,27 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::message::{STATUS_LEN_MAX, Willingness};
-use crate::observer::MemberState;
+use crate::observer::{HandoverReason, MemberState};
+use crate::types::truncated;
 
 /// Why a member runs no work, whatever its application wants.
 ///
-/// The leader learns it from the member's status text, which every release passes on and shows.
+/// The leader learns it from the member's [`Willingness`]. Release b7a8ccd sends and reads `Idle`
+/// with a mark before the status text instead, so the mark is still written and read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Standby {
     Drained,
     Witness,
+}
+
+/// Why a leader runs no work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum NoWork {
+    Standby(Standby),
+    /// Its work has finished, and it keeps leadership.
+    Finished,
+    /// No call waits for leadership.
+    Unwanted,
 }
 
 impl Standby {
@@ -21,27 +33,46 @@ impl Standby {
     }
 
     pub(super) fn read(willingness: Option<Willingness>, status: Option<&str>) -> Option<Standby> {
-        if matches!(willingness?, Willingness::Willing | Willingness::Unfit) {
-            return None;
+        match willingness? {
+            Willingness::Drained => Some(Standby::Drained),
+            Willingness::Witness => Some(Standby::Witness),
+            Willingness::Idle => Standby::marked_in(status?),
+            _ => None,
         }
-        let (code, _) = status?.strip_prefix('[')?.split_once(']')?;
+    }
+
+    fn marked_in(status: &str) -> Option<Standby> {
+        let (code, _) = status.strip_prefix('[')?.split_once(']')?;
         [Standby::Drained, Standby::Witness].into_iter().find(|standby| standby.code() == code)
     }
 
-    /// `[drained] warming up`, cut to the length of a status.
-    pub(super) fn mark(self, said: Option<&str>) -> Arc<str> {
-        let mut text = format!("[{}] {}", self.code(), said.unwrap_or_default());
-        while text.len() > STATUS_LEN_MAX {
-            text.pop();
-        }
-        text.trim_end().into()
+    /// The status text to send: with the mark of a member on standby, and otherwise such that the
+    /// application's text cannot pass for a mark.
+    pub(super) fn status(standby: Option<Standby>, said: Option<&Arc<str>>) -> Option<Arc<str>> {
+        let text = match (standby, said) {
+            (Some(standby), _) => format!("[{}] {}", standby.code(), said.map_or("", |said| said)),
+            (None, Some(said)) if Standby::marked_in(said).is_some() => format!(" {said}"),
+            (None, _) => return said.cloned(),
+        };
+        Some(truncated(&text, STATUS_LEN_MAX).trim_end().into())
     }
 
-    pub(super) fn code(self) -> &'static str {
+    pub(super) fn willingness(self) -> Willingness {
         match self {
-            Standby::Drained => "drained",
-            Standby::Witness => "witness",
+            Standby::Drained => Willingness::Drained,
+            Standby::Witness => Willingness::Witness,
         }
+    }
+
+    pub(super) fn reason(self) -> HandoverReason {
+        match self {
+            Standby::Drained => HandoverReason::Drain,
+            Standby::Witness => HandoverReason::Witness,
+        }
+    }
+
+    fn code(self) -> &'static str {
+        self.willingness().code()
     }
 }
 

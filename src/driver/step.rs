@@ -4,6 +4,7 @@ mod commands;
 mod duties;
 mod maintenance;
 mod membership;
+mod work;
 
 use super::advertisement::Advertisement;
 use super::group::Group;
@@ -15,6 +16,7 @@ use super::writer::Job;
 use crate::event::{Event, EventKind, Role};
 use crate::message::{ReplyBody, RequestBody};
 use crate::node::{Input, Output, Persist};
+use crate::observer::HandoverReason;
 use crate::types::Time;
 
 /// A group together with what it reaches the world through: looked up once for all that happens to
@@ -31,6 +33,9 @@ pub(super) struct HasLeft;
 impl GroupMut<'_> {
     /// Gives the core an input, and leadership to whoever may have it now.
     pub(super) fn receive(&mut self, input: Input) -> Result<(), HasLeft> {
+        if let Some(leader) = self.group.maintenance.leader_to_alert(&self.group.node, &input) {
+            self.probe(&leader);
+        }
         self.step(input)?;
         self.change_pace()?;
         self.drive_maintenance()?;
@@ -38,12 +43,24 @@ impl GroupMut<'_> {
     }
 
     fn step(&mut self, input: Input) -> Result<(), HasLeft> {
+        self.revoke_lapsed()?;
+        self.step_once(input)
+    }
+
+    /// A step whose input is a transfer or a resignation.
+    fn step_for(&mut self, input: Input, reason: HandoverReason) -> Result<(), HasLeft> {
+        self.revoke_lapsed()?;
+        self.group.handovers.plan(reason);
+        self.step_once(input)
+    }
+
+    fn revoke_lapsed(&mut self) -> Result<(), HasLeft> {
         if let Some(cause) = self.group.lapsed() {
             // E11: before anything else, since an acknowledgement would renew a lease that work was
             // told is over.
             self.step_once(Input::Revoke(cause))?;
         }
-        self.step_once(input)
+        Ok(())
     }
 
     fn change_pace(&mut self) -> Result<(), HasLeft> {
@@ -94,6 +111,7 @@ impl GroupMut<'_> {
             !out.events.is_empty() || self.group.node.hard_state().record.is_none();
         self.publish_health(&out.events);
         self.io.observers.show_output(now, &mut self.group.observed(), &out);
+        self.report_handover(&out.events);
         self.group.diagnosis.record_output(now, &self.group.node, &out);
         if let Some(pace) = &mut self.group.pace {
             pace.record_output(now, &self.group.node, &out.events);

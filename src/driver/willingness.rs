@@ -15,6 +15,8 @@ pub(super) struct WillingnessTracker {
     /// Why the application is not fit, unless it is.
     unfit: Option<String>,
     standby: Option<Standby>,
+    /// The work has failed recently.
+    pub(super) has_failed: bool,
     /// When the core hears that no call waits any more. A call that follows within that time goes
     /// unnoticed.
     idle_at: Time,
@@ -26,6 +28,7 @@ impl WillingnessTracker {
             told: Willingness::Willing,
             unfit: None,
             standby: None,
+            has_failed: false,
             idle_at: Time::ZERO,
         }
     }
@@ -48,7 +51,7 @@ impl WillingnessTracker {
     /// case.
     pub(super) fn due(&self) -> Time {
         match (self.told, self.idle_at) {
-            (Willingness::Willing, at) if at > Time::ZERO => at,
+            (told, at) if told.is_willing() && at > Time::ZERO => at,
             _ => Time::NEVER,
         }
     }
@@ -57,14 +60,14 @@ impl WillingnessTracker {
     /// leadership, or works under it.
     pub(super) fn news(&mut self, now: Time, wanted: bool, patience: Duration) -> Option<Input> {
         if let Some(standby) = self.standby {
-            // Not `Unfit`, which tells the leader that work can run here if it must.
+            let willingness = standby.willingness();
             self.idle_at = Time::NEVER;
-            let is_new = std::mem::replace(&mut self.told, Willingness::Idle) != Willingness::Idle;
-            let why = || Some(standby.code().to_owned());
-            return is_new.then(|| Input::SetWillingness(Willingness::Idle, why()));
+            let is_new = std::mem::replace(&mut self.told, willingness) != willingness;
+            return is_new.then_some(Input::SetWillingness(willingness, None));
         }
         let willingness = match (&self.unfit, wanted) {
             (Some(_), _) => Willingness::Unfit,
+            (None, true) if self.has_failed => Willingness::WorkFailed,
             (None, true) => Willingness::Willing,
             (None, false) => Willingness::Idle,
         };
@@ -73,9 +76,8 @@ impl WillingnessTracker {
         } else if self.idle_at == Time::NEVER {
             self.idle_at = now + patience;
         }
-        let waits = willingness == Willingness::Idle
-            && now < self.idle_at
-            && self.told == Willingness::Willing;
+        let waits =
+            willingness == Willingness::Idle && now < self.idle_at && self.told.is_willing();
         if willingness == self.told || waits {
             return None;
         }

@@ -12,7 +12,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use super::command::DrainChange;
 use super::mailbox::{Mail, MailSender};
 use super::watchdog::{self, Watched};
-use crate::clock::{self, Clock};
+use crate::clock::Clock;
 use crate::config::Config;
 use crate::event::WriteId;
 use crate::node::Input;
@@ -173,7 +173,7 @@ impl Writer {
         drop(self.jobs);
         let ended = self.clock.timeout(FINISH_MAX, self.ended).await.is_some();
         if !ended {
-            clock::aside(|| {
+            crate::logging::defer(|| {
                 tracing::error!(
                     target: "hustings::storage",
                     "a write still hangs after {FINISH_MAX:?}: shutting down without waiting for it or closing the storage"

@@ -124,7 +124,10 @@ impl Watched {
             }
         }
         for (node, reason) in refused.iter().filter(|one| !self.refused.contains(one)) {
-            tracing::warn!(target: "hustings::election", %node, reason, "{node} asked to join and was refused: {reason}");
+            let (node, reason) = (node.clone(), *reason);
+            crate::logging::defer(move || {
+                tracing::warn!(target: "hustings::election", %node, reason, "{node} asked to join and was refused: {reason}");
+            });
         }
         self.refused = refused;
         next
@@ -134,29 +137,37 @@ impl Watched {
         let added = self.group.change_members(Change::Add, node.clone(), Some(address)).await;
         match added {
             Ok(()) => {
-                tracing::info!(target: "hustings::election", %node, "{node} asked to join and is now a voter");
+                crate::logging::defer(move || {
+                    tracing::info!(target: "hustings::election", %node, "{node} asked to join and is now a voter");
+                });
             }
             Err(error) if will_pass(&error) => {}
             Err(error) => {
-                tracing::warn!(target: "hustings::election", %node, %error, "{node} asked to join and could not be added: {error}");
-                self.resting.push((node, now + REST));
+                self.resting.push((node.clone(), now + REST));
+                crate::logging::defer(move || {
+                    tracing::warn!(target: "hustings::election", %node, %error, "{node} asked to join and could not be added: {error}");
+                });
             }
         }
     }
 
     async fn remove(&mut self, gone: &Seen, now: Time) {
-        let (node, silence) = (&gone.node, gone.silence);
+        let (node, silence) = (gone.node.clone(), gone.silence);
         match self.group.change_members(Change::Remove, node.clone(), None).await {
             Ok(()) => {
-                tracing::warn!(
-                    target: "hustings::election", %node, ?silence,
-                    "{node} was unreachable for {silence:.0?} and has been removed; if it returns, it is added again"
-                );
+                crate::logging::defer(move || {
+                    tracing::warn!(
+                        target: "hustings::election", %node, ?silence,
+                        "{node} was unreachable for {silence:.0?} and has been removed; if it returns, it is added again"
+                    );
+                });
             }
             Err(error) if will_pass(&error) => {}
             Err(error) => {
-                tracing::warn!(target: "hustings::election", %node, %error, "{node} is unreachable and could not be removed: {error}");
                 self.resting.push((node.clone(), now + REST));
+                crate::logging::defer(move || {
+                    tracing::warn!(target: "hustings::election", %node, %error, "{node} is unreachable and could not be removed: {error}");
+                });
             }
         }
     }

@@ -198,11 +198,10 @@ fn follows(state: &CollectiveState, since: Time) -> bool {
 /// no work waits here either, any that is not on standby will do.
 fn has_successor(state: &CollectiveState, since: Time) -> bool {
     let me = &state.who.node;
-    let is_idle = |own: &MemberState| own.willingness == Some(Willingness::Idle);
     let needs_worker =
-        !state.member(me).is_some_and(|own| is_idle(own) && Standby::of(own).is_none());
+        state.member(me).is_none_or(|own| own.willingness != Some(Willingness::Idle));
     let can_work = |other: &MemberState| match other.willingness {
-        Some(Willingness::Willing | Willingness::Unfit) => true,
+        Some(Willingness::Willing | Willingness::WorkFailed | Willingness::Unfit) => true,
         Some(Willingness::Idle) => !needs_worker && Standby::of(other).is_none(),
         _ => false,
     };

@@ -8,7 +8,10 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::{Fence, Ticker, TransferDone, TransferError, current_work};
-use crate::driver::{self, Caller, Command, LossCause, OwnedSession, Session, StartWhen, Transfer};
+use crate::driver::{
+    self, Caller, Command, LossCause, OwnedSession, Session, StartWhen, Transfer, WorkEnd,
+};
+use crate::observer::{HandoverReason, WorkFailure};
 use crate::types::{ClusterId, GroupId, NodeId, Time, TraceContext};
 
 /// Asks work to end. Clones are the same token.
@@ -326,6 +329,35 @@ impl Leadership {
         self.send(Command::Resign { term: Some(self.session.lease.term), caller: None });
     }
 
+    /// Reports that the work has failed, and drops this handle. Use it with
+    /// [`Elector::campaign`](super::Elector::campaign); under `while_leader`, return the error.
+    ///
+    /// Once the last clone is dropped, the [failure](crate::guide::work#failures) is recorded and the
+    /// next willing member takes over. The error's text appears in the log, the journal, spans and
+    /// the member's status.
+    pub fn fail(self, error: impl std::fmt::Display) {
+        self.end(WorkEnd::Failed(WorkFailure::of_error(error)));
+    }
+
+    /// Reports how the work has ended, and drops this handle. For `hustings run`; not part of the API.
+    #[doc(hidden)]
+    pub fn end(self, end: WorkEnd) {
+        match end {
+            WorkEnd::Killed => drop(super::work::record_kill(&self.session)),
+            end => self.session.set_work_end(end),
+        }
+    }
+
+    /// The end of the lease, which is still renewed while the work drains; `None` once it is lost.
+    /// For `hustings run`; not part of the API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lease_end(&self) -> Option<Time> {
+        // In this order, the end cannot be that of a renewal that came after the loss.
+        let end = self.session.lease.end();
+        self.holds_lease().then_some(end)
+    }
+
     /// Hands over to `to`, or to the best successor. Begins at once, whether or not the outcome is
     /// awaited. In the trace, `raft.transfer` links to the caller's current span.
     ///
@@ -345,8 +377,9 @@ impl Leadership {
     ) -> impl Future<Output = Result<TransferDone, TransferError>> + Send + use<> {
         let (caller, outcome) = Caller::new();
         let (term, context) = (Some(self.session.lease.term), super::caller_context());
+        let reason = HandoverReason::Request;
         self.session.lease.note_order();
-        self.send(Command::Transfer(Transfer { term, to, context, caller }));
+        self.send(Command::Transfer(Transfer { term, to, reason, context, caller }));
         let session = self.session.clone();
         async move {
             let outcome = transferred(current_work::beside(&session), outcome).await;

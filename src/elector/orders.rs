@@ -7,6 +7,7 @@ use super::{DrainDone, DrainError, Elector, MembershipError, TransferError};
 use crate::driver::Standby;
 use crate::event::Role;
 use crate::node::MembershipRefused;
+use crate::observer::HandoverReason;
 use crate::status::Order;
 use crate::types::{GroupId, NodeId};
 
@@ -30,6 +31,12 @@ pub(super) async fn carry_out(
             Ok(done) => Ok(format!("{} leads", done.to)),
             Err(error) => Err(why_no_transfer(elector, to.as_ref(), &error).await),
         },
+        Order::HandOverForRemoval => {
+            match elector.transfer_for(None, HandoverReason::Removal).await {
+                Ok(done) => Ok(format!("{} leads", done.to)),
+                Err(error) => Err(why_no_transfer(elector, None, &error).await),
+            }
+        }
         Order::Resign => {
             elector.resign().await.map_err(|error| error.to_string())?;
             Ok(format!("{me} has resigned"))

@@ -8,8 +8,10 @@ use tokio::sync::Mutex;
 
 use super::{ConditionKind, Elector, Leadership, MemberState, Shared, orders};
 use crate::observer::explain::ElectionSummary;
-use crate::observer::{Condition, DiskState};
-use crate::status::{ConditionStatus, ElectionStatus, MemberStatus, Order, Status};
+use crate::observer::{Condition, DiskState, FailedRun, WorkSummary};
+use crate::status::{
+    ConditionStatus, ElectionStatus, FailureStatus, MemberStatus, Order, Status, WorkStatus,
+};
 use crate::transport::{Boxed, Reception};
 use crate::types::{GroupId, NodeId, Term, Time};
 
@@ -48,6 +50,8 @@ impl Elector {
             ready: readiness.is_ready(),
             unready: readiness.message.map(str::to_owned),
             working: readiness.working.to_owned(),
+            work: Some(work_status(handle.gauges.running_work().summary(), now)),
+            log_lines_dropped: crate::logging::lines_dropped(),
             drained: self.is_drained(),
             witness: self.is_witness(),
             certificate_remaining_ms: handle
@@ -66,6 +70,18 @@ impl Elector {
             elections: elections.iter().map(|election| election_status(election, now)).collect(),
         }
     }
+}
+
+fn work_status(summary: WorkSummary, now: Time) -> WorkStatus {
+    let last_failure = summary.last_failure.map(|FailedRun { at, term, failure }| FailureStatus {
+        kind: failure.code().to_owned(),
+        message: failure.to_string(),
+        exit_status: failure.exit_status(),
+        signal: failure.signal(),
+        term: term.0,
+        ago_ms: millis(now.since(at)),
+    });
+    WorkStatus { state: summary.state.code().to_owned(), failures: summary.failures, last_failure }
 }
 
 fn other_clusters(conditions: &[Condition]) -> Vec<String> {
@@ -187,6 +203,7 @@ impl Reception for Desk {
             "leader": leader,
             "advertised": view.advertised.as_deref().filter(|_| view.leader.as_ref() == leader),
             "fence": lead.as_ref().map(|lead| lead.fence().get()),
+            "work": elector.work_state().code(),
             "exclusive": lead.as_ref().is_some_and(Leadership::is_exclusive),
             "lease_ms": lead.as_ref().map(|lead| millis(lead.valid_until().since(clock.now()))),
         });

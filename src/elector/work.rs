@@ -10,19 +10,15 @@ use std::time::Duration;
 
 use super::current_work::PolledWork;
 use super::{BoxError, Elector, GiveUp, LeadError, Leadership};
-use crate::driver::{self, Caller, Command, LossCause, OwnedSession, Session};
-use crate::observer::ReportKind;
+use crate::driver::{self, Caller, Command, LossCause, OwnedSession, Session, WorkEnd};
+use crate::event::Role;
+use crate::observer::{ReportKind, WorkFailure};
 use crate::quorum::quorum;
-use crate::types::{Millis, Term, Time};
+use crate::types::{Millis, Term, whole_millis};
 
 /// How long [`Elector::while_leader`] and [`Elector::resign`] wait at most, once leadership is
 /// over, until the other members have heard of it.
 pub const FAREWELL_MAX: Duration = Duration::from_millis(300);
-/// How long [`Elector::while_leader_until`] pauses after work that failed before this member is
-/// willing to lead again; twice as long after each further failure.
-pub const RETRY_MIN: Duration = Duration::from_millis(100);
-/// The longest such pause. Work that ran for longer than that begins anew with [`RETRY_MIN`].
-pub const RETRY_MAX: Duration = Duration::from_secs(5);
 
 /// How the work of one term ended.
 enum Ending {
@@ -47,36 +43,39 @@ where
         let session = hold.session();
         elector.shared.set_session(session);
         let ending = run(session, work(Leadership::view(session.clone(), when))).await;
+        let (term, limit) = (session.lease.term, session.lease.drain_limit());
         let lost = !session.holds(session.lease.now());
         let (resigned, ordered) = (session.lease.has_resigned(), session.lease.has_open_order());
-        let (term, limit) = (session.lease.term, session.lease.drain_limit());
-        drop(hold);
         let result = match ending {
-            Ending::Returned(Ok(())) if !lost && !ordered => Ok(()),
+            Ending::Returned(Ok(())) if !lost && !ordered => {
+                session.set_work_end(WorkEnd::Finished);
+                Ok(())
+            }
             Ending::Returned(Ok(())) => continue,
             Ending::Dropped(cause) => {
                 warn_of_drop(elector, term, cause, limit);
                 continue;
             }
             Ending::Returned(Err(error)) if !lost || gives_up(&error) => {
+                session.set_work_end(WorkEnd::Failed(WorkFailure::of_error(&error)));
                 Err(LeadError::Work(error))
             }
             // `lead.sleep(..).await?` and the like.
-            Ending::Returned(Err(error))
-                if lost && is_caused_by::<LossCause>(&error) && !gives_up(&error) =>
-            {
-                continue;
-            }
+            Ending::Returned(Err(error)) if is_caused_by::<LossCause>(&error) => continue,
             Ending::Returned(Err(error)) if resigned => {
-                tracing::warn!(target: "hustings::election", %error, "work failed after it resigned");
+                session.set_work_end(WorkEnd::Failed(WorkFailure::of_error(&error)));
                 continue;
             }
             Ending::Returned(Err(error)) => {
-                tracing::info!(target: "hustings::election", %error, "work failed after its leadership was lost");
+                crate::logging::promptly(move || {
+                    tracing::info!(target: "hustings::election", %error, "work failed after its leadership was lost");
+                });
                 continue;
             }
         };
-        farewell(elector).await;
+        let is_last = hold.is_last();
+        drop(hold);
+        farewell(elector, is_last.then_some(term)).await;
         return result;
     }
 }
@@ -106,7 +105,7 @@ async fn run(session: &Arc<Session>, work: impl Future<Output = Result<(), BoxEr
         // run.
         let expired = expired.as_mut().poll(context).is_ready() || session.lease.has_expired();
         if expired {
-            return Poll::Ready(Ending::Dropped(record_drop(session)));
+            return Poll::Ready(Ending::Dropped(record_kill(session)));
         }
         let _inside = PolledWork::enter(session);
         work.as_mut().poll(context).map(Ending::Returned)
@@ -114,16 +113,16 @@ async fn run(session: &Arc<Session>, work: impl Future<Output = Result<(), BoxEr
     .await
 }
 
-/// Records that the work is about to be dropped, and returns why.
-fn record_drop(session: &Session) -> LossCause {
+/// Records that the work is ended by force, and returns why.
+pub(super) fn record_kill(session: &Session) -> LossCause {
+    session.set_work_end(WorkEnd::Killed);
     // The watchdog may not have noted the loss yet.
     session.lease.tick(session.lease.now());
     let loss = session.lease.loss().unwrap_or(LossCause::LeaseLapsed);
     let cause = if loss == LossCause::DrainLimit { "drain_limit" } else { "lease_lost" };
     #[cfg(feature = "telemetry")]
     session.open_spans.for_each(|id, dispatch| crate::telemetry::mark_dropped(id, dispatch, cause));
-    let millis = u64::try_from(session.lease.drain_limit().as_millis()).unwrap_or(u64::MAX);
-    let (work_term, drain_limit) = (session.lease.term, Duration::from_millis(millis));
+    let (work_term, drain_limit) = (session.lease.term, whole_millis(session.lease.drain_limit()));
     session.send(Command::WorkDropped(ReportKind::WorkDropped { work_term, cause, drain_limit }));
     loss
 }
@@ -138,18 +137,21 @@ fn warn_of_drop(elector: &Elector, term: Term, cause: LossCause, limit: Duration
         _ => "its lease was lost. If a pause of the process or the network caused that, set tolerate_pauses above its length"
             .to_owned(),
     };
-    tracing::warn!(
-        target: "hustings::election", group = %elector.shared.group, node = %elector.shared.handle.node, term = term.0, %cause,
-        "the work was dropped: {why}"
-    );
+    let (group, node) = (elector.shared.group.clone(), elector.shared.handle.node.clone());
+    crate::logging::promptly(move || {
+        tracing::warn!(target: "hustings::election", %group, %node, term = term.0, %cause, "the work was dropped: {why}");
+    });
 }
 
 /// Waits until the other members have heard of a resignation, if one is on its way: if the process
-/// ended before, its successor would have to wait for the whole promise.
-pub(super) async fn farewell(elector: &Elector) {
-    let (caller, resignation) = Caller::new();
-    elector.shared.handle.send(Command::Farewell { caller });
+/// ended before, its successor would have to wait for the whole promise. `ending` is a term whose
+/// leadership is about to end.
+pub(super) async fn farewell(elector: &Elector, ending: Option<Term>) {
     let heard = async {
+        let mut view = elector.shared.handle.view.clone();
+        let _ = view.wait_for(|view| view.role != Role::Leader || Some(view.term) != ending).await;
+        let (caller, resignation) = Caller::new();
+        elector.shared.handle.send(Command::Farewell { caller });
         if let Ok(resignation) = resignation.await {
             resignation.cancelled().await;
         }
@@ -214,11 +216,14 @@ fn warn_of_leaving(elector: &Elector) {
         Some(0) => "if one more stops, no leader can be elected",
         Some(_) => "each one whose work returns Ok leaves too",
     };
-    tracing::warn!(
-        target: "hustings::election", group = %elector.shared.group, node = %elector.shared.handle.node,
-        "the work returned Ok, so this member leaves and stops voting. At most {left} of {voters} voters remain, and a \
-         quorum needs {needed}: {effect}. To stay, keep the work running until `lead.lost()`"
-    );
+    let (group, node) = (elector.shared.group.clone(), elector.shared.handle.node.clone());
+    crate::logging::promptly(move || {
+        tracing::warn!(
+            target: "hustings::election", %group, %node,
+            "the work returned Ok, so this member leaves and stops voting. At most {left} of {voters} voters remain, and a \
+             quorum needs {needed}: {effect}. To stay, keep the work running until `lead.lost()`"
+        );
+    });
 }
 
 /// Runs work again and again, until it has finished or gives up, or the elector has stopped.
@@ -227,36 +232,16 @@ where
     F: FnMut(Leadership) -> Fut,
     Fut: Future<Output = Result<(), BoxError>>,
 {
-    let clock = &elector.shared.clock;
-    let mut pause = RETRY_MIN;
     loop {
-        let mut began = Time::NEVER;
-        let ended = elector.while_leader(|lead| {
-            began = clock.now();
-            work(lead)
-        });
-        let error = match ended.await {
-            Err(LeadError::Work(error)) => error,
+        match elector.while_leader(&mut work).await {
+            Err(LeadError::Work(error)) if gives_up(&error) => {
+                let error = error.downcast::<GiveUp>().map(|given_up| given_up.into_inner());
+                return Err(LeadError::Work(error.unwrap_or_else(|outer| outer)));
+            }
+            // The driver has recorded the failure, and applies the backoff.
+            Err(LeadError::Work(_)) => {}
             Err(LeadError::Stopped) if elector.shared.leaves() => return Ok(()),
             ended => return ended,
-        };
-        if gives_up(&error) {
-            let error = error.downcast::<GiveUp>().map(|given_up| given_up.into_inner());
-            return Err(LeadError::Work(error.unwrap_or_else(|outer| outer)));
         }
-        let now = clock.now();
-        if now.since(began) > RETRY_MAX {
-            pause = RETRY_MIN;
-        }
-        tracing::warn!(
-            target: "hustings::election", group = %elector.shared.group, %error,
-            "work failed: another member may take over, and this member competes for leadership again in {}", Millis(pause)
-        );
-        tokio::select! {
-            biased;
-            () = elector.stopped() => {}
-            () = driver::until(now + pause, clock) => {}
-        }
-        pause = (pause * 2).min(RETRY_MAX);
     }
 }

@@ -195,13 +195,14 @@ codes! {
 }
 
 codes! {
-    /// Why a leader hands over.
+    /// Why a leader transfers leadership. This set is closed;
+    /// [`HandoverReason`](crate::observer::HandoverReason) is more precise.
     TransferCause {
-        /// The user asked.
+        /// The caller of the core asked: for the user, for a failback or for a removal.
         Api "api",
         /// The node shuts down.
         Shutdown "shutdown",
-        /// The application says that it is not fit to lead.
+        /// The application says that it is not fit to lead, or its work has failed.
         Unfit "unfit",
         /// Nobody works under this leader, and somebody would under another one.
         Idle "idle",

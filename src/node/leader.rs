@@ -55,6 +55,8 @@ pub(super) struct Leader {
     first_accepted: Option<Time>,
     exclusive_announced: bool,
     idleness: Idleness,
+    /// The member that gets leadership once work that has failed here has ended.
+    pub(super) successor_after_failure: Option<NodeId>,
     /// Whose acknowledgements were missing when the lease lapsed, while the work still ends.
     missing: Vec<LastContact>,
 }
@@ -116,6 +118,7 @@ impl Leader {
             first_accepted: None,
             exclusive_announced: false,
             idleness: Idleness::since(now),
+            successor_after_failure: None,
             missing: Vec::new(),
         }
     }
@@ -375,6 +378,10 @@ impl Leader {
     /// When a quorum was in contact last.
     pub(super) fn quorum_contact(&self, now: Time) -> Time {
         self.followers.quorum_contact(now)
+    }
+
+    pub(super) fn reaches(&self, voter: &NodeId, now: Time) -> bool {
+        self.followers.get(voter).is_some_and(|follower| follower.is_reachable(now))
     }
 
     /// What a member said last of its wish to lead.

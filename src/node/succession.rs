@@ -50,9 +50,12 @@ impl Common {
         if self.storage.is_stalled() {
             return Willingness::StorageStalled;
         }
-        match self.working {
-            Some(term) if !self.leads(term) => Willingness::WorkRunning,
-            _ => self.wants_to_lead,
+        let is_quarantined = self.promises.quarantine_until() > self.now;
+        match (self.working, self.wants_to_lead) {
+            (Some(term), _) if !self.leads(term) => Willingness::WorkRunning,
+            (_, standby @ (Willingness::Drained | Willingness::Witness)) => standby,
+            _ if is_quarantined && self.role != Role::Leader => Willingness::Quarantined,
+            (_, wanted) => wanted,
         }
     }
 
@@ -140,7 +143,7 @@ impl Common {
     /// and in later attempts of the same election a turn for each member.
     pub(super) fn deference(&self) -> Duration {
         match self.history.attempts {
-            _ if self.wants_to_lead == Willingness::Willing => Duration::ZERO,
+            _ if self.wants_to_lead.is_willing() => Duration::ZERO,
             0 => self.timing.round_timeout(),
             _ => self.full_queue(),
         }

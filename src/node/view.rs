@@ -184,6 +184,12 @@ impl Node {
         leader.can_transfer(&self.common, to)
     }
 
+    /// Whether this node leads, and that voter is in contact and able to campaign. Unlike
+    /// [`Node::can_transfer`], this also answers while the work drains.
+    pub(crate) fn reaches(&self, voter: &NodeId) -> bool {
+        self.leading().is_some_and(|leader| leader.reaches(voter, self.common.now))
+    }
+
     /// Whether a hand-over has left whose outcome is not known yet.
     #[must_use]
     pub(crate) fn is_handing_over(&self) -> bool {

@@ -88,6 +88,8 @@ kinds! {
     CertificateRejected "certificate_rejected" "the new certificate files were rejected, and the previous ones stay in use",
     /// A certificate in the chain of this node is near its expiry, or past it.
     CertificateExpiring "certificate_expiring" "the certificate chain needs renewal",
+    /// The work of this node failed, and that was not the only recent failure in the group.
+    WorkFailing "work_failing" "the work keeps failing",
 }
 
 impl ConditionKind {

@@ -25,6 +25,8 @@
 //! {"v":2,"run":{...},"peer_regained":"n2","role":"leader","term":4}
 //! {"v":2,"run":{...},"condition":"no_quorum","holds":true,"peers":"n1=tls n2=silent","text":"...","role":"follower","term":4}
 //! {"v":2,"run":{...},"work_dropped":"drain_limit","work_term":4,"drain_limit_ms":10000,"role":"leader","term":4}
+//! {"v":2,"run":{...},"work":"failed","work_term":4,"ran_ms":212,"failure":"exit","exit_status":3,"text":"exit status 3","role":"leader","in_term":4}
+//! {"v":2,"run":{...},"handover":"failure","role":"leader","in_term":4}
 //! ```
 //!
 //! | field | meaning | if absent |

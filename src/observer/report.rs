@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::condition::{Condition, ConditionKind, PeerCause};
+use super::{HandoverReason, WorkFailure};
 use crate::event::Role;
 use crate::message::Identity;
 use crate::types::{NodeId, Term, Time};
@@ -65,7 +66,7 @@ pub enum ReportKind {
         /// `false` if it ended.
         holds: bool,
     },
-    /// `while_leader` dropped work that had not returned.
+    /// Work was ended by force: `while_leader` dropped it, or `hustings run` killed the command.
     #[non_exhaustive]
     WorkDropped {
         /// The term under which the work began.
@@ -74,6 +75,22 @@ pub enum ReportKind {
         cause: &'static str,
         /// The member's drain limit: whole milliseconds.
         drain_limit: Duration,
+    },
+    /// Work finished or failed. Work that stops because it was asked to has no such report.
+    #[non_exhaustive]
+    WorkOutcome {
+        /// The term under which the work began.
+        work_term: Term,
+        /// How long it ran: whole milliseconds.
+        ran: Duration,
+        /// `None` if it finished.
+        failure: Option<WorkFailure>,
+    },
+    /// The leader gives up leadership, and asks its work to stop. This cannot be called off.
+    #[non_exhaustive]
+    Handover {
+        /// The reason.
+        reason: HandoverReason,
     },
 }
 

@@ -3,7 +3,8 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::types::Time;
+use super::{WorkFailure, WorkState};
+use crate::types::{Term, Time};
 
 /// The work that runs in one group on this node: several pieces only if several `while_leader` or
 /// `campaign` run at once.
@@ -12,6 +13,26 @@ pub struct RunningWork {
     running: Mutex<Vec<Arc<Liveness>>>,
     /// How many pieces are stalled. Read on the heartbeat path, so that no lock is needed there.
     stalled: AtomicUsize,
+    summary: Mutex<WorkSummary>,
+}
+
+/// The lifecycle of a group's work, as the driver publishes it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct WorkSummary {
+    pub(crate) state: WorkState,
+    /// The failures since this process started.
+    pub(crate) failures: u64,
+    pub(crate) last_failure: Option<FailedRun>,
+    /// Whether the condition `work_failing` holds.
+    pub(crate) is_failing: bool,
+}
+
+/// A run of the work that failed.
+#[derive(Debug, Clone)]
+pub(crate) struct FailedRun {
+    pub(crate) at: Time,
+    pub(crate) term: Term,
+    pub(crate) failure: WorkFailure,
 }
 
 /// When one piece of work last proved that it is alive.
@@ -41,6 +62,27 @@ impl RunningWork {
             .filter(|work| work.stalled.load(Ordering::Relaxed))
             .map(|work| work.alive_at())
             .min()
+    }
+
+    /// The driver hears of a start or an end a moment late, so the running pieces overrule it.
+    pub(crate) fn summary(&self) -> WorkSummary {
+        let mut summary = self.summary.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        summary.state = match (self.silent_since(), summary.state) {
+            (Some(_), _) if self.stalled_since().is_some() => WorkState::Stalled,
+            (Some(_), WorkState::Stopping) => WorkState::Stopping,
+            (Some(_), _) => WorkState::Running,
+            (None, WorkState::Running | WorkState::Stopping) => WorkState::Waiting,
+            (None, state) => state,
+        };
+        summary
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.running().len()
+    }
+
+    pub(crate) fn publish(&self, summary: WorkSummary) {
+        *self.summary.lock().unwrap_or_else(PoisonError::into_inner) = summary;
     }
 
     pub(crate) fn begin(&self, now: Time) -> Arc<Liveness> {

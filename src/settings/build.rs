@@ -2,7 +2,7 @@
 
 use super::check::{Member, STATEFULSET_PORT};
 use super::{Settings, SettingsError};
-use crate::elector::{Elector, ElectorBuilder};
+use crate::elector::{Elector, ElectorBuilder, OnStall};
 use crate::transport::memory::MemoryNetwork;
 use crate::types::NodeId;
 
@@ -20,6 +20,12 @@ impl Settings {
                 "single mode without a data directory: fences restart at {} with each start, and a store that has \
                  seen a higher fence refuses the writes. Set data to keep fences rising, or volatile to accept this",
                 self.fence_floor.unwrap_or(0) + 1
+            );
+        }
+        for key in ["stop_signal", "stop_target"].into_iter().filter(|key| self.has(key)) {
+            tracing::warn!(
+                target: "hustings::election",
+                "{} has no effect in this program: only `hustings run` sends signals", self.cited(key)
             );
         }
         if self.has_outgrown_single() {
@@ -107,6 +113,9 @@ impl Settings {
         pass!(fence_floor journal journal_bytes_max heartbeats_per_trace);
         builder = optional(builder, self.tolerance(), ElectorBuilder::tolerate_pauses);
         builder = optional(builder.volatile(), self.data.clone(), ElectorBuilder::data_dir);
+        if let Some(limit) = self.work_timeout.filter(|limit| !limit.is_zero()) {
+            builder = builder.work_timeout(limit, OnStall::HandOver);
+        }
         if self.join {
             builder = builder.join_existing();
         }

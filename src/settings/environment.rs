@@ -8,7 +8,7 @@ use super::{Key, Settings, SettingsError, Source};
 const PREFIX: &str = "HUSTINGS_";
 
 /// What `hustings run` gives its child, beside `NODE` and `CLUSTER`.
-const OF_RUN: &[&str] = &["FENCE", "TERM"];
+const OF_RUN: &[&str] = &["ALIVE_FILE", "FENCE", "TERM"];
 /// What steers this crate's own tests and benchmarks, beside `TEST_*` and `OPERATOR=1`.
 const OF_TESTS: &[&str] = &[
     "BIAS",

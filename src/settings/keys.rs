@@ -1,7 +1,7 @@
 //! The table of keys, from which files, variables, flags and the guide's table follow.
 
 use super::Settings;
-use super::value::{Field, Tolerance, Value};
+use super::value::{Field, OrOff, StopSignal, StopTarget, Value};
 
 /// One key of [`Settings`].
 #[derive(Debug)]
@@ -58,7 +58,7 @@ static KEYS: &[Key] = keys! {
     operators: "admin.example.com", "none", "Accept admin commands from certificates with these DNS names or URIs";
     insecure: "true", "false", "Allow plaintext beyond loopback; anyone who reaches the port can vote";
     local_admin: "true", "false", "With insecure, accept admin commands from 127.0.0.1 and ::1, including sidecars there";
-    tolerate_pauses as Tolerance: "2s", "2s", "Keep the leader through pauses of up to this length, or off";
+    tolerate_pauses as OrOff: "2s", "2s", "Keep the leader through pauses of up to this length, or off";
     heartbeat: "50ms", "from tolerate_pauses", "A fixed heartbeat interval; timeouts scale with it, and the default tolerance is off";
     fastest_heartbeat: "10ms", "fixed interval", "Let the leader shorten the heartbeat interval down to this";
     timing.election_timeout_min: "150ms", "derived", "The shortest election timeout";
@@ -70,6 +70,9 @@ static KEYS: &[Key] = keys! {
     timing.drift_ppm: "10000", "10000", "The bound on clock drift, in parts per million";
     start_when: "exclusive", "exclusive", "exclusive: work waits for the former leader's lease; elected: fenced work starts at once";
     drain_limit: "30s", "10s", "How long work may take to end at a handover or shutdown";
+    work_timeout as OrOff: "5m", "off", "Stop work that shows no progress for this long, and hand it over";
+    stop_signal as StopSignal: "INT", "TERM", "For hustings run: the signal that asks the command to stop";
+    stop_target as StopTarget: "command", "group", "For hustings run: group signals the command's process group, command only its own process";
     witness: "true", "false", "Vote, but never run work";
     priority: "200", "100", "0 to 255; the member with the higher priority is preferred as successor";
     failback_after: "1m", "never", "Hand leadership back to the highest priority after this stable period";
@@ -101,6 +104,8 @@ const GUESSES: &[(&str, &[&str])] = &[
     ("data", &["dir", "directory", "path", "storage", "state_dir"]),
     ("expect_members", &["size", "cluster_size", "replicas", "bootstrap_expect"]),
     ("single", &["standalone"]),
+    ("stop_signal", &["kill_signal", "stopsignal"]),
+    ("stop_target", &["kill_mode", "stopasgroup"]),
     ("tolerate_pauses", &["tolerance", "pause_tolerance"]),
     ("statefulset.bootstrap_replicas", &["statefulset_replicas"]),
 ];

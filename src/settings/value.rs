@@ -32,7 +32,7 @@ pub(super) trait Field: Sized {
 }
 
 /// A duration, or zero for `off`.
-pub(super) struct Tolerance(pub(super) Option<Duration>);
+pub(super) struct OrOff(pub(super) Option<Duration>);
 
 impl Value {
     fn text(&self) -> Result<&str, String> {
@@ -153,17 +153,56 @@ impl Field for Duration {
     }
 }
 
-impl Field for Tolerance {
+impl Field for OrOff {
     fn read(value: &Value) -> Result<Self, String> {
         // YAML reads `off` as false.
         match bool::read(value) {
-            Ok(false) => Ok(Tolerance(Some(Duration::ZERO))),
-            _ => Field::read(value).map(Tolerance),
+            Ok(false) => Ok(OrOff(Some(Duration::ZERO))),
+            _ => Field::read(value).map(OrOff),
         }
     }
 
     fn write(&self) -> Option<Json> {
         if self.0?.is_zero() { Some(json!("off")) } else { self.0.write() }
+    }
+}
+
+/// The name of a signal, without `SIG`.
+pub(super) struct StopSignal(pub(super) Option<String>);
+
+impl Field for StopSignal {
+    fn read(value: &Value) -> Result<Self, String> {
+        const NAMES: &[&str] = &["TERM", "INT", "QUIT", "HUP", "USR1", "USR2", "WINCH"];
+        one_of(value, NAMES, "SIG").map(StopSignal)
+    }
+
+    fn write(&self) -> Option<Json> {
+        self.0.write()
+    }
+}
+
+/// `group` or `command`.
+pub(super) struct StopTarget(pub(super) Option<String>);
+
+impl Field for StopTarget {
+    fn read(value: &Value) -> Result<Self, String> {
+        one_of(value, &["group", "command"], "").map(StopTarget)
+    }
+
+    fn write(&self) -> Option<Json> {
+        self.0.write()
+    }
+}
+
+/// One of `names`, written in any case, with or without `prefix`.
+fn one_of(value: &Value, names: &[&str], prefix: &str) -> Result<Option<String>, String> {
+    let Some(text) = Option::<String>::read(value)? else { return Ok(None) };
+    let is_meant = |name: &&&str| {
+        text.eq_ignore_ascii_case(name) || text.eq_ignore_ascii_case(&format!("{prefix}{name}"))
+    };
+    match names.iter().find(is_meant) {
+        Some(name) => Ok(Some((*name).to_owned())),
+        None => Err(format!("{} is not one of {}", quoted(&text), names.join(", "))),
     }
 }
 

@@ -232,7 +232,7 @@ impl Cluster {
     /// Tells the node at `at` whether its user wants to lead. One that does works whenever the node
     /// is the exclusive leader.
     pub fn contend(&mut self, at: usize, willingness: Willingness) {
-        let wants = willingness == Willingness::Willing;
+        let wants = willingness.is_willing();
         *self.user(at) = if wants { UserOptions::eager() } else { UserOptions::idle() };
         self.input(at, Input::SetWillingness(willingness, None));
     }

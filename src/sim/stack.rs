@@ -18,6 +18,9 @@
 //! - Processes are killed or shut down, and return. A member is added and removed.
 //! - Observers block; observers, propagators and transports panic.
 //!
+//! In a tenth of the seeds, work fails, finishes or hangs on some or all members, under a
+//! `work_timeout` and sometimes beside a witness.
+//!
 //! Then all faults end, and at last everybody shuts down.
 //!
 //! # With an operator
@@ -43,10 +46,11 @@
 //! - E1, with work that still runs: only one member works exclusively, in true time.
 //! - E11 and E12: a leader whose work is over, or has had its time to end, leads no longer than two
 //!   election timeouts and the promises of former leaders, while another member contends. Times
-//!   without a quorum that could elect another do not count.
+//!   without a quorum that could elect another do not count, nor does the backoff after a failure.
 //! - F1 and F2: fences grow, and a process loses one leadership before it is given the next. S1 over
 //!   all events.
 //! - V1, V2, V6: somebody leads, is not replaced for no reason, and is followed.
+//! - V13: work that would succeed gets to run. V14: no member reports work that does not run.
 //! - Every call returns within its bound. `shutdown` leaves no task, no lock and no listener behind.
 //! - A member that stalls does not report that it is healthy. One that reports that it is ready is:
 //!   a quorum of disks knows its own, a leader has sent it a heartbeat, and a quorum has answered it

@@ -29,6 +29,9 @@ pub(super) mod span {
     pub(in crate::telemetry) const PEER_REGAINED: &str = "raft.peer.regained";
     pub(in crate::telemetry) const CONDITION: &str = "raft.condition";
     pub(in crate::telemetry) const WORK_DROPPED: &str = "raft.work.dropped";
+    pub(in crate::telemetry) const WORK_FINISHED: &str = "raft.work.finished";
+    pub(in crate::telemetry) const WORK_FAILED: &str = "raft.work.failed";
+    pub(in crate::telemetry) const HANDOVER: &str = "raft.handover";
 }
 
 /// The `error.type` of spans whose work was dropped.

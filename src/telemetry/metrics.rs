@@ -8,7 +8,7 @@ use opentelemetry::global;
 use opentelemetry::metrics::MeterProvider;
 
 use crate::event::Event;
-use crate::observer::{DriverGauges, Gauges, HeartbeatSample, Notice, Observer};
+use crate::observer::{DriverGauges, Gauges, Notice, Observer, ReportKind};
 use crate::types::GroupId;
 
 mod fold;
@@ -84,7 +84,14 @@ impl Metrics {
     pub(super) fn record_notice(&self, notice: &Notice) {
         match notice {
             Notice::Gauges(gauges) => self.attach(gauges),
-            Notice::Heartbeat(sample) => self.record_heartbeat(sample),
+            Notice::Heartbeat(sample) => {
+                self.measure(&sample.who.group, |fold, to| fold.sample(sample, to));
+            }
+            Notice::Report(report) => {
+                if let ReportKind::Handover { reason } = report.kind {
+                    self.measure(&report.who.group, |fold, to| fold.handover(reason, to));
+                }
+            }
             _ => {}
         }
     }
@@ -100,12 +107,12 @@ impl Metrics {
         group.instruments(provider);
     }
 
-    fn record_heartbeat(&self, sample: &HeartbeatSample) {
+    fn measure(&self, group: &GroupId, record: impl FnOnce(&mut Fold, &Instruments)) {
         let provider = self.provider();
         let mut groups = self.groups();
-        let Some(group) = groups.get_mut(&sample.who.group) else { return };
+        let Some(group) = groups.get_mut(group) else { return };
         if let Some(instruments) = group.instruments(provider) {
-            group.fold.sample(sample, &instruments);
+            record(&mut group.fold, &instruments);
         }
     }
 

@@ -102,6 +102,8 @@ impl Checker {
         if let Fact::Alive(_)
         | Fact::Condition { .. }
         | Fact::WorkDropped { .. }
+        | Fact::WorkOutcome { .. }
+        | Fact::Handover { .. }
         | Fact::PeerLost { .. }
         | Fact::PeerRegained { .. } = record.fact
         {

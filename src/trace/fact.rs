@@ -524,6 +524,22 @@ pub enum Fact {
         /// The member's drain limit.
         drain_limit: Duration,
     },
+    /// Work finished or failed.
+    #[non_exhaustive]
+    WorkOutcome {
+        /// The term under which the work began.
+        term: u64,
+        /// How long it ran.
+        ran: Duration,
+        /// Its error, exit status or signal; `None` if it finished.
+        failure: Option<Box<str>>,
+    },
+    /// The leader gives up leadership.
+    #[non_exhaustive]
+    Handover {
+        /// Why: `failure`, `drain`, `failback`, `request`.
+        reason: Name,
+    },
 
     /// Events that were left out of a journal, since each only repeated one before.
     Repeated {

@@ -104,7 +104,8 @@ impl Reading<'_> {
             let (wall, at) = (run.number("wall_unix_ns")?, run.number("at")?);
             self.select(run, Some(i128::from(wall) - i128::from(at)))?;
             // Only a report has a term.
-            let Some(term) = line.number("term") else { return Some(()) };
+            let term = line.number("term").or_else(|| line.number("in_term"));
+            let Some(term) = term else { return Some(()) };
             let state = report::state(line, &self.lives.current()?.who.node, self.names)?;
             let fact = report::of_line(line, &state, self.names)?;
             Record {

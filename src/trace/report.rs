@@ -33,6 +33,12 @@ pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Op
     } else if let Some(cause) = name("work_dropped") {
         let (term, drain_limit) = (line.number("work_term")?, millis("drain_limit_ms")?);
         return Some(Fact::WorkDropped { term, cause, drain_limit });
+    } else if let Some(work) = line.text("work") {
+        let failure = if work == "finished" { None } else { Some(line.text("text")?.into()) };
+        let (term, ran) = (line.number("work_term")?, millis("ran_ms")?);
+        return Some(Fact::WorkOutcome { term, ran, failure });
+    } else if let Some(reason) = name("handover") {
+        return Some(Fact::Handover { reason });
     } else if let Some(code) = name("condition") {
         return condition(code, line.flag("holds")?, line.text("peers"), line.text("text"), names);
     }
@@ -84,6 +90,15 @@ pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
             cause: name("raft.work.drop_cause")?,
             drain_limit: attributes.seconds("raft.work.drain_limit")?,
         },
+        "raft.work.finished" | "raft.work.failed" => Fact::WorkOutcome {
+            term: attributes.number("raft.term.work")?,
+            ran: attributes.seconds("raft.work.duration")?,
+            failure: match span.name {
+                "raft.work.failed" => Some(attributes.text("raft.work.error")?.into()),
+                _ => None,
+            },
+        },
+        "raft.handover" => Fact::Handover { reason: name("raft.handover.reason")? },
         "raft.condition" => {
             let (code, holds) = (name("raft.condition.kind")?, "raft.condition.holds");
             let [peers, text] =

@@ -161,7 +161,8 @@ impl From<&Reply> for proto::Reply {
                 Some(reply::Body::Append(proto::AppendReply {
                     promised: nanos(*promised),
                     durable: durable.map(Into::into),
-                    willingness: contention_to_wire(*willingness).into(),
+                    willingness: willingness_to_wire(*willingness).into(),
+                    work_failed: *willingness == Willingness::WorkFailed,
                     clock: clock.map_or(0, nanos),
                     status: status.as_deref().map(text),
                 }))
@@ -228,7 +229,7 @@ fn read_answer(body: reply::Body) -> Result<ReplyBody, WireError> {
         reply::Body::Append(body) => ReplyBody::Append {
             promised: Duration::from_nanos(body.promised),
             durable: body.durable.map(Into::into),
-            willingness: contention_from_wire(body.willingness),
+            willingness: willingness_from_wire(body.willingness, body.work_failed),
             clock: Some(Duration::from_nanos(body.clock)).filter(|clock| !clock.is_zero()),
             status: body.status.as_deref().map(Into::into),
         },
@@ -461,21 +462,26 @@ fn verdict_to_wire(verdict: &Verdict) -> proto::Verdict {
     }
 }
 
-fn contention_to_wire(willingness: Willingness) -> proto::Willingness {
+fn willingness_to_wire(willingness: Willingness) -> proto::Willingness {
     match willingness {
-        Willingness::Willing => proto::Willingness::Willing,
+        Willingness::Willing | Willingness::WorkFailed => proto::Willingness::Willing,
         Willingness::Idle => proto::Willingness::Idle,
         Willingness::Unfit => proto::Willingness::Unfit,
         Willingness::WorkRunning => proto::Willingness::WorkRunning,
         Willingness::StorageStalled => proto::Willingness::StorageStalled,
+        Willingness::Quarantined => proto::Willingness::Quarantined,
+        Willingness::Drained => proto::Willingness::Drained,
+        Willingness::Witness => proto::Willingness::Witness,
     }
 }
 
-/// Nothing said is what members say that know of no contention. A later version may have another
-/// reason to stand back.
-fn contention_from_wire(willingness: i32) -> Willingness {
-    let same = |known: &&Willingness| i32::from(contention_to_wire(**known)) == willingness;
-    Willingness::ALL.iter().find(same).copied().unwrap_or(Willingness::Idle)
+/// An absent value is willing. An unknown one, of a later release, is idle.
+fn willingness_from_wire(willingness: i32, work_failed: bool) -> Willingness {
+    let same = |known: &&Willingness| i32::from(willingness_to_wire(**known)) == willingness;
+    match Willingness::ALL.iter().find(same) {
+        Some(Willingness::Willing) if work_failed => Willingness::WorkFailed,
+        known => known.copied().unwrap_or(Willingness::Idle),
+    }
 }
 
 /// An unknown reason, of a later version, is still a refusal: something not understood is never a

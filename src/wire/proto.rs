@@ -298,6 +298,9 @@ pub struct AppendReply {
     /// What the answerer's application says of itself, about once a second; absent if the reply does not say.
     #[prost(string, optional, tag = "5")]
     pub status: ::core::option::Option<::prost::alloc::string::String>,
+    /// With WILLING: its work failed recently. Not a value of Willingness, which an older reader would take for idle.
+    #[prost(bool, tag = "6")]
+    pub work_failed: bool,
 }
 /// To TimeoutNow.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -438,6 +441,9 @@ pub enum Willingness {
     Unfit = 2,
     WorkRunning = 3,
     StorageStalled = 4,
+    Quarantined = 5,
+    Drained = 6,
+    Witness = 7,
 }
 impl Willingness {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -451,6 +457,9 @@ impl Willingness {
             Self::Unfit => "WILLINGNESS_UNFIT",
             Self::WorkRunning => "WILLINGNESS_WORK_RUNNING",
             Self::StorageStalled => "WILLINGNESS_STORAGE_STALLED",
+            Self::Quarantined => "WILLINGNESS_QUARANTINED",
+            Self::Drained => "WILLINGNESS_DRAINED",
+            Self::Witness => "WILLINGNESS_WITNESS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -461,6 +470,9 @@ impl Willingness {
             "WILLINGNESS_UNFIT" => Some(Self::Unfit),
             "WILLINGNESS_WORK_RUNNING" => Some(Self::WorkRunning),
             "WILLINGNESS_STORAGE_STALLED" => Some(Self::StorageStalled),
+            "WILLINGNESS_QUARANTINED" => Some(Self::Quarantined),
+            "WILLINGNESS_DRAINED" => Some(Self::Drained),
+            "WILLINGNESS_WITNESS" => Some(Self::Witness),
             _ => None,
         }
     }

@@ -28,6 +28,7 @@ const FLOORS: &[(&str, u32)] = &[
     ("promise", 1),
     ("node", 2),
     ("clock", 3),
+    ("logging", 3),
     ("wire", 3),
     ("storage", 3),
     ("transport", 3),

@@ -7,15 +7,17 @@ use std::time::{Duration, Instant};
 use hustings::config::Timing;
 use hustings::elector::Elector;
 use hustings::message::{Identity, PROTOCOL_VERSION, Request, RequestBody, RequestId};
+use hustings::status::Order;
 use hustings::telemetry::Spans;
+use hustings::transport::grpc::{Security, status};
 use hustings::transport::memory::MemoryNetwork;
 use hustings::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
 };
 
 use crate::support::brake::Brake;
-use crate::support::process;
 use crate::support::waiting::PATIENCE;
+use crate::support::{ports, process};
 
 /// A pipe that is full while the brake is pulled.
 #[derive(Clone)]
@@ -112,4 +114,37 @@ async fn a_log_that_nobody_reads_costs_no_lease() {
     for elector in &electors {
         tokio::time::timeout(PATIENCE, elector.shutdown()).await.expect("it stops");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_blocked_log_stops_neither_admin_commands_nor_restarts_nor_the_shutdown() {
+    if process::passed_in_child() {
+        return;
+    }
+    let brake = Brake::default();
+    let pipe = Pipe(brake.clone());
+    tracing_subscriber::fmt().with_writer(move || pipe.clone()).init();
+    let address = ports::free();
+    let builder = Elector::builder().cluster("test").node("a").volatile().expect_members(1);
+    let builder = builder.listen(&address).peers([("a", &address)]);
+    let elector = builder.drain_limit(Duration::from_millis(50)).start().await.expect("it starts");
+    brake.set(true);
+    let (started, mut starts) = tokio::sync::mpsc::unbounded_channel();
+    let mut runs = 0;
+    // The first run fails, and the others have to be dropped. Both are logged.
+    let work = |_| {
+        runs += 1;
+        let (fails, _) = (runs == 1, started.send(runs));
+        async move { if fails { Err("broken".into()) } else { std::future::pending().await } }
+    };
+    let operator = async {
+        while starts.recv().await != Some(2) {}
+        let resigned = status::order(&address, None, &Security::Loopback, &Order::Resign, PATIENCE);
+        resigned.await.expect("it resigns");
+        assert_eq!(starts.recv().await, Some(3));
+        assert!(brake.stands() && elector.health().is_serving());
+    };
+    let served = tokio::time::timeout(PATIENCE, elector.while_leader_until(operator, work)).await;
+    served.expect("it leaves").expect("in order");
+    brake.set(false);
 }

@@ -3,8 +3,12 @@
 #![cfg(target_os = "linux")]
 
 mod cluster;
+mod failures;
+mod logs;
+mod parent;
 mod start;
 mod stops;
+mod upgrade;
 
 use std::ffi::OsStr;
 use std::fs;
@@ -66,48 +70,19 @@ fn traceparent_names_the_election_which_is_exported_at_exit() {
 }
 
 #[test]
-fn a_failure_ends_all_descendants_and_hands_over_without_waiting_for_the_lease() {
-    let cluster = Cluster::three(&LONG_LEASE, "setsid sh -c 'sleep 600 & sleep 600' & work");
-    let first = cluster.settle();
-    let began = Instant::now();
-    signal(first.pid, Signal::KILL);
-    let second = cluster.note("start", 1);
-    assert!(began.elapsed() < Duration::from_secs(6));
-    assert!(second.node != first.node && second.fence > first.fence, "{second:?}");
-    cluster.wait_for_log(&first.node, "the command failed (signal: 9 (SIGKILL))");
-}
-
-#[test]
-fn repeated_failures_back_off_until_a_run_is_stable() {
-    let began = Instant::now();
-    let cluster = Cluster::single(&[], "note start; [ $(wc -l <notes) = 5 ] && sleep 1.1; exit 7");
-    cluster.note("start", 5);
-    assert!(began.elapsed() >= Duration::from_millis(100 + 200 + 400 + 1100));
-    let log = cluster.log("a");
-    let pauses = log.lines().filter_map(|line| line.split_once("again in ")?.1.split(' ').next());
-    let pauses: Vec<&str> = pauses.take(5).collect();
-    assert_eq!(pauses, ["0", "100", "200", "400", "0"], "{log}");
-    assert!(cluster.notes("start").is_sorted_by(|a, b| a.fence < b.fence));
-}
-
-#[test]
-fn a_command_that_crashes_everywhere_does_not_spin() {
-    let cluster = Cluster::three(&[], "note start; exit 1");
-    cluster.note("start", 0);
-    let began = Instant::now();
-    let seen = cluster.notes("start").len();
-    // Some member starts five of these, and so pauses four times.
-    cluster.note("start", seen + 12);
-    assert!(began.elapsed() >= Duration::from_millis(700));
-}
-
-#[test]
 fn exit_0_keeps_the_member_and_its_leadership_until_a_transfer() {
-    let cluster = Cluster::three(&[], "sleep 600 & note start $!");
+    let cluster = Cluster::three(&[], "sleep 600 & note start $!; await go");
     let first = cluster.settle();
+    cluster.touch("go");
     cluster.wait_for_log(&first.node, "exited with 0: this member keeps leadership");
     assert!(!exists(first.text["start ".len()..].parse().expect("a pid")));
-    wait_for("the status", || cluster.status(&first.node).contains("the command exited with 0"));
+    let status = wait_for("the condition", || {
+        Some(cluster.status(&first.node)).filter(|status| status.contains("the work has finished"))
+    });
+    assert!(status.lines().next().unwrap().ends_with("no work is running: it has finished"));
+    let (code, leader) = cluster.get(&first.node, "/leader");
+    assert_eq!((code, &leader["work"]), (503, &"finished".into()));
+    assert_eq!(cluster.status_code(&first.node), Some(1));
     assert_eq!(cluster.notes("start").len(), 1);
 
     assert!(cluster.admin("transfer", &first.node, &[]).status().expect("it runs").success());
@@ -136,6 +111,19 @@ fn witnesses_run_nothing_so_the_only_worker_restarts() {
     cluster.wait_for_log("b", "witness: it never runs \"sh\"");
     signal(cluster.pid("c"), Signal::TERM);
     assert_eq!(cluster.exit_code("c"), Some(0));
+}
+
+#[test]
+fn a_leader_that_is_removed_records_that_as_the_reason_for_its_handover() {
+    let mut cluster = Cluster::of(&["a", "b", "c"]);
+    for node in ["a", "b", "c"] {
+        cluster.start(node, &["--journal", &format!("{node}.journal")], "work");
+    }
+    let leader = cluster.settle().node;
+    let removed = cluster.admin("remove-member", &leader, &["--all-groups", &leader]).status();
+    assert!(removed.expect("it runs").success());
+    assert_eq!(cluster.exit_code(&leader), Some(4));
+    assert!(cluster.read(&format!("{leader}.journal")).contains(r#""handover":"removal""#));
 }
 
 #[test]

@@ -23,7 +23,8 @@ fn a_released_cluster_is_upgraded_member_by_member() {
     let mut fence = lead_in_turn(&cluster, &tools, 0);
 
     for (id, journal) in MEMBERS.into_iter().zip(&journals) {
-        let disk = word_after(&cluster, id, "started (incarnation 1) on disk ").expect("its first start");
+        let disk =
+            word_after(&cluster, id, "started (incarnation 1) on disk ").expect("its first start");
         stop(&mut cluster, id);
         wait_for("the other two to go on", || cluster.leader(&[id]));
         cluster.start_with(id, &["--journal", journal]);

@@ -15,8 +15,8 @@ use opentelemetry_sdk::trace::SpanData;
 use super::audit::Audit;
 use super::stage::*;
 use super::{
-    application, budget, collective, dropped, elections, evidence, leaderships, live, plays,
-    sampling, traps,
+    application, budget, collective, dropped, elections, evidence, leaderships, live, outcomes,
+    plays, sampling, traps,
 };
 
 /// Everything that the tests of the trace play.
@@ -66,6 +66,7 @@ const PLAYS: &[fn()] = &[
     evidence::a_leader_reports_a_follower_that_is_cut_off_returns_and_dies,
     dropped::work_that_is_dropped_at_the_drain_limit_is_reported,
     dropped::work_that_is_dropped_with_its_lease_is_reported,
+    outcomes::outcomes_of_work_are_in_spans_and_journals,
     application::an_act_links_to_the_election_that_authorized_it,
 ];
 

@@ -122,7 +122,7 @@ async fn leader_is_200_only_where_work_may_act() {
         assert!(told["lease_ms"].take().as_u64().is_some_and(|ms| ms <= 10_000), "{answer:?}");
         let expected = json!({
             "leads": true, "cluster": "site", "group": "main", "node": "n1", "leader": "n1", "term": fence,
-            "fence": fence, "advertised": "app-1:80", "exclusive": true, "lease_ms": null,
+            "fence": fence, "advertised": "app-1:80", "exclusive": true, "lease_ms": null, "work": "running",
         });
         assert_eq!(told, expected);
         let answer = until_told("the follower knows the leader", async || {

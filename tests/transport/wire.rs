@@ -704,7 +704,11 @@ fn the_contention_of_other_versions_is_understood() {
         [0x4a, 0],
         "nothing is said"
     );
-    for (number, willingness) in (0..).zip(Willingness::ALL) {
+    // An older member reads no value and an unknown field here, and so takes it for willing.
+    assert_eq!(read(&of(Willingness::WorkFailed)), Willingness::WorkFailed);
+    assert!(of(Willingness::WorkFailed).ends_with(&[0x4a, 2, 0x30, 1]));
+    let numbered = Willingness::ALL.iter().filter(|it| **it != Willingness::WorkFailed);
+    for (number, willingness) in (0..).zip(numbered) {
         assert_eq!(read(&of(*willingness)), *willingness);
         if number > 0 {
             assert_eq!(of(*willingness).last(), Some(&number), "{willingness:?}");
@@ -713,4 +717,18 @@ fn the_contention_of_other_versions_is_understood() {
     let mut later = of(Willingness::StorageStalled);
     *later.last_mut().expect("its number") = 9;
     assert_eq!(read(&later), Willingness::Idle);
+}
+
+#[test]
+fn serde_writes_only_the_willingness_that_every_release_reads() {
+    let written = Willingness::ALL.iter().map(|&willingness| {
+        let (promised, durable) = (Duration::ZERO, None);
+        let body = ReplyBody::Append { promised, durable, willingness, clock: None, status: None };
+        serde_json::to_value(body).expect("JSON")["Append"]["willingness"].take()
+    });
+    let released = ["willing", "idle", "unfit", "work_running", "storage_stalled"];
+    assert_eq!(
+        written.collect::<Vec<_>>(),
+        [&released[..], &["willing", "idle", "idle", "idle"]].concat()
+    );
 }

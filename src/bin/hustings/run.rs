@@ -3,7 +3,14 @@
 //! There are three processes. The *supervisor* runs the elector. Its child, the *guard*, starts the
 //! command and ends it before the lease does, even if the supervisor is stopped or killed. The
 //! supervisor does the same if the guard is.
+//!
+//! The supervisor and the elector share one thread, so a supervisor that is stuck cannot keep
+//! leadership or answer a probe. Nothing on that thread writes to the log directly.
 
+#[cfg(unix)]
+mod alive_file;
+#[cfg(unix)]
+mod attempt;
 #[cfg(unix)]
 mod channel;
 #[cfg(unix)]
@@ -27,7 +34,9 @@ use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;
 
-use crate::output;
+use hustings::logging::{self, StderrLine};
+
+use crate::output::Escaped;
 use crate::settings::Flags;
 
 #[derive(Debug, clap::Args)]
@@ -57,7 +66,10 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
 
 #[cfg(unix)]
 fn supervise(arguments: &Arguments) -> Result<ExitCode, String> {
-    block_on(member::run(arguments))?
+    signals::unblock_all();
+    let code = block_on(member::run(arguments))?;
+    logging::flush();
+    code
 }
 
 #[cfg(not(unix))]
@@ -89,7 +101,13 @@ fn block_on<T>(future: impl Future<Output = T>) -> Result<T, String> {
     Ok(runtime.map_err(|error| format!("cannot start a runtime: {error}"))?.block_on(future))
 }
 
+/// One line of the standard error stream. Writing it never blocks.
+fn stderr() -> Escaped<StderrLine> {
+    Escaped::new(StderrLine::deferred())
+}
+
 fn fail(code: u8, reason: &str) -> ExitCode {
-    let _ = writeln!(output::stderr(), "error: {reason}");
+    let _ = writeln!(stderr(), "error: {reason}");
+    logging::flush();
     ExitCode::from(code)
 }

@@ -97,6 +97,7 @@ fn flag(key: &'static Key) -> Arg {
         "journal" => "FILE",
         "advertise" => "TEXT",
         "start_when" => "WHEN",
+        "stop_signal" => "SIGNAL",
         _ if key.example == "true" => "BOOL",
         _ if key.example.parse::<u64>().is_ok() => "N",
         _ if key.example.starts_with(|c: char| c.is_ascii_digit()) => "DURATION",

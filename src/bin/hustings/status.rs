@@ -1,6 +1,7 @@
 //! `hustings status` and `hustings watch`.
 
 pub(crate) mod partial;
+mod work;
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -114,7 +115,7 @@ pub(crate) fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io
         writeln!(out)?;
         table(&rows(group), out)?;
         let notes = partial::note(group).into_iter().chain(troubles(group));
-        for trouble in notes.chain(missing_traces(group)) {
+        for trouble in notes.chain(work::notes(group)).chain(missing_traces(group)) {
             writeln!(out, "\n{trouble}")?;
         }
         if elections && let Some(status) = group.witness() {
@@ -153,11 +154,7 @@ pub(crate) fn headline(group: &Group) -> String {
             if let Some(ms) = status.leader_ms {
                 line += &format!(" for {}", age(ms));
             }
-            line += match status.working.as_str() {
-                "yes" => ", work is running",
-                "stalled" => ", work is stalled",
-                _ => ", no work is running",
-            };
+            line += &format!(", {}", work::headline(group, status));
         }
         None if group.partial.is_some() => {
             line += &format!(", as seen by {}", partial::sources(group));
@@ -176,7 +173,8 @@ fn several_leaders(group: &Group) -> Option<String> {
     (leaders.len() > 1).then(|| format!("{} leaders: {each}", leaders.len()))
 }
 
-const HEADER: [&str; 8] = ["member", "address", "role", "term", "ready", "disk", "traces", "note"];
+const HEADER: [&str; 9] =
+    ["member", "address", "role", "term", "ready", "disk", "traces", "work", "note"];
 
 /// Why elections are not exported: a line for each reason, with the members that give it. None of
 /// them makes a cluster unhealthy.
@@ -208,17 +206,10 @@ fn rows(group: &Group) -> Vec<Vec<String>> {
                 Some((_, error)) => format!("does not answer: {error}"),
                 None => "address unknown".to_owned(),
             };
-            let dash = || "-".to_owned();
-            rows.push(vec![
-                node.to_string(),
-                address,
-                dash(),
-                dash(),
-                dash(),
-                dash(),
-                dash(),
-                says,
-            ]);
+            let unknown = std::iter::repeat_n("-".to_owned(), HEADER.len() - 3);
+            rows.push(
+                [node.to_string(), address].into_iter().chain(unknown).chain([says]).collect(),
+            );
             continue;
         };
         let own = status.member(node);
@@ -236,6 +227,7 @@ fn rows(group: &Group) -> Vec<Vec<String>> {
                 None => "unknown",
             }
             .to_owned(),
+            or_dash(status.work.as_ref().map(|work| work.state.as_str())),
             or_dash(own.and_then(|own| own.says.as_deref())),
         ]);
     }

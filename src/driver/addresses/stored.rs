@@ -81,10 +81,12 @@ impl WithAddresses {
             Err(_) if self.has_warned => {}
             Err(error) => {
                 self.has_warned = true;
-                tracing::warn!(
-                    target: "hustings::storage", %error,
-                    "the addresses of added members are not stored: list every member among the peers before this one restarts"
-                );
+                crate::logging::defer(move || {
+                    tracing::warn!(
+                        target: "hustings::storage", %error,
+                        "the addresses of added members are not stored: list every member among the peers before this one restarts"
+                    );
+                });
             }
         }
     }

@@ -9,7 +9,7 @@ use crate::message::{Reply, Request, RequestId};
 use crate::node::Node;
 use crate::observer::report::ALIVE_INTERVAL;
 use crate::observer::{PeerCause, PeerContact, ReportKind};
-use crate::types::{NodeId, Time};
+use crate::types::{NodeId, Time, whole_millis};
 
 /// How many round trips to a peer are measured between two signs of life.
 pub(super) const ROUND_TRIPS_MAX: u32 = 9;
@@ -267,8 +267,4 @@ fn patience(node: &Node) -> Duration {
 fn is_alike(one: &str, other: &str) -> bool {
     let is_vague = |code| matches!(code, "silent" | "connection_closed" | "unreachable");
     one == other || (is_vague(one) && is_vague(other))
-}
-
-pub(super) fn whole_millis(duration: Duration) -> Duration {
-    Duration::new(duration.as_secs(), duration.subsec_millis() * 1_000_000)
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::contacts::Contacts;
-use super::reach::{ROUND_TRIPS_MAX, Reach, whole_millis};
+use super::reach::{ROUND_TRIPS_MAX, Reach};
 use crate::event::{Event, EventKind, Role};
 use crate::message::Request;
 use crate::node::{Node, Output};
@@ -12,7 +12,7 @@ use crate::observer::{
     Condition, ConditionKind, ConditionNews, ConditionStage, MemberReport, ReportKind, SignOfLife,
     journal,
 };
-use crate::types::Time;
+use crate::types::{Time, whole_millis};
 
 /// How soon after a change a sign of life shows the resulting state.
 const SETTLING: Duration = Duration::from_secs(1);

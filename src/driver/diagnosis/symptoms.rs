@@ -8,9 +8,10 @@ use super::contacts::Contacts;
 use super::readiness::is_listed;
 use crate::config::Timing;
 use crate::driver::addresses::LISTENING_WITH_RULE;
-use crate::driver::standby::Standby;
+use crate::driver::standby::NoWork;
 use crate::event::{Alarm, Event, EventKind, Outcome};
 use crate::node::Node;
+use crate::observer::WorkFailure;
 use crate::observer::condition::{ConditionKind, PeerCause, PeerState};
 use crate::types::{NodeId, Time};
 
@@ -25,13 +26,14 @@ pub(super) struct Symptoms {
     /// How long the two newest writes took.
     writes: [Duration; 2],
     leaderless_since: Option<Time>,
-    /// Since when this node leads while nobody works.
-    idle_since: Option<Time>,
+    /// Since when this node leads while nobody works, and why.
+    idle: Option<(Time, NoWork)>,
     /// Since when work has been silent for longer than it may.
     work_stalled_since: Option<Time>,
     /// Campaigns of this node since a leader was known.
     campaigns: u64,
-    pub(super) standby: Option<Standby>,
+    /// The last failure of the work, while failures repeat.
+    pub(super) failing: Option<WorkFailure>,
 }
 
 impl Symptoms {
@@ -75,8 +77,9 @@ impl Symptoms {
         is_new
     }
 
-    pub(super) fn record_idleness(&mut self, now: Time, leads_idly: bool) {
-        self.idle_since = if leads_idly { self.idle_since.or(Some(now)) } else { None };
+    pub(super) fn record_idleness(&mut self, now: Time, leads_idly: Option<NoWork>) {
+        let since = self.idle.map_or(now, |(since, _)| since);
+        self.idle = leads_idly.map(|why| (since, why));
     }
 
     pub(super) fn is_disowned(&self) -> bool {
@@ -106,18 +109,10 @@ impl Symptoms {
                 .then(|| Finding::new(ConditionKind::DiskAdmissionImpossible)),
         );
         findings.extend(self.terms_exhausted.then(|| Finding::new(ConditionKind::TermExhausted)));
-        if self.idle_since.is_some() {
-            let grace = node.timing().election_timeout_max * 2;
-            let finding = Finding::new(ConditionKind::LeadsWithoutWork)
-                .since(self.idle_since)
-                .after(grace.max(Duration::from_secs(1)));
-            findings.push(match self.standby {
-                Some(standby) => finding.with_detail(format!(
-                    "it is {standby}, and no other member can take over. Start or undrain a member that runs work"
-                )),
-                None => finding,
-            });
-        }
+        findings.extend(self.idleness(node));
+        findings.extend(self.failing.as_ref().map(|failure| {
+            Finding::new(ConditionKind::WorkFailing).with_detail(format!("last failure: {failure}"))
+        }));
         if self.work_stalled_since.is_some() {
             findings.push(Finding::new(ConditionKind::WorkStalled).since(self.work_stalled_since));
         }
@@ -131,6 +126,20 @@ impl Symptoms {
             }
         }
         findings
+    }
+
+    fn idleness(&self, node: &Node) -> Option<Finding> {
+        let (since, why) = self.idle?;
+        let grace = (node.timing().election_timeout_max * 2).max(Duration::from_secs(1));
+        let detail = match why {
+            NoWork::Standby(standby) => format!(
+                "it is {standby}, and no other member can take over. Start or undrain a member that runs work"
+            ),
+            NoWork::Finished => "the work has finished".to_owned(),
+            NoWork::Unwanted => String::new(),
+        };
+        let finding = Finding::new(ConditionKind::LeadsWithoutWork);
+        Some(finding.since(Some(since)).after(grace).with_detail(detail))
     }
 
     /// Whether this node is a member with a vote, as far as its record and the others say.

@@ -45,10 +45,10 @@ fn a_condition_is_told_at_once_then_every_ten_seconds_and_when_it_ends() {
         &node,
         &failed("c", CallError::Unreachable("does not resolve: c".into())),
     );
-    assert!(diagnosis.news(ms(2), &node, false).is_empty(), "half an election timeout is no wait");
+    assert!(diagnosis.news(ms(2), &node, None).is_empty(), "half an election timeout is no wait");
     let due = diagnosis.next_at(&node);
-    assert!(diagnosis.news(Time(due.0 - 1), &node, false).is_empty());
-    let news = diagnosis.news(due, &node, false);
+    assert!(diagnosis.news(Time(due.0 - 1), &node, None).is_empty());
+    let news = diagnosis.news(due, &node, None);
     assert_eq!(told(&news), [(Waits, Began)]);
     let text = news[0].condition.to_string();
     let wanted = "b (127.0.0.1:7301): connection refused; c: the name does not resolve";
@@ -57,19 +57,22 @@ fn a_condition_is_told_at_once_then_every_ten_seconds_and_when_it_ends() {
 
     // Failures that repeat are no news: the next look is ten seconds away.
     diagnosis.record_input(due, &node, &failed("b", CallError::Refused));
-    assert!(diagnosis.news(due + Duration::from_millis(9_999), &node, false).is_empty());
+    assert!(diagnosis.news(due + Duration::from_millis(9_999), &node, None).is_empty());
     assert_eq!(diagnosis.next_at(&node), due + REPORT_EVERY);
     assert_eq!(
-        told(&diagnosis.news(due + REPORT_EVERY, &node, true)),
+        told(&diagnosis.news(due + REPORT_EVERY, &node, Some(NoWork::Unwanted))),
         [(Waits, Lasts)],
         "the other one has grace"
     );
     let idle = due + REPORT_EVERY + Duration::from_secs(1);
     assert_eq!(diagnosis.next_at(&node), idle);
-    assert_eq!(told(&diagnosis.news(idle, &node, true)), [(Idle, Began)]);
-    assert_eq!(told(&diagnosis.news(due + REPORT_EVERY * 2, &node, true)), [(Waits, Lasts)]);
+    assert_eq!(told(&diagnosis.news(idle, &node, Some(NoWork::Unwanted))), [(Idle, Began)]);
+    assert_eq!(
+        told(&diagnosis.news(due + REPORT_EVERY * 2, &node, Some(NoWork::Unwanted))),
+        [(Waits, Lasts)]
+    );
     diagnosis.is_stale = true;
-    assert_eq!(told(&diagnosis.news(due + REPORT_EVERY * 2, &node, false)), [(Idle, Ended)]);
+    assert_eq!(told(&diagnosis.news(due + REPORT_EVERY * 2, &node, None)), [(Idle, Ended)]);
     assert_eq!(diagnosis.conditions().borrow().len(), 1);
 }
 
@@ -80,7 +83,7 @@ fn strangers_cost_no_memory_and_no_readiness() {
     let mut out = Output::default();
     let node = first_start(&mut out);
     let mut diagnosis = Diagnosis::new(Arc::default());
-    let news = diagnosis.news(ms(1), &node, false);
+    let news = diagnosis.news(ms(1), &node, None);
     assert!(news.is_empty());
     for at in 0..500_u32 {
         let from =
@@ -93,7 +96,7 @@ fn strangers_cost_no_memory_and_no_readiness() {
         let input = Input::Request { call: crate::event::CallId(1), request, context, peer: None };
         diagnosis.record_input(ms(2), &node, &input);
         assert!(at == 0 || !diagnosis.is_stale, "one of a kind is enough");
-        diagnosis.news(ms(2), &node, false);
+        diagnosis.news(ms(2), &node, None);
     }
     assert!(diagnosis.contacts.is_empty(), "{:?}", diagnosis.contacts);
     assert_eq!(diagnosis.anomalies.counts(), (SENDERS_MAX, TIMINGS_MAX));
@@ -126,7 +129,7 @@ fn what_should_not_have_come_is_told_by_what_it_is() {
         diagnosis.record_input(ms(1), &node, &request(from, to));
     }
     let told: Vec<String> =
-        diagnosis.news(ms(1), &node, false).iter().map(|n| n.condition.to_string()).collect();
+        diagnosis.news(ms(1), &node, None).iter().map(|n| n.condition.to_string()).collect();
     assert_eq!(
         told,
         [
@@ -135,7 +138,7 @@ fn what_should_not_have_come_is_told_by_what_it_is() {
             "members are configured with different timing, and use the leader's: b: has a heartbeat of 80ms, this node has 50ms",
         ]
     );
-    let news = diagnosis.news(ms(1) + ANOMALY_LASTS, &node, false);
+    let news = diagnosis.news(ms(1) + ANOMALY_LASTS, &node, None);
     let ended = news.iter().filter(|news| news.stage == ConditionStage::Ended).count();
     assert_eq!(ended, 3, "nothing more of the kind has come");
 }

@@ -1,16 +1,12 @@
 //! Orders of users.
 
-use std::sync::Arc;
-
 use super::{GroupMut, HasLeft};
 use crate::driver::caller::Caller;
 use crate::driver::command::{Command, Transfer};
-use crate::driver::diagnosis;
 use crate::driver::error::{LossCause, ProclaimError, ResignError, TransferError};
-use crate::driver::guard::Guard;
 use crate::driver::waiter::Waiter;
 use crate::node::Input;
-use crate::observer::{CollectiveState, ReportKind, UserCommand, UserCommandKind};
+use crate::observer::{CollectiveState, UserCommand, UserCommandKind};
 use crate::types::{Term, TraceContext};
 
 impl GroupMut<'_> {
@@ -39,6 +35,7 @@ impl GroupMut<'_> {
             Command::ChangeMembers(change) => self.change_members(change),
             Command::Campaign { context } => self.campaign(context),
             Command::Shutdown => self.shut_down(),
+            Command::RunEnded(run) => self.end_run(run),
             Command::WorkEnded { term } => self.end_work(term),
             Command::WorkDropped(kind) => self.report_drop(kind),
             Command::WorkPanicked => {
@@ -142,7 +139,7 @@ impl GroupMut<'_> {
     }
 
     fn transfer(&mut self, transfer: Transfer) -> Result<(), HasLeft> {
-        let Transfer { term, to, context, mut caller } = transfer;
+        let Transfer { term, to, reason, context, mut caller } = transfer;
         let leader = self.group.other_leader();
         if term.is_some() && self.group.lease_in(term).is_none() {
             caller.answer(Err(TransferError::NotLeader { leader }));
@@ -157,7 +154,7 @@ impl GroupMut<'_> {
                 self.show_command(UserCommandKind::Transfer, context);
                 let lease = self.group.lease_in(None);
                 self.group.wait(Waiter::Transfer { lease, caller });
-                self.receive(Input::Transfer(Some(successor)))
+                self.step_for(Input::Transfer(Some(successor)), reason)
             }
         }
     }
@@ -169,56 +166,6 @@ impl GroupMut<'_> {
         let waits = self.group.shutdown_must_wait(now);
         self.io.note_leaving(self.group.index);
         if waits { Ok(()) } else { self.receive(Input::Shutdown) }
-    }
-
-    fn end_work(&mut self, term: Term) -> Result<(), HasLeft> {
-        if !self.group.end_work(term) {
-            return Ok(());
-        }
-        if let Some(lease) = self.group.lease_in(Some(term)) {
-            lease.revoke(LossCause::WorkEnded);
-        }
-        self.note_panic();
-        self.give_up_work()
-    }
-
-    /// The member is not ready until a call waits for leadership again.
-    fn note_panic(&mut self) {
-        if self.group.is_wanted() || !std::mem::take(&mut self.group.has_panicked) {
-            return;
-        }
-        self.io.inbox.condition().set_panicked(self.group.index, true);
-        let group = self.group.id.clone();
-        self.io.observers.log(move || {
-            tracing::error!(target: "hustings::election", %group, "the work panicked: this member is not ready until its work is started again");
-        });
-    }
-
-    /// Whoever was to get this guard has gone. The next one who waits gets it; if nobody does,
-    /// nothing was worked on, and leadership is kept: for whoever asks next, or until a member that
-    /// contends takes over (E12).
-    fn offer_again(&mut self, guard: Arc<Guard>) -> Result<(), HasLeft> {
-        self.drive_work()?;
-        let term = guard.lease.term;
-        let is_unclaimed = Arc::into_inner(guard).is_some_and(Guard::take_back);
-        if is_unclaimed && self.group.decline_work(term, self.io.clock.now()) {
-            return self.give_up_work();
-        }
-        Ok(())
-    }
-
-    /// Tells the core that no work runs any more, and begins anew where somebody waits.
-    fn give_up_work(&mut self) -> Result<(), HasLeft> {
-        self.step(Input::WorkEnded)?;
-        self.drive_willingness()?;
-        self.drive_work()
-    }
-
-    /// Reports dropped work, and tells the core if the lease has lapsed.
-    fn report_drop(&mut self, kind: ReportKind) -> Result<(), HasLeft> {
-        let now = self.io.clock.now();
-        self.io.observers.show_report(diagnosis::report(now, &self.group.node, kind));
-        self.receive(Input::Tick)
     }
 
     fn show_command(&mut self, kind: UserCommandKind, context: TraceContext) {

@@ -40,6 +40,8 @@ impl GroupMut<'_> {
         if self.group.node_deadline() <= now {
             self.step(Input::Tick)?;
         }
+        self.group.lifecycle.expire(now);
+        self.drive_maintenance()?;
         self.drive_willingness()?;
         self.drive_work()?;
         self.drive_diagnosis(now);
@@ -71,6 +73,7 @@ impl GroupMut<'_> {
         match self.group.willingness_news(now) {
             Some(input) => self.step(input),
             None => {
+                self.group.update_lifecycle(now);
                 self.schedule(now);
                 Ok(())
             }
@@ -86,6 +89,8 @@ impl GroupMut<'_> {
             io.inbox.condition().lack(group.index, lacks);
         }
         let leads_idly = group.leads_idly();
+        group.update_lifecycle(now);
+        group.diagnosis.record_failing(group.lifecycle.failing());
         group.diagnosis.record_work(group.heartbeats.gauges().running_work().stalled_since());
         group.diagnosis.record_certificates(&io.gauges);
         let news = group.diagnosis.news(now, &group.node, leads_idly);
@@ -128,7 +133,7 @@ impl GroupMut<'_> {
         }
     }
 
-    fn probe(&mut self, to: &NodeId) {
+    pub(super) fn probe(&mut self, to: &NodeId) {
         if let Some(request) = self.probe_of(to) {
             self.io.calls.probe(self.group.index, request, self.group.node.timing());
         }

@@ -151,19 +151,29 @@ impl Leader {
     pub(crate) fn finish_drain(&mut self, common: &mut Common) -> Next {
         let Phase::Draining(then) = &self.phase else { return Next::Stay };
         let end = then.end();
+        let (last, now) = (common.hard.last(), common.now);
         let successor = match then {
+            AfterDrain::Resign(Revocation::WorkEnded | Revocation::WorkStalled) => {
+                let is_ready = |to: &NodeId| {
+                    self.followers.get(to).is_some_and(|follower| follower.is_ready(last, now))
+                };
+                self.successor_after_failure.clone().filter(is_ready)
+            }
             AfterDrain::Resign(_) => None,
             AfterDrain::Transfer(to) => Some(to.clone()),
             AfterDrain::Shutdown if !self.is_established() => None,
             AfterDrain::Shutdown => {
-                let successor = self.followers.successor(common.hard.last(), common.now);
-                successor.map(|follower| follower.node.clone())
+                self.followers.successor(last, now).map(|follower| follower.node.clone())
             }
         };
         let Some(successor) = successor else { return self.step_down(common, end) };
-        if *then == AfterDrain::Shutdown {
-            let (to, cause) = (successor.clone(), TransferCause::Shutdown);
-            common.emit(EventKind::TransferStarted { to, cause });
+        let cause = match then {
+            AfterDrain::Resign(_) => Some(TransferCause::Unfit),
+            AfterDrain::Shutdown => Some(TransferCause::Shutdown),
+            AfterDrain::Transfer(_) => None,
+        };
+        if let Some(cause) = cause {
+            common.emit(EventKind::TransferStarted { to: successor.clone(), cause });
         }
         self.phase = Phase::HandedOver;
         common.hand_over(successor);

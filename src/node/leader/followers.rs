@@ -79,7 +79,7 @@ impl Progress {
     }
 
     pub(super) fn is_willing(&self) -> bool {
-        self.willingness == Willingness::Willing
+        self.willingness.is_willing()
     }
 
     /// Takes note of who answers, and how willingly. Returns whether its acknowledgement counts:
@@ -107,7 +107,7 @@ impl Progress {
 
     fn record_willingness(&mut self, willingness: Willingness, now: Time) {
         self.willingness = willingness;
-        if willingness != Willingness::Willing {
+        if !willingness.is_willing() {
             self.willing_since = Time::NEVER;
         } else if self.willing_since == Time::NEVER {
             self.willing_since = now;
@@ -138,13 +138,15 @@ impl Progress {
         }
     }
 
-    /// A larger key is a better successor: a voter, willing, up to date, in contact, of a high
-    /// priority, early in the list.
+    /// A larger key is a better successor: a voter, willing, up to date, in contact, without a
+    /// recent failure of its work, of a high priority, early in the list.
     fn succession_key(&self, last: Option<RecordId>, now: Time) -> impl Ord + use<> {
         let up_to_date = !self.amnesiac && self.durable >= last;
         let in_contact = self.promised_until > now;
         let place = Reverse(self.place);
-        (self.voter, self.is_willing(), up_to_date, in_contact, self.priority, place)
+        let has_not_failed = self.willingness != Willingness::WorkFailed;
+        let preference = (has_not_failed, self.priority, place);
+        (self.voter, self.is_willing(), up_to_date, in_contact, preference)
     }
 }
 
@@ -307,7 +309,8 @@ impl Followers {
 impl Progress {
     /// Whether leadership can be handed to it at once.
     pub(super) fn is_ready(&self, last: Option<RecordId>, now: Time) -> bool {
-        self.is_reachable(now) && !self.amnesiac && self.durable >= last
+        let would_refuse = self.amnesiac || self.willingness == Willingness::Quarantined;
+        self.is_reachable(now) && !would_refuse && self.durable >= last
     }
 
     /// Whether it wants to lead, and its disk counts.

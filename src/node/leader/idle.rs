@@ -49,7 +49,7 @@ impl Leader {
         }
         let (now, willingness) = (common.now, common.willingness());
         let is_useful = match willingness {
-            Willingness::Willing => true,
+            Willingness::Willing | Willingness::WorkFailed => true,
             Willingness::StorageStalled => {
                 let sound = self.followers.iter().any(|f| f.is_reachable(now) && !f.amnesiac);
                 if sound {
@@ -58,9 +58,11 @@ impl Leader {
                 true
             }
             Willingness::Unfit => false,
-            Willingness::Idle | Willingness::WorkRunning => {
-                common.working == Some(common.hard.term)
-            }
+            Willingness::Idle
+            | Willingness::WorkRunning
+            | Willingness::Quarantined
+            | Willingness::Drained
+            | Willingness::Witness => common.working == Some(common.hard.term),
         };
         let patience = patience(&common.timing);
         let useless_since = self.idleness.since.max(self.lease.committed_at);

@@ -86,8 +86,8 @@ impl Idleness {
         works: bool,
         patience: Duration,
     ) {
-        let was_willing = before == Willingness::Willing;
-        let is_willing = after == Willingness::Willing;
+        let was_willing = before.is_willing();
+        let is_willing = after.is_willing();
         if is_willing {
             self.wanted_since = now;
         } else if works || (was_willing && now.since(self.wanted_since) >= patience) {

@@ -19,13 +19,22 @@ pub(super) struct ReportLine<'a> {
     run: Start,
     #[serde(flatten)]
     what: What<'a>,
-    term: Term,
+    #[serde(flatten)]
+    term: TermField,
     /// Left out by the leader itself.
     #[serde(skip_serializing_if = "Option::is_none")]
     leader: Option<&'a NodeId>,
     /// Left out if it is the leader, or if there is neither.
     #[serde(skip_serializing_if = "Option::is_none")]
     vote: Option<&'a Option<NodeId>>,
+}
+
+/// Release b7a8ccd skips a line without `term`, and complains of an unknown report that has one.
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+enum TermField {
+    Term(Term),
+    InTerm(Term),
 }
 
 #[derive(Serialize)]
@@ -75,6 +84,28 @@ enum What<'a> {
         drain_limit_ms: u64,
         role: &'static str,
     },
+    WorkFinished {
+        work: &'static str,
+        work_term: Term,
+        ran_ms: u64,
+        role: &'static str,
+    },
+    WorkFailed {
+        work: &'static str,
+        work_term: Term,
+        ran_ms: u64,
+        failure: &'static str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        exit_status: Option<i32>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        signal: Option<i32>,
+        text: String,
+        role: &'static str,
+    },
+    Handover {
+        handover: &'static str,
+        role: &'static str,
+    },
 }
 
 impl ReportLine<'_> {
@@ -100,12 +131,34 @@ impl ReportLine<'_> {
                 let drain_limit_ms = millis(drain_limit);
                 What::WorkDropped { work_dropped: cause, work_term, drain_limit_ms, role }
             }
+            &ReportKind::WorkOutcome { work_term, ran, failure: None } => {
+                What::WorkFinished { work: "finished", work_term, ran_ms: millis(ran), role }
+            }
+            ReportKind::WorkOutcome { work_term, ran, failure: Some(failure) } => {
+                What::WorkFailed {
+                    work: "failed",
+                    work_term: *work_term,
+                    ran_ms: millis(*ran),
+                    failure: failure.code(),
+                    exit_status: failure.exit_status(),
+                    signal: failure.signal(),
+                    text: failure.to_string(),
+                    role,
+                }
+            }
+            ReportKind::Handover { reason } => What::Handover { handover: reason.code(), role },
+        };
+        let term = match report.kind {
+            ReportKind::WorkOutcome { .. } | ReportKind::Handover { .. } => {
+                TermField::InTerm(*term)
+            }
+            _ => TermField::Term(*term),
         };
         ReportLine {
             v: JOURNAL_VERSION,
             run: Start { run, start: format!("{:016x}", who.start_id.0) },
             what,
-            term: *term,
+            term,
             leader: leader.as_ref().filter(|_| report.role != Role::Leader),
             vote: (voted_for != leader).then_some(voted_for),
         }

@@ -68,7 +68,10 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
         let mut state = shared.lock();
         if let Err(error) = written {
             if state.error.is_none() {
-                tracing::error!(target: "hustings::journal", file = %shared.file, %error, "the journal cannot be written");
+                let (file, error) = (shared.file.clone(), error.to_string());
+                crate::logging::defer(move || {
+                    tracing::error!(target: "hustings::journal", %file, %error, "the journal cannot be written");
+                });
             }
             state.error = Some(error);
         }

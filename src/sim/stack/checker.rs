@@ -12,7 +12,7 @@ use super::history::{History, Work};
 use super::transport::Traffic;
 use super::user::Process;
 use crate::config::Timing;
-use crate::elector::{Elector, Unready, View};
+use crate::elector::{Elector, RETRY_MAX, Unready, View, WorkState};
 use crate::event::Role;
 use crate::quorum::quorum;
 use crate::transport::Health;
@@ -59,6 +59,7 @@ impl Checker {
         }
         let rest = until.since(snapshot.executor.now());
         snapshot.nobody_works_beside_another();
+        snapshot.reported_work_runs();
         self.seen.clear();
         self.seen.extend(snapshot.processes.iter().map(|process| process.as_ref().map(Status::of)));
         let seen = std::mem::take(&mut self.seen);
@@ -144,6 +145,10 @@ impl Checker {
         self.idle[at] = Some((term, drains, waiting));
         // The barrier of a new leader may take a whole promise before any work may begin.
         let patience = snapshot.timing.election_timeout_min * 2 + snapshot.timing.promise_max;
+        // A leader whose own work has failed or stalled waits out its backoff.
+        let backs_off =
+            snapshot.watches_progress || snapshot.history.with(|entries| entries.has_failed[at]);
+        let backoff = if backs_off { RETRY_MAX } else { Duration::ZERO };
         if drains && waiting > patience + snapshot.drain_limit {
             let calls: Vec<&str> = snapshot.history.with(|entries| {
                 entries.calls.values().filter(|call| call.at == at).map(|call| call.what).collect()
@@ -153,7 +158,7 @@ impl Checker {
                 term.0
             );
             snapshot.history.report("E11", text);
-        } else if !drains && waiting > patience {
+        } else if !drains && waiting > patience + backoff {
             let user = snapshot.processes[at].as_ref().map(|process| process.usage.work);
             let text = format!(
                 "member {at} ({user:?}) leads term {} without work for {waiting:?}, although a contender is waiting",
@@ -222,6 +227,8 @@ pub(super) struct Snapshot<'a> {
     pub(super) quiet: bool,
     /// No link is cut or lossy at this moment, and no operator is at work.
     pub(super) calm: bool,
+    /// There is a `work_timeout`.
+    pub(super) watches_progress: bool,
 }
 
 impl Snapshot<'_> {
@@ -240,6 +247,27 @@ impl Snapshot<'_> {
                 "exclusive work runs at member {a} with fence {fence_a} and at {b} with {fence_b}"
             );
             self.history.report("E1", text);
+        }
+    }
+
+    /// V14: no member reports work that does not run.
+    fn reported_work_runs(&self) {
+        for process in self.processes.iter().flatten() {
+            let runs = self
+                .history
+                .with(|entries| entries.works.values().any(|work| work.at == process.at));
+            let Some(elector) = process.elector().filter(|_| !runs) else { continue };
+            let state = elector.work_state();
+            if matches!(state, WorkState::Running | WorkState::Stopping | WorkState::Stalled)
+                || elector.leadership().is_some()
+            {
+                let text = format!(
+                    "member {} reports work ({}), but none runs there",
+                    process.at,
+                    state.code()
+                );
+                self.history.report("V14", text);
+            }
         }
     }
 

@@ -27,6 +27,8 @@ pub(super) struct Entries {
     pub(super) contenders: Vec<usize>,
     /// Which members said that they are not fit.
     pub(super) unfit: Vec<bool>,
+    /// The members whose work has failed in their current process.
+    pub(super) has_failed: Vec<bool>,
     /// The leaderships that each process was given.
     given: Vec<Vec<(u64, CancelToken)>>,
     /// The highest fence of an exclusive act.
@@ -82,6 +84,7 @@ impl History {
             calls: BTreeMap::new(),
             contenders: vec![0; members],
             unfit: vec![false; members],
+            has_failed: vec![false; members],
             given: vec![Vec::new(); members],
             highest: 0,
             elected: BTreeMap::new(),
@@ -167,7 +170,11 @@ impl History {
     pub(super) fn forget(&self, at: usize) {
         let mut entries = lock(&self.entries);
         entries.given[at].clear();
-        entries.unfit[at] = false;
+        (entries.unfit[at], entries.has_failed[at]) = (false, false);
+    }
+
+    pub(super) fn record_failure(&self, at: usize) {
+        lock(&self.entries).has_failed[at] = true;
     }
 
     pub(super) fn set_fit(&self, at: usize, fit: bool) {
@@ -224,6 +231,7 @@ impl History {
         if !lead.is_valid() {
             return false;
         }
+        lead.alive();
         if !lead.is_exclusive() {
             return true;
         }

@@ -34,6 +34,8 @@ pub(super) enum WorkKind {
     Verifies,
     /// Shuts its member down from inside.
     Leaves,
+    /// Shows no more progress after a while, and ignores its cancellation.
+    Hangs,
 }
 
 impl WorkKind {
@@ -51,6 +53,11 @@ impl WorkKind {
         WorkKind::Transfers,
         WorkKind::Verifies,
     ];
+
+    /// Whether it does its job: it neither fails nor hangs.
+    pub(super) fn succeeds(self) -> bool {
+        self.lasts() || self == WorkKind::Returns
+    }
 
     /// Whether it works without end, and never costs its member the leadership.
     fn lasts(self) -> bool {
@@ -171,6 +178,9 @@ pub(super) struct Options {
     pub(super) on_current_runtime: bool,
     /// How much later the first fault comes. Leaders learn meanwhile how quick heartbeats can be.
     pub(super) peace: Duration,
+    /// Set in the seeds in which work fails, finishes or hangs, and users do nothing else. A member
+    /// without work is a witness there.
+    pub(super) work_timeout: Option<Duration>,
 }
 
 impl Options {
@@ -200,10 +210,36 @@ impl Options {
             clocks: true,
             on_current_runtime: false,
             peace: Duration::ZERO,
+            work_timeout: None,
         }
     }
 
     pub(super) fn draw(seed: u64) -> Options {
+        let (options, mut rng) = (Options::mixed(seed), Rng::stream(seed, "broken work"));
+        if rng.chance(0.1) { options.with_broken_work(&mut rng) } else { options }
+    }
+
+    /// Work fails, finishes or hangs: on all members alike, or on each in its own way.
+    fn with_broken_work(self, rng: &mut Rng) -> Options {
+        use WorkKind::{Fails, Hangs, Returns, Watches};
+        let everywhere = rng.chance(0.3).then(|| [Fails, Hangs, Returns][rng.index(3)]);
+        let witness = rng.chance(0.3).then(|| rng.index(self.members));
+        let usage = |at| {
+            let kind = everywhere.unwrap_or([Fails, Fails, Hangs, Returns, Watches][rng.index(5)]);
+            Usage { work: (witness != Some(at)).then_some(kind), ..Usage::SIMPLE }
+        };
+        Options {
+            members: self.members,
+            usage: (0..=self.members).map(usage).collect(),
+            drain_limit: self.drain_limit.min(Duration::from_millis(300)),
+            delay: self.delay,
+            loss: self.loss,
+            work_timeout: Some(Duration::from_millis(500)),
+            ..Options::steady(Duration::ZERO, Duration::ZERO)
+        }
+    }
+
+    fn mixed(seed: u64) -> Options {
         let mut rng = Rng::stream(seed, "stack mix");
         let members = [3, 3, 3, 5, 2][rng.index(5)];
         let varied = rng.chance(0.6);
@@ -237,6 +273,7 @@ impl Options {
             on_current_runtime: rng.chance(0.15),
             admits: rng.chance(0.5),
             peace: Duration::from_secs([0, 0, 0, 12][rng.index(4)]),
+            work_timeout: None,
         }
     }
 

@@ -1,5 +1,6 @@
 //! One run: all members start, faults come and end, and all members shut down.
 
+mod broken_work;
 mod endure;
 mod inject;
 mod operator;
@@ -201,6 +202,7 @@ impl Simulation {
         self.pass(begin + self.plan.length);
         self.end_faults();
         self.run(self.timeouts(20));
+        self.expect_sound_work_to_run();
         if self.history.violation().is_none() {
             self.checker.settled(&self.snapshot());
             self.shut_down();
@@ -289,7 +291,7 @@ impl Simulation {
         // Only a builder without a timing adapts its heartbeat.
         let is_default = self.timing == Timing::default();
         let builder = if is_default { builder } else { builder.timing(self.timing.clone()) };
-        let builder = self.with_members(builder, at);
+        let builder = self.with_work_timeout(self.with_members(builder, at), at);
         let builder =
             if options.on_current_runtime { builder.on_current_runtime() } else { builder };
         let builder = match self.fastest_heartbeat {
@@ -507,6 +509,7 @@ impl Simulation {
             names: &self.names,
             members: &self.members,
             after: self.after,
+            watches_progress: self.plan.options.work_timeout.is_some(),
             quiet: self.plan.options.is_quiet(),
             calm: self.plan.options.loss == 0.0
                 && self.cuts.is_empty()

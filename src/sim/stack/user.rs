@@ -202,15 +202,22 @@ impl Process {
             WorkKind::Keeps => {
                 self.act_for(&lead, 4).await;
                 lock(&self.kept).push(lead.clone());
+                self.history.record_failure(self.at);
                 return Err("the work failed, once".into());
             }
             WorkKind::Returns => self.act_for(&lead, 6).await,
             WorkKind::Fails => {
                 self.act_for(&lead, 6).await;
+                self.history.record_failure(self.at);
                 return Err("the work failed".into());
+            }
+            WorkKind::Hangs => {
+                self.act_for(&lead, 2).await;
+                std::future::pending::<()>().await;
             }
             WorkKind::Panics => {
                 self.act_for(&lead, 6).await;
+                self.history.record_failure(self.at);
                 panic_quietly();
             }
             WorkKind::Blocks => loop {

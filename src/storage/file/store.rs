@@ -7,7 +7,6 @@ use super::directory::{BlockFile, Directory, io_error};
 use super::probe;
 use super::shared::{self, Batch, Shared, own_file};
 use super::slot::{self, HEADER_LEN, Newest, Owner, SLOT_LEN, Slot, SlotError};
-use crate::clock;
 use crate::record::HardState;
 use crate::storage::{FEW_GROUPS, StorageError};
 use crate::types::{ClusterId, GroupId, NodeId};
@@ -177,7 +176,7 @@ impl<D: Directory> Store<D> {
     fn probe(&mut self) -> Result<(), StorageError> {
         let Err(error) = probe::new_file(&mut self.directory) else {
             if std::mem::take(&mut self.refuses_new_files) {
-                clock::aside(|| {
+                crate::logging::defer(|| {
                     tracing::info!(target: "hustings::storage", "files can be created in the data directory again");
                 });
             }
@@ -189,7 +188,7 @@ impl<D: Directory> Store<D> {
         overwritten?;
         if !std::mem::replace(&mut self.refuses_new_files, true) {
             // A log that blocks must not delay a vote.
-            clock::aside(move || {
+            crate::logging::defer(move || {
                 tracing::warn!(
                     target: "hustings::storage", %error,
                     "cannot create files in the data directory: this member still votes, but could not add a group or replace a state file"

@@ -9,7 +9,7 @@ use super::observed::of_group;
 use super::stopwatch::Stopwatch;
 use crate::event::{Alarm, Ballot, Counted, Event, EventKind, LeadershipEnd, Outcome, Trigger};
 use crate::message::Identity;
-use crate::observer::{HeartbeatSample, SampleKind};
+use crate::observer::{HandoverReason, HeartbeatSample, SampleKind};
 use crate::telemetry::downtime::Downtime;
 use crate::telemetry::keys;
 use crate::types::{NodeId, Term, Time};
@@ -50,9 +50,16 @@ impl Fold {
         for cause in LeadershipEnd::ALL {
             to.leadership_ends.add(0, &self.leadership_end(*cause));
         }
+        for reason in HandoverReason::CODES {
+            to.handovers.add(0, &self.with([keys::code("raft.handover.reason", reason)]));
+        }
         for alarm in Alarm::ALL {
             to.alarms.add(0, &self.alarm(*alarm));
         }
+    }
+
+    pub(super) fn handover(&self, reason: HandoverReason, to: &Instruments) {
+        to.handovers.add(1, &self.with([keys::code("raft.handover.reason", reason.code())]));
     }
 
     /// Records the times that last: without a leader, and without work.

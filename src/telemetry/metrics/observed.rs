@@ -13,7 +13,7 @@ use super::stopwatch::Stopwatch;
 use crate::clock;
 use crate::event::Role;
 use crate::message::Identity;
-use crate::observer::{DriverGauges, Gauges};
+use crate::observer::{DriverGauges, Gauges, WorkState};
 use crate::telemetry::keys;
 use crate::types::Time;
 
@@ -158,6 +158,7 @@ pub(super) fn observe(meter: &Meter, nodes: &Nodes) {
     observe_heartbeats(meter, nodes);
     observe_contact(meter, nodes);
     observe_leadership(meter, nodes);
+    observe_work(meter, nodes);
     observe_losses(meter, nodes);
     observe_driver(meter, nodes);
 }
@@ -281,6 +282,35 @@ fn observe_leadership(meter: &Meter, nodes: &Nodes) {
             idle.put_age(node.gauges.idle_since().filter(|_| leads));
         }),
     );
+}
+
+/// The lifecycle of the work.
+fn observe_work(meter: &Meter, nodes: &Nodes) {
+    gauge(
+        meter,
+        "raft.work.status",
+        nodes.reader(|node, status| {
+            let current = node.gauges.running_work().summary().state.code();
+            for state in WorkState::CODES {
+                let value = f64::from(u8::from(*state == current));
+                status.put_with(value, &[keys::code("raft.work.state", state)]);
+            }
+        }),
+    );
+    count(
+        meter,
+        "raft.work.failures",
+        nodes.reader(|node, failures| failures.put(node.gauges.running_work().summary().failures)),
+    );
+    gauge(
+        meter,
+        "raft.work.failing",
+        nodes.reader(|node, failing| {
+            let is_stopped = node.gauges.role() == Role::Stopped;
+            let is_failing = !is_stopped && node.gauges.running_work().summary().is_failing;
+            failing.put(f64::from(u8::from(is_failing)));
+        }),
+    );
     gauge(
         meter,
         "raft.work.running",
@@ -373,6 +403,7 @@ fn observe_driver(meter: &Meter, nodes: &Nodes) {
             dropped.put_with(backlog.events_left_out(), &[left_out("event")]);
             dropped.put_with(backlog.samples_left_out(), &[left_out("sample")]);
             dropped.put_with(backlog.contexts_missed(), &[left_out("context")]);
+            dropped.put_with(crate::logging::lines_dropped(), &[left_out("log_line")]);
         }),
     );
     count(

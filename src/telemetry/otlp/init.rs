@@ -17,6 +17,7 @@ use tracing_subscriber::{EnvFilter, Layer};
 use super::live::Live;
 use super::providers::Providers;
 use super::settings::{Propagation, Resolved, Secret, Service, Unusable};
+use crate::logging::{self, StderrLine};
 use crate::telemetry::TARGET;
 use crate::telemetry::spans::SpansBuilder;
 
@@ -251,7 +252,9 @@ impl Exporter {
 
     fn close(&mut self) -> bool {
         let providers = self.live.take().and_then(|live| live.providers.clone());
-        providers.is_none_or(|providers| providers.shut_down())
+        let is_exported = providers.is_none_or(|providers| providers.shut_down());
+        logging::flush();
+        is_exported
     }
 
     fn providers(&self) -> Option<Arc<Providers>> {
@@ -288,7 +291,7 @@ impl Exporter {
             EnvFilter::builder().with_default_directive(LevelFilter::WARN.into()).from_env_lossy();
         let colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
         let shown = tracing_subscriber::fmt::layer()
-            .with_writer(std::io::stderr)
+            .with_writer(StderrLine::prompt)
             .with_ansi(colours)
             .with_filter(filter);
         if tracing_subscriber::registry()

@@ -1,6 +1,7 @@
 //! The attributes.
 
 use super::{Attribute, Type};
+use crate::observer::{HandoverReason, WorkState};
 
 const fn text(name: &'static str, meaning: &'static str) -> Attribute {
     Attribute { name, kind: Type::Text, unit: "", values: &[], meaning }
@@ -259,6 +260,7 @@ pub const ATTRIBUTES: &[Attribute] = &[
             "malformed_reply",
             "storage_error",
             "work_dropped",
+            "work_failed",
         ],
         "why a call, a write or work failed; a refusal is not an error",
     ),
@@ -338,9 +340,26 @@ pub const ATTRIBUTES: &[Attribute] = &[
     flag("raft.work.running", "whether the application's work is still running"),
     one_of("raft.work.drop_cause", &["drain_limit", "lease_lost"], "why the work was cancelled"),
     seconds("raft.work.drain_limit", "the time that work has to finish after it is asked to stop"),
+    one_of("raft.work.state", WorkState::CODES, "the state of the work"),
+    seconds("raft.work.duration", "how long the work ran"),
+    one_of("raft.work.failure", &["error", "exit", "signal", "stalled"], "how the work failed"),
+    text("raft.work.error", "the work's error, exit status or signal as text"),
+    int("raft.work.exit_status", "", "the exit status of the command"),
+    int("raft.work.signal", "", "the number of the signal that ended the command"),
+    one_of("raft.handover.reason", HandoverReason::CODES, "why the leader gives up leadership"),
     one_of(
         "raft.contention",
-        &["willing", "idle", "unfit", "work_running", "storage_stalled"],
+        &[
+            "willing",
+            "idle",
+            "unfit",
+            "work_running",
+            "storage_stalled",
+            "work_failed",
+            "quarantined",
+            "drained",
+            "witness",
+        ],
         "`willing` if the node is a contender for leadership, or else why it is not",
     ),
     text("raft.contention.why", "the reason given by the application, if any"),
@@ -349,7 +368,7 @@ pub const ATTRIBUTES: &[Attribute] = &[
     one_of(
         "raft.transfer.cause",
         &["api", "shutdown", "unfit", "idle"],
-        "why the leader hands over",
+        "the core's cause of a transfer; `raft.handover.reason` is more precise",
     ),
     one_of(
         "raft.transfer.outcome",
@@ -447,7 +466,7 @@ pub const ATTRIBUTES: &[Attribute] = &[
     one_of("network.io.direction", &["transmit", "receive"], "the direction of the traffic"),
     one_of(
         "raft.telemetry.item",
-        &["election", "span", "event", "export", "data_point", "sample", "context"],
+        &["election", "span", "event", "export", "data_point", "sample", "context", "log_line"],
         "the kind of item that was dropped",
     ),
 ];

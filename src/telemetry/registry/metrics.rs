@@ -226,6 +226,28 @@ pub const METRICS: &[Metric] = {
             "1 while work runs under a leadership of this node, otherwise 0",
         ),
         metric(
+            "raft.work.status",
+            Gauge,
+            "{work}",
+            &["raft.work.state"],
+            "1 for the current state of this node's work, 0 for the other states",
+        ),
+        metric("raft.work.failures", Counter, "{failure}", &[], "failures of this node's work"),
+        metric(
+            "raft.work.failing",
+            Gauge,
+            "{work}",
+            &[],
+            "1 while this node has the condition `work_failing`, otherwise 0",
+        ),
+        metric(
+            "raft.handovers",
+            Counter,
+            "{handover}",
+            &["raft.handover.reason"],
+            "leaderships that this node gave up",
+        ),
+        metric(
             "raft.leader.work.age",
             Gauge,
             "s",

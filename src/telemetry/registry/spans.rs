@@ -471,5 +471,8 @@ pub const SPANS: &[Span] = {
         reports::PEER_REGAINED,
         reports::CONDITION,
         reports::WORK_DROPPED,
+        reports::WORK_FINISHED,
+        reports::WORK_FAILED,
+        reports::HANDOVER,
     ]
 };

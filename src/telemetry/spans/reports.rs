@@ -1,5 +1,5 @@
-//! Signs of life, lost and regained peers, conditions, and dropped work: each a span of one instant,
-//! so that it is exported at once.
+//! Signs of life, lost and regained peers, conditions, outcomes of work and handovers: each a span of
+//! one instant, so that it is exported at once.
 
 use opentelemetry::KeyValue;
 use opentelemetry::trace::SpanKind;
@@ -17,8 +17,14 @@ pub(super) fn record(trace: &mut Trace, report: &MemberReport) {
     plan.attributes.extend(report.leader.iter().map(|leader| keys::node("raft.leader.id", leader)));
     plan.attributes.extend(attributes);
     let key = trace.tree.root(plan);
-    if let ReportKind::WorkDropped { cause, .. } = report.kind {
-        trace.tree.fail(key, keys::WORK_DROPPED, format!("work dropped: {cause}"));
+    match &report.kind {
+        ReportKind::WorkDropped { cause, .. } => {
+            trace.tree.fail(key, keys::WORK_DROPPED, format!("work dropped: {cause}"));
+        }
+        ReportKind::WorkOutcome { failure: Some(failure), .. } => {
+            trace.tree.fail(key, "work_failed", failure.to_string());
+        }
+        _ => {}
     }
     trace.tree.end(key, report.at);
 }
@@ -63,5 +69,21 @@ fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
                 keys::seconds("raft.work.drain_limit", *drain_limit),
             ],
         ),
+        ReportKind::WorkOutcome { work_term, ran, failure } => {
+            let mut attributes = vec![
+                keys::count("raft.term.work", work_term.0),
+                keys::seconds("raft.work.duration", *ran),
+            ];
+            let Some(failure) = failure else { return (span::WORK_FINISHED, attributes) };
+            let number = |key, value: Option<i32>| Some(KeyValue::new(key, i64::from(value?)));
+            attributes.push(keys::code("raft.work.failure", failure.code()));
+            attributes.push(KeyValue::new("raft.work.error", failure.to_string()));
+            attributes.extend(number("raft.work.exit_status", failure.exit_status()));
+            attributes.extend(number("raft.work.signal", failure.signal()));
+            (span::WORK_FAILED, attributes)
+        }
+        ReportKind::Handover { reason } => {
+            (span::HANDOVER, vec![keys::code("raft.handover.reason", reason.code())])
+        }
     }
 }

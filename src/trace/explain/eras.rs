@@ -37,6 +37,10 @@ pub struct Era {
     pub last_contact: Option<Moment>,
     /// Whether the leader itself tells of this term.
     pub is_told: bool,
+    /// The reason for its handover: `drain`. Releases up to b7a8ccd record none.
+    pub(super) handover: Option<Name>,
+    /// How its work failed.
+    pub(super) failure: Option<Box<str>>,
     /// Why it gave up before the end: `transferring`.
     pub(super) revoked: Option<(Moment, Name)>,
     /// When its work was dropped, why, and the drain limit.
@@ -66,6 +70,8 @@ impl Era {
             end: None,
             last_contact: None,
             is_told: false,
+            handover: None,
+            failure: None,
             revoked: None,
             dropped: None,
             transfer: None,
@@ -229,6 +235,7 @@ impl<'h> Drafts<'h> {
         let term = match fact {
             Fact::LeadershipEnded { term, .. }
             | Fact::WorkEnded { term }
+            | Fact::WorkOutcome { term, .. }
             | Fact::WorkDropped { term, .. } => Some(*term),
             _ => event.record.term.or(self.led.get(me).copied()),
         };
@@ -294,6 +301,8 @@ impl Draft<'_> {
             Fact::WorkDropped { cause, drain_limit, .. } => {
                 era.dropped = Some((at, cause.clone(), *drain_limit));
             }
+            Fact::WorkOutcome { failure: Some(failure), .. } => era.failure = Some(failure.clone()),
+            Fact::Handover { reason } => era.handover = Some(reason.clone()),
             Fact::Alive(sign) if sign.role == Role::Leader => self.take_sign(at, sign),
             Fact::GuardRevoked { cause, .. } if era.revoked.is_none() => {
                 era.revoked = Some((at, cause.clone()));

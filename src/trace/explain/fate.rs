@@ -9,6 +9,7 @@ use super::moment::spoken;
 use super::roster::{CLOCK_ERROR, Life};
 use super::scene::{REFUSED, Scene};
 use super::{Fact, Name};
+use crate::trace::printable;
 
 /// So many crashes are a loop, and so many stalls are starvation.
 pub(super) const REPEATED: usize = 3;
@@ -49,10 +50,12 @@ impl<'h> Scene<'h> {
     fn gave_up(&self, node: &Name) -> Option<Finding> {
         let era = self.before.filter(|era| era.leader == *node && era.is_given_up())?;
         let revoked = era.revoked.as_ref().map(|(_, cause)| cause);
-        let how = match &era.transfer {
-            Some((to, Some(cause))) => format!("to {to} ({})", words(cause)),
-            Some((to, None)) => format!("to {to}"),
-            None => format!("({})", words(revoked.or(era.end.as_ref())?)),
+        let (to, cause) = era.transfer.as_ref().map(|(to, cause)| (to, cause.as_ref())).unzip();
+        let reason = era.handover.as_ref().or(cause.flatten());
+        let how = match (to, reason) {
+            (Some(to), Some(reason)) => format!("to {to} ({})", words(reason)),
+            (Some(to), None) => format!("to {to}"),
+            (None, _) => format!("({})", words(reason.or(revoked).or(era.end.as_ref())?)),
         };
         let mut finding = Finding::new(
             Cause::Planned,
@@ -62,7 +65,10 @@ impl<'h> Scene<'h> {
         );
         let is_unfit =
             era.transfer.as_ref().is_some_and(|(_, why)| why.as_deref() == Some("unfit"));
-        if is_unfit || revoked.is_some_and(|cause| *cause == "work_stalled") {
+        if let Some(failure) = &era.failure {
+            finding.advice =
+                format!("read the work's log on {node}: it failed ({}).", printable(failure));
+        } else if is_unfit || revoked.is_some_and(|cause| *cause == "work_stalled") {
             finding.advice = format!(
                 "read the application's log on {node}: its work stalled, or it reported itself unfit."
             );

@@ -209,6 +209,8 @@ fn is_rare(fact: &Fact) -> bool {
             | Fact::PeerLost { .. }
             | Fact::PeerRegained { .. }
             | Fact::WorkDropped { .. }
+            | Fact::WorkOutcome { .. }
+            | Fact::Handover { .. }
             | Fact::PersistStalled { .. }
             | Fact::LeadershipEnded { .. }
     )

@@ -169,6 +169,11 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::PeerLost { peer, cause, .. } => {
             format!("loses contact with {peer}: {}", plain(cause))
         }
+        Fact::WorkOutcome { term, failure: None, .. } => format!("work of T{term} finished"),
+        Fact::WorkOutcome { term, failure: Some(failure), .. } => {
+            format!("work of T{term} failed: {}", printable(failure))
+        }
+        Fact::Handover { reason } => format!("gives up leadership: {}", plain(reason)),
         Fact::WorkDropped { term, cause, .. } => format!("drops work of T{term}: {}", plain(cause)),
         Fact::PeerRegained { peer } => format!("reaches {peer} again"),
         Fact::Condition { holds: true, text, .. } => format!("warns: {text}"),

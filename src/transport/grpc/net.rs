@@ -93,7 +93,9 @@ fn listen_everywhere(ipv6: io::Result<TcpSocket>, port: u16) -> io::Result<TcpLi
 
     let (socket, any) = match ipv6 {
         Err(error) if Errno::from_io_error(&error) == Some(Errno::AFNOSUPPORT) => {
-            tracing::info!(target: "hustings::transport", "this host has no IPv6: listening on IPv4 only");
+            crate::logging::defer(move || {
+                tracing::info!(target: "hustings::transport", "this host has no IPv6: listening on IPv4 only");
+            });
             (TcpSocket::new_v4()?, IpAddr::from([0_u8; 4]))
         }
         ipv6 => {

@@ -86,8 +86,11 @@ pub(super) async fn carry_out(
 
 fn log_order(inbox: &Inbox, operator: &str, group: Option<&str>, order: &Order) {
     let first = inbox.admission().first_group();
-    let group = group.or(first.as_ref().map(GroupId::as_str));
-    tracing::info!(target: "hustings::election", operator, group, ?order, "admin command received");
+    let group = group.or(first.as_ref().map(GroupId::as_str)).map(str::to_owned);
+    let (operator, order) = (operator.to_owned(), order.clone());
+    crate::logging::defer(move || {
+        tracing::info!(target: "hustings::election", operator, group, ?order, "admin command received");
+    });
 }
 
 fn nobody() -> Response<Body> {

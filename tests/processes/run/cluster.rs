@@ -2,6 +2,8 @@
 
 use std::cell::Cell;
 use std::fs::{self, File};
+use std::io::Write;
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -65,7 +67,7 @@ impl Cluster {
     }
 
     pub(super) fn start(&mut self, node: &str, flags: &[&str], script: &str) {
-        let mut command = self.member(Command::new(HUSTINGS), node);
+        let mut command = self.member(with_signals("--default-signal"), node);
         self.spawn(node, with_script(command.args(flags), script));
     }
 
@@ -93,8 +95,11 @@ impl Cluster {
 
     pub(super) fn spawn(&mut self, name: &str, command: &mut Command) {
         let file = |end| File::create(self.path(&format!("{name}.{end}"))).expect("a file");
-        let child = command.stdout(file("out")).stderr(file("log")).spawn().expect("it starts");
-        self.running.push((name.to_owned(), child));
+        self.spawn_as_is(name, command.stdout(file("out")).stderr(file("log")));
+    }
+
+    pub(super) fn spawn_as_is(&mut self, name: &str, command: &mut Command) {
+        self.running.push((name.to_owned(), command.spawn().expect("it starts")));
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
@@ -172,6 +177,30 @@ impl Cluster {
         self.note("start", 0)
     }
 
+    pub(super) fn status_code(&self, node: &str) -> Option<i32> {
+        self.admin("status", node, &[]).output().expect("it runs").status.code()
+    }
+
+    /// The status code and the body of an HTTP request.
+    pub(super) fn get(&self, node: &str, path: &str) -> (u16, serde_json::Value) {
+        let (_, address) = self.addresses.iter().find(|(name, _)| *name == node).expect("a member");
+        let mut stream = TcpStream::connect(address).expect("it listens");
+        write!(stream, "GET {path} HTTP/1.0\r\n\r\n").expect("it is sent");
+        let answer = std::io::read_to_string(stream).expect("an answer");
+        let (head, body) = answer.split_once("\r\n\r\n").expect("a body");
+        (head[9..12].parse().expect("a code"), serde_json::from_str(body).expect("JSON"))
+    }
+
+    /// Moves the work to that member, and returns its start, which is note 0 from now on.
+    pub(super) fn move_to(&self, node: &str) -> Note {
+        if self.settle().node != node {
+            let moved = self.admin("transfer", node, &["--to-member", node]).status();
+            assert!(moved.expect("it runs").success());
+            self.note("start", 1);
+        }
+        self.settle()
+    }
+
     pub(super) fn status(&self, node: &str) -> String {
         let output = self.admin("status", node, &[]).output().expect("it runs");
         String::from_utf8_lossy(&output.stdout).into_owned()
@@ -192,6 +221,13 @@ impl Drop for Cluster {
             }
         }
     }
+}
+
+/// `hustings` under `env` with that option, whatever signals the test runner ignores.
+pub(super) fn with_signals(option: &str) -> Command {
+    let mut command = Command::new("env");
+    command.args(["--default-signal", option, HUSTINGS]);
+    command
 }
 
 pub(super) fn with_script<'a>(command: &'a mut Command, script: &str) -> &'a mut Command {

@@ -90,18 +90,17 @@ fn a_stopped_guard_is_replaced_and_its_command_killed() {
 
 #[test]
 fn a_guard_that_was_paused_starts_nothing_under_a_lapsed_lease() {
-    let cluster = Cluster::three(&["--restart", "always"], "note start; await go; rm go");
+    let cluster = Cluster::three(&["--restart", "always"], "note start; await go");
     let first = cluster.settle();
-    // Ends runs until the member waits long enough between two for the guard to be stopped.
-    wait_for("a long pause", || {
-        cluster.touch("go");
-        cluster.log(&first.node).contains("again in 1600 ms")
-    });
+    // After these short runs the member waits seconds, which is long enough to stop the guard.
+    cluster.touch("go");
+    cluster.note("start", 7);
+    let state = || cluster.get(&first.node, "/leader").1["work"].take();
+    wait_for("the backoff", || state() == "finished");
     signal(first.guard, Signal::STOP);
-    let _ = std::fs::remove_file(cluster.path("go"));
+    std::fs::remove_file(cluster.path("go")).expect("it exists");
     let before = cluster.notes("start").len();
-    // The order to start is in the guard's socket by then.
-    sleep(Duration::from_millis(1800));
+    wait_for("the order to start", || state() == "running");
     signal(cluster.pid(&first.node), Signal::STOP);
     assert_ne!(cluster.note("start", before).node, first.node);
     signal(first.guard, Signal::CONT);

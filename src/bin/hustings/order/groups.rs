@@ -64,12 +64,19 @@ async fn change(
     if !matches!(order, Order::RemoveMember { node } if status.leader.as_ref() == Some(node)) {
         return Ok(via.send(&leader, order, Some(group)).await);
     }
-    match via.send(&leader, &Order::Transfer { to: None }, Some(group)).await {
+    // A leader that reports no work state is of release b7a8ccd, and knows only the plain transfer.
+    let at_leader = Via { address: &leader, ..*via };
+    let hand_over = match at_leader.ask(Some(group)).await {
+        Ok(status) if status.work.is_some() => Order::HandOverForRemoval,
+        Ok(_) => Order::Transfer { to: None },
+        Err(failure) => return Ok(Err(failure)),
+    };
+    match via.send(&leader, &hand_over, Some(group)).await {
         Ok(done) => writeln!(out, "{group}: handed over, {}", printable(&done))?,
         Err(failure) => return Ok(Err(failure)),
     }
     // The former leader has heard its successor; the member that was asked first may not have yet.
-    Ok(Via { address: &leader, ..*via }.give(order, Some(group)).await)
+    Ok(at_leader.give(order, Some(group)).await)
 }
 
 fn is_done_already(reason: &str) -> bool {

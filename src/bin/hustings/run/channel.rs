@@ -1,11 +1,13 @@
 //! The connection between supervisor and guard: lines of JSON on a Unix socket.
 //!
 //! The three standard streams belong to the command, and safe Rust cannot adopt another inherited
-//! descriptor. So the guard connects to a named socket, and each side checks who the other is.
+//! descriptor. So the guard connects to a named socket. Each side checks the other's user, and the
+//! guard repeats a secret from its environment: some sandboxes report a wrong process ID for a peer.
 
 use std::io::{self, ErrorKind};
+use std::time::Duration;
 
-use rustix::process::{Pid, geteuid};
+use rustix::process::geteuid;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::Interest;
@@ -13,23 +15,48 @@ use tokio::net::UnixStream;
 
 use super::deadline::Deadline;
 
+/// The variable in which the guard gets the secret.
+pub(super) const SECRET: &str = "HUSTINGS_GUARD_SECRET";
+
 /// From the supervisor to the guard.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Order {
     Start {
-        environment: Vec<(String, String)>,
+        launch: Launch,
+        stop: StopPolicy,
         deadline: Deadline,
     },
     Renew(Deadline),
-    /// Send this signal to the process group, and SIGKILL at the drain limit.
+    /// Ask the command to stop with this signal, and send SIGKILL at the drain limit.
     Stop(i32),
     /// Send this signal to the command's own process.
     Forward(i32),
 }
 
+/// What differs between starts of the command.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Launch {
+    pub(super) environment: Vec<(String, String)>,
+    /// Resolve `$PWD` again, so that a symbolic link to the current release is followed.
+    pub(super) enters_pwd: bool,
+    /// Whether standard output, and standard error, are replaced by `/dev/null`.
+    pub(super) discards: [bool; 2],
+}
+
+/// How the command is asked to stop.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct StopPolicy {
+    pub(super) signal: i32,
+    /// The signal goes to the process group, and not only to the command's own process.
+    pub(super) to_group: bool,
+    pub(super) drain_limit: Duration,
+}
+
 /// From the guard to the supervisor.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Report {
+    /// The first report, with the secret.
+    Hello(String),
     Started(i32),
     Renewed(Deadline),
     /// Sent once the command's processes are gone, or `survivors` could not be killed.
@@ -42,9 +69,12 @@ pub(super) enum Report {
 /// Why the command no longer runs.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Ending {
-    /// It exited with 0 by itself.
-    Finished,
-    Failed(String),
+    /// It exited by itself, with this status.
+    Exited(i32),
+    /// A signal ended it, and it had not been asked to stop.
+    Signaled(i32),
+    /// It could not be started or watched, for this reason.
+    Error(String),
     /// It ended after it was asked to.
     Stopped,
     /// It was asked to end, and had to be killed.
@@ -60,12 +90,10 @@ pub(super) struct Channel {
 }
 
 impl Channel {
-    /// Fails unless `peer` is at the other end.
-    pub(super) fn new(socket: UnixStream, peer: Option<Pid>) -> io::Result<Channel> {
-        let found = socket.peer_cred()?;
-        let is_peer = found.pid().is_none_or(|pid| pid == Pid::as_raw(peer));
-        if !is_peer || found.uid() != geteuid().as_raw() {
-            return Err(io::Error::other("an unexpected process is connected"));
+    /// Fails unless the peer runs as the same user.
+    pub(super) fn new(socket: UnixStream) -> io::Result<Channel> {
+        if socket.peer_cred()?.uid() != geteuid().as_raw() {
+            return Err(io::Error::other("a process of another user is connected"));
         }
         Ok(Channel { socket, unread: Vec::new() })
     }
@@ -91,6 +119,16 @@ impl Channel {
                 Ok(len) => self.unread.extend_from_slice(&bytes[..len]),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(None),
                 Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Waits for the next message.
+    pub(super) async fn next<T: DeserializeOwned>(&mut self) -> io::Result<T> {
+        loop {
+            match self.receive()? {
+                Some(message) => return Ok(message),
+                None => self.readable().await,
             }
         }
     }

@@ -3,14 +3,17 @@
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Read};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::{env, fs};
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{Access, access};
 use rustix::process::{self, Pid};
 
+use super::channel::{Launch, SECRET};
 use super::deadline::Moment;
 
 /// The first argument of the launcher.
@@ -27,16 +30,35 @@ pub(super) fn this_program(role: &str) -> io::Result<Command> {
 }
 
 /// Starts the command in a process group of its own, unless `lapses` passes first.
-pub(super) fn spawn(
-    command: &[OsString],
-    environment: Vec<(String, String)>,
-    lapses: Moment,
-) -> io::Result<Pid> {
+pub(super) fn spawn(command: &[OsString], launch: Launch, lapses: Moment) -> io::Result<Pid> {
     let mut launcher = this_program(ROLE)?;
     launcher.args([std::process::id().to_string(), lapses.0.to_string()]).args(command);
     // An inherited TRACESTATE belongs to another trace.
-    launcher.env_remove("TRACESTATE").envs(environment).process_group(0);
+    launcher.env_remove("TRACESTATE").env_remove(SECRET).envs(launch.environment).process_group(0);
+    if let Some(pwd) = pwd().filter(|pwd| launch.enters_pwd && pwd.is_dir()) {
+        launcher.current_dir(pwd);
+    }
+    let stream = |discards| if discards { Stdio::null() } else { Stdio::inherit() };
+    launcher.stdout(stream(launch.discards[0])).stderr(stream(launch.discards[1]));
     Ok(Pid::from_child(&launcher.spawn()?))
+}
+
+/// Whether `$PWD` names the working directory. A parent that is no shell may have left a stale one.
+pub(super) fn is_in_pwd() -> bool {
+    let identity = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
+    pwd().and_then(|pwd| identity(&pwd)).is_some_and(|pwd| Some(pwd) == identity(Path::new(".")))
+}
+
+fn pwd() -> Option<PathBuf> {
+    env::var_os("PWD").map(PathBuf::from).filter(|pwd| pwd.is_absolute())
+}
+
+/// Whether the reader of standard output, and that of standard error, is gone.
+pub(super) fn broken_streams() -> [bool; 2] {
+    let (stdout, stderr) = (io::stdout(), io::stderr());
+    let mut streams = [PollFd::new(&stdout, PollFlags::OUT), PollFd::new(&stderr, PollFlags::OUT)];
+    let _ = poll(&mut streams, Some(&Timespec::default()));
+    streams.map(|stream| stream.revents().intersects(PollFlags::ERR | PollFlags::HUP))
 }
 
 /// The launcher: becomes the command, or returns why it did not.
@@ -55,7 +77,7 @@ pub(super) fn exec(arguments: &[OsString]) -> String {
     format!("cannot run {program:?}: {}", Command::new(program).args(arguments).exec())
 }
 
-pub(super) fn number(argument: &OsStr) -> Option<u64> {
+fn number(argument: &OsStr) -> Option<u64> {
     argument.to_str()?.parse().ok()
 }
 

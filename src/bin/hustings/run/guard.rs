@@ -11,13 +11,13 @@ use std::time::Duration;
 use rustix::process::{self, Pid, Signal};
 use tokio::net::UnixStream;
 
-use super::channel::{Channel, Ending, Order, Report};
-use super::command;
+use super::channel::{Channel, Ending, Launch, Order, Report, SECRET, StopPolicy};
 use super::deadline::{Deadline, Moment, TICK};
 use super::reaper::Reaper;
 use super::signals::Signals;
+use super::{alive_file, command};
 
-/// The first argument of the guard. The socket, the drain limit in milliseconds and the command follow.
+/// The first argument of the guard. The socket and the command follow.
 pub(super) const ROLE: &str = "__guard";
 
 /// The lease of a single member never ends, and a restarted supervisor leads at once.
@@ -25,8 +25,8 @@ const SINGLE_GRACE: Duration = Duration::from_millis(250);
 
 pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
     let misused = || io::Error::other(format!("`{ROLE}` is internal: use `hustings run`"));
-    let [socket, drain_limit, command @ ..] = arguments else { return Err(misused()) };
-    let drain_limit = Duration::from_millis(command::number(drain_limit).ok_or_else(misused)?);
+    let [socket, command @ ..] = arguments else { return Err(misused()) };
+    let secret = std::env::var(SECRET).map_err(|_| misused())?;
     // Signals for the supervisor's process group miss the new session. It also has no controlling
     // terminal, so the command can use one without being stopped by SIGTTIN or SIGTTOU.
     process::setsid()?;
@@ -37,15 +37,19 @@ pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
     let _ = std::fs::write("/proc/self/comm", "lease-guard");
     let reaper = Reaper::new()?;
     let socket = UnixStream::connect(super::guard_handle::address(socket)).await?;
-    let channel = Channel::new(socket, process::getppid())?;
-    Guard { channel, reaper, drain_limit, is_orphan: false }.serve(command).await;
+    let channel = Channel::new(socket)?;
+    channel.send(&Report::Hello(secret))?;
+    Guard { channel, reaper, is_orphan: false }.serve(command).await;
+    // The supervisor was killed, and could not remove it.
+    if let Some(file) = std::env::var_os(alive_file::VARIABLE) {
+        alive_file::remove(file.as_ref());
+    }
     Ok(())
 }
 
 struct Guard {
     channel: Channel,
     reaper: Reaper,
-    drain_limit: Duration,
     /// The supervisor has ended.
     is_orphan: bool,
 }
@@ -54,6 +58,7 @@ struct Guard {
 struct Child {
     /// Also the ID of its process group.
     pid: Pid,
+    policy: StopPolicy,
     deadline: Deadline,
     /// Set once it was asked to end.
     drain_until: Option<Moment>,
@@ -64,14 +69,13 @@ struct Child {
 impl Guard {
     async fn serve(&mut self, command: &[OsString]) {
         while !self.is_orphan {
-            match self.channel.receive() {
-                Ok(Some(Order::Start { environment, deadline })) => {
-                    let report = self.start(command, environment, deadline).await;
+            match self.channel.next().await {
+                Ok(Order::Start { launch, stop, deadline }) => {
+                    let report = self.start(command, launch, stop, deadline).await;
                     self.report(&report);
                 }
                 // For a command that has ended meanwhile.
-                Ok(Some(_)) => {}
-                Ok(None) => self.channel.readable().await,
+                Ok(_) => {}
                 Err(_) => self.is_orphan = true,
             }
         }
@@ -80,19 +84,23 @@ impl Guard {
     async fn start(
         &mut self,
         command: &[OsString],
-        environment: Vec<(String, String)>,
+        launch: Launch,
+        policy: StopPolicy,
         deadline: Deadline,
     ) -> Report {
         let not_started = |ending| Report::Ended { ending, survivors: false };
         if deadline.terminate.has_passed() {
             return not_started(Ending::Lapsed);
         }
-        let pid = match command::spawn(command, environment, deadline.terminate) {
+        let pid = match command::spawn(command, launch, deadline.terminate) {
             Ok(pid) => pid,
-            Err(error) => return not_started(Ending::Failed(format!("cannot start it: {error}"))),
+            Err(error) => {
+                return not_started(Ending::Error(format!("cannot start the command: {error}")));
+            }
         };
         self.report(&Report::Started(pid.as_raw_pid()));
-        let mut child = Child { pid, deadline, drain_until: None, has_lapsed: false, status: None };
+        let mut child =
+            Child { pid, policy, deadline, drain_until: None, has_lapsed: false, status: None };
         let ending = self.watch(&mut child).await;
         let survivors = !self.reaper.sweep(Some(pid)).await;
         Report::Ended { ending: if child.has_lapsed { Ending::Lapsed } else { ending }, survivors }
@@ -112,7 +120,7 @@ impl Guard {
             self.obey(child);
             if child.drain_until.is_none() && child.deadline.terminate.has_passed() {
                 child.has_lapsed = true;
-                child.stop(Signal::TERM, self.drain_limit);
+                child.stop(child.policy.signal);
             }
             let next = match child.drain_until {
                 Some(until) => until.min(child.deadline.kill),
@@ -137,10 +145,7 @@ impl Guard {
                     child.deadline = deadline;
                     self.report(&Report::Renewed(deadline));
                 }
-                Ok(Some(Order::Stop(signal))) if !child.has_lapsed => {
-                    let signal = Signal::from_named_raw(signal).unwrap_or(Signal::TERM);
-                    child.stop(signal, self.drain_limit);
-                }
+                Ok(Some(Order::Stop(signal))) if !child.has_lapsed => child.stop(signal),
                 Ok(Some(Order::Forward(signal))) if child.status.is_none() => {
                     let signal = Signal::from_named_raw(signal);
                     let _ = signal.map(|signal| process::kill_process(child.pid, signal));
@@ -152,7 +157,7 @@ impl Guard {
                         child.deadline.kill = Moment::now().after(SINGLE_GRACE);
                     }
                     if child.drain_until.is_none() {
-                        child.stop(Signal::TERM, self.drain_limit);
+                        child.stop(child.policy.signal);
                     }
                 }
             }
@@ -166,9 +171,14 @@ impl Guard {
 }
 
 impl Child {
-    fn stop(&mut self, signal: Signal, drain_limit: Duration) {
-        self.drain_until.get_or_insert(Moment::now().after(drain_limit));
-        let _ = process::kill_process_group(self.pid, signal);
+    fn stop(&mut self, signal: i32) {
+        self.drain_until.get_or_insert(Moment::now().after(self.policy.drain_limit));
+        let signal = Signal::from_named_raw(signal).unwrap_or(Signal::TERM);
+        if self.policy.to_group {
+            let _ = process::kill_process_group(self.pid, signal);
+        } else if self.status.is_none() {
+            let _ = process::kill_process(self.pid, signal);
+        }
         // A stopped process cannot handle the signal. Do not wake one that has no lease.
         if !self.deadline.terminate.has_passed() {
             let _ = process::kill_process_group(self.pid, Signal::CONT);
@@ -177,11 +187,12 @@ impl Child {
 
     fn ending(&self) -> Option<Ending> {
         let status = self.status?;
-        match self.drain_until {
-            // A wrapper script often ends before the worker that it started has drained.
-            Some(_) => process::test_kill_process_group(self.pid).err().map(|_| Ending::Stopped),
-            None if status.success() => Some(Ending::Finished),
-            None => Some(Ending::Failed(status.to_string())),
+        if self.drain_until.is_none() {
+            return status.code().map(Ending::Exited).or(status.signal().map(Ending::Signaled));
         }
+        // A wrapper script often ends before the worker that it started has drained. Processes
+        // that were not asked to stop are not waited for.
+        let drains = self.policy.to_group && process::test_kill_process_group(self.pid).is_ok();
+        (!drains).then_some(Ending::Stopped)
     }
 }

@@ -2,14 +2,17 @@
 
 use std::ffi::{OsStr, OsString};
 use std::io;
-use std::path::PathBuf;
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 use std::time::Duration;
 
 use rustix::process::{self, Pid, Signal, WaitOptions};
 use tokio::net::UnixListener;
+use tokio::signal::unix::{self, SignalKind};
 
-use super::channel::Channel;
-use super::{command, guard};
+use super::channel::{Channel, Report, SECRET};
+use super::{alive_file, command, guard};
 
 const START_LIMIT: Duration = Duration::from_secs(30);
 
@@ -24,24 +27,53 @@ pub(super) struct GuardHandle {
 struct Process(Pid);
 
 impl GuardHandle {
-    pub(super) async fn start(command: &[OsString], drain_limit: Duration) -> io::Result<Self> {
+    /// Fails as soon as the guard exits.
+    pub(super) async fn start(command: &[OsString], alive_file: Option<&Path>) -> io::Result<Self> {
         let name = OsString::from(format!("hustings-{:016x}", rand::random::<u64>()));
+        let secret = format!("{:032x}", rand::random::<u128>());
         let listener = UnixListener::bind(address(&name))?;
         let started = async {
+            let mut exits = unix::signal(SignalKind::child())?;
             let mut guard = command::this_program(guard::ROLE)?;
-            let millis = u64::try_from(drain_limit.as_millis()).unwrap_or(u64::MAX);
-            guard.arg(&name).arg(millis.to_string()).args(command);
+            guard.arg(&name).args(command).env(SECRET, &secret).env_remove(alive_file::VARIABLE);
+            guard.envs(alive_file.map(|file| (alive_file::VARIABLE, file)));
             let process = Process(Pid::from_child(&guard.spawn()?));
-            loop {
-                if let Ok(channel) = Channel::new(listener.accept().await?.0, Some(process.0)) {
-                    return Ok(GuardHandle { _process: process, channel });
-                }
-            }
+            let channel = tokio::select! {
+                channel = accept(&listener, &secret) => channel?,
+                error = process.exit(&mut exits) => return Err(error),
+            };
+            Ok(GuardHandle { _process: process, channel })
         };
         let started = tokio::time::timeout(START_LIMIT, started).await;
         #[cfg(not(target_os = "linux"))]
         let _ = std::fs::remove_file(address(&name));
         started?
+    }
+}
+
+async fn accept(listener: &UnixListener, secret: &str) -> io::Result<Channel> {
+    loop {
+        if let Ok(mut channel) = Channel::new(listener.accept().await?.0)
+            && matches!(channel.next().await, Ok(Report::Hello(said)) if said == secret)
+        {
+            return Ok(channel);
+        }
+    }
+}
+
+impl Process {
+    /// Waits until it has exited, and reaps it.
+    async fn exit(&self, exits: &mut unix::Signal) -> io::Error {
+        loop {
+            match process::waitpid(Some(self.0), WaitOptions::NOHANG) {
+                Ok(None) => drop(exits.recv().await),
+                Ok(Some((_, status))) => {
+                    let status = ExitStatus::from_raw(status.as_raw());
+                    return io::Error::other(format!("it ended at once ({status})"));
+                }
+                Err(error) => return error.into(),
+            }
+        }
     }
 }
 

@@ -1,22 +1,19 @@
 //! Starts and ends the member: checks, log, telemetry, elector and exit code.
 
 use std::process::ExitCode;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hustings::Settings;
-use hustings::elector::{Cause, DRAIN_LIMIT, Elector, StartWhen, Unready};
-use hustings::event::{Event, StopCause};
-use hustings::observer::{Gauges, Notice, Observer};
+use hustings::elector::{Cause, Elector, StartWhen, Unready};
+use hustings::event::StopCause;
 use hustings::telemetry::{self, Exporter, Init};
 use tracing::warn;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::{FilterExt, filter_fn};
 use tracing_subscriber::prelude::*;
 
-use super::supervisor::{Supervisor, no_guard};
-use super::{Arguments, command, fail};
-use crate::output;
+use super::supervisor::Supervisor;
+use super::{Arguments, command, fail, stderr};
 
 const ENDPOINTS: [&str; 3] = [
     "OTEL_EXPORTER_OTLP_ENDPOINT",
@@ -29,14 +26,13 @@ const MEMBERSHIP_TICK: Duration = Duration::from_millis(100);
 pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     log_to_stderr()?;
     let settings = arguments.settings.resolve()?;
-    let builder = settings.builder().map_err(|error| error.to_string())?;
+    let mut of_elector = settings.clone();
+    (of_elector.stop_signal, of_elector.stop_target) = (None, None);
+    let builder = of_elector.builder().map_err(|error| error.to_string())?.on_current_runtime();
     check(&settings, arguments)?;
     let command = if settings.witness { Vec::new() } else { arguments.command.clone() };
-    let drain_limit = settings.drain_limit.unwrap_or(DRAIN_LIMIT);
     let exporter = exporter()?;
-    let supervisor = Supervisor::new(command, arguments.restart, drain_limit).await;
-    let mut supervisor = supervisor.map_err(|error| no_guard(&error))?;
-    let builder = builder.observer(KeepGauges(supervisor.gauges.clone()));
+    let mut supervisor = Supervisor::new(command, arguments.restart, &settings).await?;
     let builder = if exporter.is_some() { builder } else { builder.without_telemetry() };
     let elector = builder.start().await.map_err(|error| error.to_string())?;
 
@@ -58,7 +54,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
             "this member was removed from the cluster. To bring it back, start it with --join and \
              add it again",
         ),
-        _ if supervisor.is_leaving => ExitCode::SUCCESS,
+        _ if supervisor.is_leaving() => ExitCode::SUCCESS,
         _ => fail(1, "the member stopped unexpectedly: see the log above, and start it again"),
     };
     // Exports what is left.
@@ -104,8 +100,7 @@ fn log_to_stderr() -> Result<(), String> {
     let filter = parsed.unwrap_or_else(|_| EnvFilter::new(DEFAULT));
     let filter = filter.or(filter_fn(|line| line.fields().field("operator").is_some()));
     let lines = tracing_subscriber::fmt::layer().with_ansi(false).log_internal_errors(false);
-    let log =
-        tracing_subscriber::registry().with(lines.with_writer(output::stderr).with_filter(filter));
+    let log = tracing_subscriber::registry().with(lines.with_writer(stderr).with_filter(filter));
     log.try_init().map_err(|error| format!("cannot set up the log: {error}"))?;
     if let Some(error) = ignored {
         warn!("RUST_LOG is ignored: {error}. Use a level, such as RUST_LOG=info");
@@ -133,17 +128,5 @@ async fn removed(elector: &Elector) {
     }
     while health.unready() != Some(Unready::NotAMember) {
         tokio::time::sleep(MEMBERSHIP_TICK).await;
-    }
-}
-
-struct KeepGauges(Arc<OnceLock<Arc<Gauges>>>);
-
-impl Observer for KeepGauges {
-    fn observe(&mut self, _: &Event) {}
-
-    fn notice(&mut self, notice: &Notice) {
-        if let Notice::Gauges(gauges) = notice {
-            let _ = self.0.set(gauges.clone());
-        }
     }
 }

@@ -19,10 +19,16 @@ pub(super) struct Reaper {
 }
 
 impl Reaper {
-    /// On Linux, this process inherits its orphaned descendants from now on.
+    /// On Linux, this process inherits its orphaned descendants from now on, if the kernel lets it.
     pub(super) fn new() -> io::Result<Reaper> {
         #[cfg(target_os = "linux")]
-        process::set_child_subreaper(Some(process::getpid()))?;
+        if let Err(error) = process::set_child_subreaper(Some(process::getpid())) {
+            // The guard has no log, so only the supervisor says this.
+            tracing::warn!(
+                "cannot become a subreaper ({error}), as under QEMU or gVisor: processes that leave the \
+                 command's process group will not be killed"
+            );
+        }
         let mut reaper = Reaper { exits: unix::signal(SignalKind::child())?, spared: Vec::new() };
         if reaper.reap(|_, _| {}) {
             reaper.spared = children();

@@ -4,22 +4,38 @@ use std::future::poll_fn;
 use std::io;
 use std::task::Poll;
 
+use nix::sys::signal::SigSet;
 use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind};
 
-/// These end the command, and then the member.
+/// These end the command, and then the member. So does the configured stop signal.
 pub(super) const STOPPING: [Signal; 3] = [Signal::TERM, Signal::INT, Signal::QUIT];
-const OTHERS: [Signal; 4] = [Signal::HUP, Signal::USR1, Signal::USR2, Signal::WINCH];
+const OTHERS: &[Signal] = &[
+    Signal::HUP,
+    Signal::USR1,
+    Signal::USR2,
+    Signal::WINCH,
+    Signal::ALARM,
+    #[cfg(target_os = "linux")]
+    Signal::POWER,
+];
 
 #[derive(Debug)]
 pub(super) struct Signals(Vec<(Signal, unix::Signal)>);
 
 impl Signals {
-    /// From now on, none of them ends this process. A program that it starts has the defaults.
+    /// From now on, none of them ends this process. A program that it starts has the defaults,
+    /// except that a signal which was ignored stays ignored in both.
     pub(super) fn catch() -> io::Result<Signals> {
+        let ignored = ignored();
+        let wanted = STOPPING.iter().chain(OTHERS).filter(|signal| ignored & bit(**signal) == 0);
         let catch =
-            |signal: Signal| Ok((signal, unix::signal(SignalKind::from_raw(signal.as_raw()))?));
-        STOPPING.into_iter().chain(OTHERS).map(catch).collect::<io::Result<_>>().map(Signals)
+            |signal: &Signal| Ok((*signal, unix::signal(SignalKind::from_raw(signal.as_raw()))?));
+        wanted.map(catch).collect::<io::Result<_>>().map(Signals)
+    }
+
+    pub(super) fn catches(&self, signal: Signal) -> bool {
+        self.0.iter().any(|(caught, _)| *caught == signal)
     }
 
     pub(super) async fn next(&mut self) -> Signal {
@@ -30,4 +46,27 @@ impl Signals {
         })
         .await
     }
+}
+
+/// A blocked signal is inherited, and would never arrive. Call this before any thread starts.
+pub(super) fn unblock_all() {
+    let _ = SigSet::empty().thread_set_mask();
+}
+
+/// The signal with this name, such as `TERM`.
+pub(super) fn named(name: &str) -> Option<Signal> {
+    let signal: nix::sys::signal::Signal = format!("SIG{name}").parse().ok()?;
+    Signal::from_named_raw(signal as i32)
+}
+
+/// The ignored signals as a bit set. Safe Rust can read it only from Linux's `/proc`.
+fn ignored() -> u64 {
+    let status = std::fs::read("/proc/self/status").unwrap_or_default();
+    let status = String::from_utf8_lossy(&status);
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0)
+}
+
+fn bit(signal: Signal) -> u64 {
+    1 << (signal.as_raw() - 1)
 }

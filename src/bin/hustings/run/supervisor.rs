@@ -1,205 +1,175 @@
-//! Runs the command under each leadership: starts it, renews its deadline, and decides what follows
-//! its end.
+//! Runs the command under each leadership, and tells the elector how it ended. The elector's work
+//! lifecycle decides what follows: a handover, a backoff or another start.
 
 use std::ffi::OsString;
 use std::future::pending;
 use std::io;
 use std::pin::pin;
-use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
 
-use hustings::elector::{Elector, Leadership, RETRY_MAX, RETRY_MIN};
-use hustings::observer::Gauges;
-use hustings::types::{Time, TraceContext};
-use rustix::process::{Pid, Signal};
-use tokio::time::sleep;
+use hustings::Settings;
+use hustings::elector::{DRAIN_LIMIT, Elector, Leadership, WorkEnd, WorkFailure};
+use hustings::types::TraceContext;
+use rustix::process::Signal;
 use tracing::{error, info, warn};
 
 use super::Restart;
-use super::channel::{Channel, Ending, Order, Report};
-use super::deadline::{Deadline, Moment, TICK};
+use super::alive_file::AliveFile;
+use super::attempt::Parent;
+use super::channel::{Ending, Launch, Report, StopPolicy};
 use super::guard_handle::GuardHandle;
-use super::reaper::{Reaper, SWEEP_LIMIT};
-use super::signals::{STOPPING, Signals};
-
-/// A run of this length resets the backoff.
-const STABLE_RUN: Duration = Duration::from_secs(1);
-/// How long after the drain limit the guard may take to report.
-const REPORT_LIMIT: Duration = Duration::from_secs(1);
+use super::reaper::Reaper;
+use super::signals::{self, Signals};
 
 pub(super) struct Supervisor {
     /// Empty on a witness.
     command: Vec<OsString>,
     restart: Restart,
-    drain_limit: Duration,
-    cluster: String,
-    /// Their lease end, unlike `Leadership::valid_until`, is still renewed while the command drains.
-    pub(super) gauges: Arc<OnceLock<Arc<Gauges>>>,
-    signals: Signals,
-    reaper: Reaper,
-    /// Started ahead of time, so that a takeover does not wait for it.
-    guard: Option<GuardHandle>,
-    /// The pause after the next short run.
-    backoff: Duration,
-    /// A signal has asked this member to leave.
-    pub(super) is_leaving: bool,
-}
-
-/// What the supervisor knows of one run of the command.
-struct Run {
-    group: Option<Pid>,
-    lease_end: Time,
-    /// The newest deadline sent to the guard.
-    sent: Deadline,
-    /// The newest one that the guard has confirmed.
-    confirmed: Deadline,
-    /// Set once the command was asked to end.
-    drained_by: Option<Moment>,
+    enters_pwd: bool,
+    parent: Parent,
 }
 
 impl Supervisor {
     pub(super) async fn new(
         command: Vec<OsString>,
         restart: Restart,
-        drain_limit: Duration,
-    ) -> io::Result<Supervisor> {
-        let (signals, reaper) = (Signals::catch()?, Reaper::new()?);
-        let guard = match command.is_empty() {
-            true => None,
-            false => Some(GuardHandle::start(&command, drain_limit).await?),
+        settings: &Settings,
+    ) -> Result<Supervisor, String> {
+        let stop_signal = settings.stop_signal.as_deref().and_then(signals::named);
+        let stop = StopPolicy {
+            signal: stop_signal.unwrap_or(Signal::TERM).as_raw(),
+            to_group: settings.stop_target.as_deref() != Some("command"),
+            drain_limit: settings.drain_limit.unwrap_or(DRAIN_LIMIT),
         };
-        Ok(Supervisor {
-            command,
-            restart,
-            drain_limit,
-            cluster: String::new(),
-            gauges: Arc::default(),
+        let signals = Signals::catch().map_err(|error| no_guard(&error))?;
+        if !signals.catches(stop_signal.unwrap_or(Signal::TERM)) {
+            warn!(
+                "the stop signal was ignored when hustings started, and the command inherits that: \
+                 unless it installs a handler, it is killed at the drain limit"
+            );
+        }
+        let parent = Parent {
             signals,
-            reaper,
-            guard,
-            backoff: Duration::ZERO,
+            reaper: Reaper::new().map_err(|error| no_guard(&error))?,
+            guard: None,
+            alive_file: if command.is_empty() { None } else { alive_file(settings)? },
+            stop,
+            has_stop_signal: stop_signal.is_some(),
             is_leaving: false,
-        })
+        };
+        let mut supervisor =
+            Supervisor { command, restart, enters_pwd: super::command::is_in_pwd(), parent };
+        supervisor.start_guard().await.map_err(|error| no_guard(&error))?;
+        Ok(supervisor)
+    }
+
+    /// Whether a signal has asked this member to leave.
+    pub(super) fn is_leaving(&self) -> bool {
+        self.parent.is_leaving
     }
 
     /// Returns when a signal asks this member to leave, the elector stops, or `until` completes while
-    /// this member does not lead. The command has ended by then.
+    /// no command runs. The command has ended by then.
     pub(super) async fn run(&mut self, elector: &Elector, until: impl Future<Output = ()>) {
-        self.cluster = elector.status().await.cluster.to_string();
+        let cluster = elector.status().await.cluster.to_string();
         let mut until = pin!(until);
-        let (mut pause, is_witness) = (Duration::ZERO, self.command.is_empty());
         loop {
-            let campaign = async {
-                if is_witness {
-                    pending::<()>().await;
-                }
-                if !pause.is_zero() {
-                    sleep(pause).await;
-                }
-                elector.campaign().await.ok()
-            };
+            // A witness is never given leadership.
             let lead = async {
                 tokio::select! {
-                    lead = campaign => lead,
-                    () = elector.stopped() => None,
+                    lead = elector.campaign() => lead.ok(),
                     () = &mut until => None,
                 }
             };
             let Some(Some(lead)) = self.idle(lead).await else { return };
-            pause = self.lead(elector, lead).await;
+            let ending = self.parent.run(elector, &lead, self.launch(&cluster, &lead)).await;
+            if let Ending::Signaled(signal) = ending {
+                self.notice_shared_signal(elector, signal).await;
+            }
+            let end = self.judge(&lead, ending).await;
+            lead.end(end);
         }
     }
 
-    /// Returns how long to wait before this member campaigns again.
-    async fn lead(&mut self, elector: &Elector, lead: Leadership) -> Duration {
+    /// A service manager may send the stop signal to every process at once. That is no failure.
+    async fn notice_shared_signal(&mut self, elector: &Elector, signal: i32) {
+        if Signal::from_named_raw(signal).is_some_and(|signal| self.parent.is_stopping(signal)) {
+            tokio::select! {
+                biased;
+                own = self.parent.signals.next() => if self.parent.is_stopping(own) {
+                    self.parent.leave(elector).await;
+                },
+                () = tokio::task::yield_now() => {}
+            }
+        }
+    }
+
+    /// Translates and logs the command's end. The elector logs failures.
+    async fn judge(&self, lead: &Leadership, ending: Ending) -> WorkEnd {
         let fence = lead.fence().get();
-        let (ending, pause) = loop {
-            let _ = elector.set_status("");
-            let began = Instant::now();
-            let ending = self.run_once(elector, &lead).await;
-            if began.elapsed() >= STABLE_RUN {
-                self.backoff = Duration::ZERO;
-            }
-            match ending {
-                Ending::Finished if self.restart == Restart::Always => {
-                    let pause = self.next_pause();
-                    info!(
-                        fence,
-                        "the command exited with 0: it runs again in {} ms",
-                        pause.as_millis()
-                    );
-                    if self.idle(lead.sleep(pause)).await == Some(Ok(())) {
-                        continue;
-                    }
-                }
-                Ending::Finished => self.stay_finished(elector, &lead).await,
-                Ending::Failed(_) => break (ending, self.next_pause()),
-                _ => {}
-            }
-            break (ending, Duration::ZERO);
-        };
         let cause = if lead.is_valid() { None } else { Some(lead.lost().await.code()) };
-        // Hands over before logging, which may block.
-        drop(lead);
+        let is_unasked = cause.is_none() && !self.parent.is_leaving;
         match ending {
-            Ending::Finished => {}
-            Ending::Stopped => info!(fence, cause, "the command stopped"),
-            Ending::Failed(how) => {
-                let _ = elector.set_status(format!("the command failed ({how}) at fence {fence}"));
+            Ending::Exited(0) if is_unasked && self.restart == Restart::Always => {
+                info!(fence, "the command exited with 0, and runs again");
+                WorkEnd::FinishedToRepeat
+            }
+            Ending::Exited(0) if is_unasked => {
                 warn!(
                     fence,
-                    "the command failed ({how}): leadership is handed over, and this member \
-                     campaigns again in {} ms",
-                    pause.as_millis()
+                    "the command exited with 0: this member keeps leadership, and nothing runs until \
+                     leadership changes. To run it again at once, use --restart always"
                 );
+                WorkEnd::FinishedUntilNextTerm
             }
-            Ending::Killed => warn!(
-                fence,
-                "the command was killed: it was asked to stop, and did not end within the lease or \
-                 the drain_limit of {:?}",
-                self.drain_limit
-            ),
-            Ending::Lapsed => warn!(
-                fence,
-                "the command was ended because the lease was not renewed. If a pause of the process \
-                 or the network caused that, set tolerate_pauses above its length"
-            ),
+            Ending::Exited(status) if is_unasked => WorkEnd::Failed(WorkFailure::Exit(status)),
+            Ending::Signaled(signal) if is_unasked => WorkEnd::Failed(WorkFailure::Signal(signal)),
+            Ending::Error(text) if is_unasked => WorkEnd::Failed(WorkFailure::Error(text.into())),
+            Ending::Exited(_) | Ending::Signaled(_) | Ending::Stopped => {
+                info!(fence, cause, "the command stopped");
+                WorkEnd::Stopped
+            }
+            Ending::Error(text) => {
+                warn!(fence, cause, "the command was ended while it stopped: {text}");
+                WorkEnd::Stopped
+            }
+            Ending::Killed => {
+                warn!(
+                    fence,
+                    "the command was killed: it was asked to stop, and did not end within the lease or \
+                     the drain_limit of {:?}",
+                    self.parent.stop.drain_limit
+                );
+                WorkEnd::Killed
+            }
+            Ending::Lapsed => {
+                warn!(
+                    fence,
+                    "the command was ended because the lease was not renewed. If a pause of the process \
+                     or the network caused that, set tolerate_pauses above its length"
+                );
+                WorkEnd::Killed
+            }
         }
-        pause
-    }
-
-    async fn stay_finished(&mut self, elector: &Elector, lead: &Leadership) {
-        warn!(
-            fence = lead.fence().get(),
-            "the command exited with 0: this member keeps leadership, and nothing runs until \
-             leadership changes. To run it again at once, use --restart always"
-        );
-        let _ = elector.set_status("the command exited with 0 and is not running");
-        self.idle(lead.lost()).await;
-        let _ = elector.set_status("");
-    }
-
-    fn next_pause(&mut self) -> Duration {
-        let next = (self.backoff * 2).clamp(RETRY_MIN, RETRY_MAX);
-        std::mem::replace(&mut self.backoff, next)
     }
 
     /// Waits for `future` while no command runs. `None` if this member is to leave.
     async fn idle<T>(&mut self, future: impl Future<Output = T>) -> Option<T> {
         let mut future = pin!(future);
-        let mut needs_guard = self.guard.is_none() && !self.command.is_empty();
-        while !self.is_leaving {
-            if std::mem::take(&mut needs_guard) {
-                let started = GuardHandle::start(&self.command, self.drain_limit).await;
-                self.guard = started.inspect_err(|error| error!("{}", no_guard(error))).ok();
+        let mut needs_guard = self.parent.guard.is_none();
+        while !self.parent.is_leaving {
+            if std::mem::take(&mut needs_guard)
+                && let Err(error) = self.start_guard().await
+            {
+                error!("{}", no_guard(&error));
             }
+            let parent = &mut self.parent;
             tokio::select! {
                 biased;
-                signal = self.signals.next() => self.is_leaving = STOPPING.contains(&signal),
-                () = self.reaper.reap_next() => {}
-                () = closed(self.guard.as_mut()) => {
+                signal = parent.signals.next() => parent.is_leaving = parent.is_stopping(signal),
+                () = parent.reaper.reap_next() => {}
+                () = closed(parent.guard.as_mut()) => {
                     warn!("the guard process ended: starting another");
-                    (self.guard, needs_guard) = (None, true);
+                    (parent.guard, needs_guard) = (None, true);
                 }
                 output = &mut future => return Some(output),
             }
@@ -207,122 +177,50 @@ impl Supervisor {
         None
     }
 
-    /// Runs the command, and returns once its processes are gone.
-    async fn run_once(&mut self, elector: &Elector, lead: &Leadership) -> Ending {
-        let Some(mut guard) = self.guard.take() else {
-            return Ending::Failed("there is no guard process".to_owned());
-        };
-        let lease_end = lead.valid_until();
-        let sent = Deadline::of_lease(lease_end);
-        let mut run = Run { group: None, lease_end, sent, confirmed: sent, drained_by: None };
-        let watched = match lead.is_valid() {
-            true => self.watch(elector, lead, &mut guard.channel, &mut run).await,
-            false => Ok((Ending::Stopped, false)),
-        };
-        let (ending, survivors) = match watched {
-            Ok(ended) => {
-                self.guard = Some(guard);
-                ended
-            }
-            Err(error) => {
-                if let Some(group) = run.group {
-                    let _ = rustix::process::kill_process_group(group, Signal::KILL);
-                }
-                drop(guard);
-                let survivors = !self.reaper.sweep(run.group).await;
-                let ending = match error.kind() {
-                    io::ErrorKind::TimedOut if run.sent.terminate.has_passed() => Ending::Lapsed,
-                    io::ErrorKind::TimedOut => Ending::Failed("its guard stalled".to_owned()),
-                    _ => Ending::Failed("its guard process ended".to_owned()),
-                };
-                (ending, survivors)
-            }
-        };
-        if survivors {
-            error!(
-                "processes of the command still exist {SWEEP_LIMIT:?} after SIGKILL: they wait for a \
-                 device, or belong to another user. Only the fence protects against their writes"
+    async fn start_guard(&mut self) -> io::Result<()> {
+        if !self.command.is_empty() {
+            let alive_file = self.parent.alive_file.as_ref().map(AliveFile::path);
+            self.parent.guard = Some(GuardHandle::start(&self.command, alive_file).await?);
+        }
+        Ok(())
+    }
+
+    fn launch(&self, cluster: &str, lead: &Leadership) -> Launch {
+        // An election that is not traced gives the command a new trace, never an inherited one.
+        let fresh = || TraceContext { trace_id: rand::random(), span_id: rand::random(), flags: 1 };
+        let parent = lead.election_context().to_traceparent().or_else(|| fresh().to_traceparent());
+        let fence = lead.fence();
+        let variables = [
+            ("HUSTINGS_FENCE", fence.get().to_string()),
+            ("HUSTINGS_TERM", fence.term().0.to_string()),
+            ("HUSTINGS_CLUSTER", cluster.to_owned()),
+            ("HUSTINGS_NODE", lead.node().to_string()),
+            ("TRACEPARENT", parent.unwrap_or_default()),
+        ];
+        let discards = super::command::broken_streams();
+        if discards.contains(&true) {
+            warn!(
+                "nothing reads this member's output any more, so the command's goes to /dev/null: restart the member"
             );
         }
-        ending
-    }
-
-    /// Fails if the guard ends, or misses a deadline.
-    async fn watch(
-        &mut self,
-        elector: &Elector,
-        lead: &Leadership,
-        guard: &mut Channel,
-        run: &mut Run,
-    ) -> io::Result<(Ending, bool)> {
-        let environment = environment(&self.cluster, lead);
-        guard.send(&Order::Start { environment, deadline: run.sent })?;
-        loop {
-            // Read before the reports, so that a pause here is not blamed on the guard.
-            let is_overdue = run.backstop().has_passed();
-            while let Some(report) = guard.receive()? {
-                match report {
-                    Report::Started(pid) => {
-                        run.group = Pid::from_raw(pid);
-                        info!(pid, fence = lead.fence().get(), "the command started");
-                    }
-                    Report::Renewed(deadline) => run.confirmed = deadline,
-                    Report::Ended { ending, survivors } => return Ok((ending, survivors)),
-                }
-            }
-            if is_overdue && run.backstop().has_passed() {
-                return Err(io::ErrorKind::TimedOut.into());
-            }
-            // The gauge is of this term if the lease is still held after it was read.
-            let end = self.gauges.get().and_then(|gauges| gauges.lease_end());
-            let end = Some(lead.valid_until()).filter(|end| *end != Time::ZERO).or(end);
-            if let Some(end) = end.filter(|end| *end != run.lease_end && lead.holds_lease()) {
-                (run.lease_end, run.sent) = (end, Deadline::of_lease(end));
-                guard.send(&Order::Renew(run.sent))?;
-            }
-            // The less is left, the sooner a renewal must reach the guard.
-            let tick = (run.backstop().remaining() / 32).clamp(Duration::from_millis(1), TICK);
-            tokio::select! {
-                biased;
-                signal = self.signals.next() => match STOPPING.contains(&signal) {
-                    true => {
-                        self.leave(elector);
-                        guard.send(&run.stop(signal, self.drain_limit))?;
-                    }
-                    false => guard.send(&Order::Forward(signal.as_raw()))?,
-                },
-                _ = lead.lost(), if run.drained_by.is_none() => {
-                    guard.send(&run.stop(Signal::TERM, self.drain_limit))?;
-                }
-                () = guard.readable() => {}
-                () = self.reaper.reap_next() => {}
-                () = sleep(tick) => {}
-            }
-        }
-    }
-
-    /// Begins the shutdown, which keeps the lease until the command has ended.
-    fn leave(&mut self, elector: &Elector) {
-        self.is_leaving = true;
-        let elector = elector.clone();
-        tokio::spawn(async move { elector.shutdown().await });
+        let environment = variables.map(|(name, value)| (name.to_owned(), value)).into();
+        Launch { environment, enters_pwd: self.enters_pwd, discards }
     }
 }
 
-impl Run {
-    fn stop(&mut self, signal: Signal, drain_limit: Duration) -> Order {
-        self.drained_by.get_or_insert(Moment::now().after(drain_limit).after(REPORT_LIMIT));
-        Order::Stop(signal.as_raw())
-    }
-
-    /// When the supervisor kills the command itself.
-    fn backstop(&self) -> Moment {
-        let lease = self.sent.backstop.min(self.confirmed.backstop);
-        lease.min(self.drained_by.unwrap_or(Moment::NEVER))
+/// The file is needed only with a `work_timeout`.
+fn alive_file(settings: &Settings) -> Result<Option<AliveFile>, String> {
+    match AliveFile::create() {
+        Err(error) if settings.work_timeout.is_some_and(|limit| !limit.is_zero()) => Err(format!(
+            "work_timeout needs a file that the command can touch, and none can be created in {}: \
+             {error}. Set TMPDIR to a writable directory",
+            std::env::temp_dir().display()
+        )),
+        created => Ok(created.ok()),
     }
 }
 
-pub(super) fn no_guard(error: &io::Error) -> String {
+fn no_guard(error: &io::Error) -> String {
     format!(
         "cannot start the guard process: {error}. Check the limits on processes and open files, \
          and on Linux that /proc is mounted"
@@ -332,22 +230,5 @@ pub(super) fn no_guard(error: &io::Error) -> String {
 /// Waits until an idle guard has ended.
 async fn closed(guard: Option<&mut GuardHandle>) {
     let Some(guard) = guard else { return pending().await };
-    while guard.channel.receive::<Report>().is_ok() {
-        guard.channel.readable().await;
-    }
-}
-
-fn environment(cluster: &str, lead: &Leadership) -> Vec<(String, String)> {
-    // An election that is not traced gives the command a new trace, never an inherited one.
-    let fresh = || TraceContext { trace_id: rand::random(), span_id: rand::random(), flags: 1 };
-    let parent = lead.election_context().to_traceparent().or_else(|| fresh().to_traceparent());
-    let fence = lead.fence();
-    let variables = [
-        ("HUSTINGS_FENCE", fence.get().to_string()),
-        ("HUSTINGS_TERM", fence.term().0.to_string()),
-        ("HUSTINGS_CLUSTER", cluster.to_owned()),
-        ("HUSTINGS_NODE", lead.node().to_string()),
-        ("TRACEPARENT", parent.unwrap_or_default()),
-    ];
-    variables.map(|(name, value)| (name.to_owned(), value)).into()
+    while guard.channel.next::<Report>().await.is_ok() {}
 }

@@ -66,7 +66,7 @@ pub(super) fn cells(group: &Group, node: &NodeId) -> Vec<String> {
         Some(says) if !says.is_empty() => format!("{says} ({})", state(group, node)),
         _ => format!("({})", state(group, node)),
     };
-    [&format!("{role}{voter}"), "-", "-", disk, "-", &says].map(str::to_owned).to_vec()
+    [&format!("{role}{voter}"), "-", "-", disk, "-", "-", &says].map(str::to_owned).to_vec()
 }
 
 /// Like the line of a member that does not answer, with what is known of it.

@@ -72,7 +72,8 @@ pub(super) const WORK_DROPPED: Span = span(
     "raft.work.dropped",
     Internal,
     "",
-    "`while_leader` cancelled work that had not returned; always has an error status",
+    "work was ended by force: `while_leader` dropped it, or `hustings run` killed the command; \
+     always has an error status",
     &[
         "raft.election.id",
         "raft.role",
@@ -82,5 +83,43 @@ pub(super) const WORK_DROPPED: Span = span(
         "raft.work.drain_limit",
         "error.type",
     ],
+    &[],
+);
+
+pub(super) const WORK_FINISHED: Span = span(
+    "raft.work.finished",
+    Internal,
+    "",
+    "work ended by itself, without an error",
+    &["raft.election.id", "raft.role", "raft.leader.id", "raft.term.work", "raft.work.duration"],
+    &[],
+);
+
+pub(super) const WORK_FAILED: Span = span(
+    "raft.work.failed",
+    Internal,
+    "",
+    "work failed, or was stopped because it stalled; always has an error status",
+    &[
+        "raft.election.id",
+        "raft.role",
+        "raft.leader.id",
+        "raft.term.work",
+        "raft.work.duration",
+        "raft.work.failure",
+        "raft.work.error",
+        "raft.work.exit_status",
+        "raft.work.signal",
+        "error.type",
+    ],
+    &[],
+);
+
+pub(super) const HANDOVER: Span = span(
+    "raft.handover",
+    Internal,
+    "",
+    "a leader gives up leadership that it could have kept",
+    &["raft.election.id", "raft.role", "raft.leader.id", "raft.handover.reason"],
     &[],
 );

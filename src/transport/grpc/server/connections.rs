@@ -11,7 +11,6 @@ use tokio::time::Instant;
 
 use super::super::metered::Activity;
 use super::standing::Standing;
-use crate::clock;
 
 /// How many connections strangers may have.
 const STRANGERS_MAX: usize = 128;
@@ -91,7 +90,7 @@ impl Connections {
         self.told = Some(Instant::now());
         let (closed, allowed) = (std::mem::take(&mut self.closed), self.strangers_max);
         let from = crowd.map_or_else(String::new, |crowd| format!(", most of them from {crowd}"));
-        clock::aside(move || {
+        crate::logging::defer(move || {
             tracing::warn!(
                 target: "hustings::transport", closed, allowed,
                 "too many unauthenticated connections{from}: closing the oldest"

@@ -8,7 +8,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::super::error::tls_failure;
-use crate::clock;
 
 /// How often it is told, as long as it goes on.
 const TELL: Duration = Duration::from_secs(60);
@@ -30,7 +29,7 @@ impl Refused {
         *told = Some(Instant::now());
         let refused = std::mem::take(count);
         let from = address.map_or_else(String::new, |address| format!(" from {address}"));
-        clock::aside(move || {
+        crate::logging::defer(move || {
             tracing::warn!(
                 target: "hustings::tls", refused,
                 "a connection{from} was refused: {reason}"

@@ -148,8 +148,11 @@ impl Store {
         (state.session, state.rejected, state.pending) = (session, None, None);
         state.mismatched.clear();
         drop(state);
-        let directory = self.directory.as_ref().map(|path| tracing::field::display(path.display()));
-        tracing::info!(target: "hustings::tls", directory, "new certificates are in use");
+        let directory =
+            self.directory.as_ref().map(|path| tracing::field::display(path.display().to_string()));
+        crate::logging::defer(move || {
+            tracing::info!(target: "hustings::tls", directory, "new certificates are in use");
+        });
     }
 
     fn reject(&self, error: &str, pending: Option<Arc<Session>>) {
@@ -158,7 +161,10 @@ impl Store {
         (state.rejected, state.pending) = (Some(error.to_owned()), pending);
         drop(state);
         if is_new {
-            tracing::warn!(target: "hustings::tls", %error, "the new certificates cannot be used: keeping the previous ones");
+            let error = error.to_owned();
+            crate::logging::defer(move || {
+                tracing::warn!(target: "hustings::tls", %error, "the new certificates cannot be used: keeping the previous ones");
+            });
         }
     }
 }

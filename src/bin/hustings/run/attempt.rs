@@ -1,0 +1,198 @@
+//! One run of the command, as the supervisor sees it: starts it, renews its deadline, passes on
+//! signals and progress, and takes over from a guard that fails.
+
+use std::io;
+use std::time::Duration;
+
+use hustings::elector::{Elector, Leadership};
+use hustings::types::Time;
+use rustix::process::{Pid, Signal};
+use tokio::time::sleep;
+use tracing::{error, info};
+
+use super::alive_file::AliveFile;
+use super::channel::{Channel, Ending, Launch, Order, Report, StopPolicy};
+use super::deadline::{Deadline, Moment, TICK};
+use super::guard_handle::GuardHandle;
+use super::reaper::{Reaper, SWEEP_LIMIT};
+use super::signals::{STOPPING, Signals};
+
+/// How long after the drain limit the guard may take to report.
+const REPORT_LIMIT: Duration = Duration::from_secs(1);
+/// How often the alive file is read, at most.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(40);
+
+/// What outlasts the runs of the command.
+pub(super) struct Parent {
+    pub(super) signals: Signals,
+    pub(super) reaper: Reaper,
+    /// Started ahead of time, so that a takeover does not wait for it.
+    pub(super) guard: Option<GuardHandle>,
+    pub(super) alive_file: Option<AliveFile>,
+    pub(super) stop: StopPolicy,
+    /// `stop_signal` is set, so the command gets no other signal to stop.
+    pub(super) has_stop_signal: bool,
+    /// A signal has asked this member to leave.
+    pub(super) is_leaving: bool,
+}
+
+struct Attempt<'a> {
+    lead: &'a Leadership,
+    group: Option<Pid>,
+    lease_end: Time,
+    /// The newest deadline sent to the guard.
+    sent: Deadline,
+    /// The newest one that the guard has confirmed.
+    confirmed: Deadline,
+    /// Set once the command was asked to end.
+    drained_by: Option<Moment>,
+}
+
+impl Parent {
+    /// Runs the command, and returns once its processes are gone.
+    pub(super) async fn run(
+        &mut self,
+        elector: &Elector,
+        lead: &Leadership,
+        launch: Launch,
+    ) -> Ending {
+        let Some(lease_end) = lead.lease_end().filter(|_| lead.is_valid()) else {
+            return Ending::Stopped;
+        };
+        let Some(mut guard) = self.guard.take() else {
+            return Ending::Error("there is no guard process".to_owned());
+        };
+        let sent = Deadline::of_lease(lease_end);
+        let mut attempt =
+            Attempt { lead, group: None, lease_end, sent, confirmed: sent, drained_by: None };
+        let (ending, survivors) =
+            match self.watch(elector, &mut guard.channel, &mut attempt, launch).await {
+                Ok(ended) => {
+                    self.guard = Some(guard);
+                    ended
+                }
+                Err(error) => {
+                    if let Some(group) = attempt.group {
+                        let _ = rustix::process::kill_process_group(group, Signal::KILL);
+                    }
+                    drop(guard);
+                    let ending = match error.kind() {
+                        io::ErrorKind::TimedOut if attempt.sent.terminate.has_passed() => {
+                            Ending::Lapsed
+                        }
+                        io::ErrorKind::TimedOut => Ending::Error("its guard stalled".to_owned()),
+                        _ => Ending::Error("its guard process ended".to_owned()),
+                    };
+                    (ending, !self.reaper.sweep(attempt.group).await)
+                }
+            };
+        if survivors {
+            error!(
+                "processes of the command still exist {SWEEP_LIMIT:?} after SIGKILL: they wait for a \
+                 device, or belong to another user. Only the fence protects against their writes"
+            );
+        }
+        ending
+    }
+
+    /// Whether this signal ends the member.
+    pub(super) fn is_stopping(&self, signal: Signal) -> bool {
+        STOPPING.contains(&signal) || signal.as_raw() == self.stop.signal
+    }
+
+    /// Begins the shutdown, which keeps the lease until the command has ended.
+    pub(super) async fn leave(&mut self, elector: &Elector) {
+        self.is_leaving = true;
+        tokio::select! {
+            biased;
+            () = elector.shutdown() => {}
+            () = std::future::ready(()) => {}
+        }
+    }
+
+    /// Fails if the guard ends, or misses a deadline.
+    async fn watch(
+        &mut self,
+        elector: &Elector,
+        guard: &mut Channel,
+        attempt: &mut Attempt<'_>,
+        launch: Launch,
+    ) -> io::Result<(Ending, bool)> {
+        let lead = attempt.lead;
+        let mut progress_due = Moment::now().after(PROGRESS_INTERVAL);
+        self.alive_file.iter_mut().for_each(AliveFile::restore);
+        guard.send(&Order::Start { launch, stop: self.stop, deadline: attempt.sent })?;
+        loop {
+            // Read before the reports, so that a pause here is not blamed on the guard.
+            let is_overdue = attempt.backstop().has_passed();
+            if let Some(ended) = attempt.read_reports(guard)? {
+                return Ok(ended);
+            }
+            if is_overdue && attempt.backstop().has_passed() {
+                return Err(io::ErrorKind::TimedOut.into());
+            }
+            if let Some(end) = lead.lease_end().filter(|end| *end != attempt.lease_end) {
+                (attempt.lease_end, attempt.sent) = (end, Deadline::of_lease(end));
+                guard.send(&Order::Renew(attempt.sent))?;
+            }
+            if progress_due.has_passed() {
+                progress_due = Moment::now().after(PROGRESS_INTERVAL);
+                self.read_progress(lead);
+            }
+            // The less is left, the sooner a renewal must reach the guard.
+            let tick = (attempt.backstop().remaining() / 32).clamp(Duration::from_millis(1), TICK);
+            tokio::select! {
+                biased;
+                signal = self.signals.next() => match self.is_stopping(signal) {
+                    true => {
+                        self.leave(elector).await;
+                        let signal = if self.has_stop_signal { self.stop.signal } else { signal.as_raw() };
+                        guard.send(&attempt.stop(signal, self.stop))?;
+                    }
+                    false => guard.send(&Order::Forward(signal.as_raw()))?,
+                },
+                _ = lead.lost(), if attempt.drained_by.is_none() => {
+                    guard.send(&attempt.stop(self.stop.signal, self.stop))?;
+                }
+                () = guard.readable() => {}
+                () = self.reaper.reap_next() => {}
+                () = sleep(tick) => {}
+            }
+        }
+    }
+
+    fn read_progress(&mut self, lead: &Leadership) {
+        if self.alive_file.as_mut().is_some_and(AliveFile::was_touched) {
+            lead.alive();
+        }
+    }
+}
+
+impl Attempt<'_> {
+    /// Returns how the command ended, and whether it left survivors, once the guard reports that.
+    fn read_reports(&mut self, guard: &mut Channel) -> io::Result<Option<(Ending, bool)>> {
+        while let Some(report) = guard.receive()? {
+            match report {
+                Report::Hello(_) => {}
+                Report::Started(pid) => {
+                    self.group = Pid::from_raw(pid);
+                    info!(pid, fence = self.lead.fence().get(), "the command started");
+                }
+                Report::Renewed(deadline) => self.confirmed = deadline,
+                Report::Ended { ending, survivors } => return Ok(Some((ending, survivors))),
+            }
+        }
+        Ok(None)
+    }
+
+    fn stop(&mut self, signal: i32, policy: StopPolicy) -> Order {
+        self.drained_by.get_or_insert(Moment::now().after(policy.drain_limit).after(REPORT_LIMIT));
+        Order::Stop(signal)
+    }
+
+    /// When the supervisor kills the command itself.
+    fn backstop(&self) -> Moment {
+        let lease = self.sent.backstop.min(self.confirmed.backstop);
+        lease.min(self.drained_by.unwrap_or(Moment::NEVER))
+    }
+}

@@ -1,0 +1,50 @@
+//! What `hustings status` says about the work.
+
+use hustings::status::Status;
+use hustings::trace::printable;
+
+use crate::survey::{Group, age};
+
+/// The end of the first line, from the leader's own status.
+pub(super) fn headline(group: &Group, leader: &Status) -> String {
+    let state = leader.work.as_ref().map(|work| work.state.as_str());
+    let now = match (leader.working.as_str(), state) {
+        ("yes", Some("stopping")) => "work is stopping",
+        ("yes", _) => "work is running",
+        ("stalled", _) => "work is stalled",
+        (_, Some("finished")) => "no work is running: it has finished",
+        (_, Some("failed")) => "no work is running: it has failed",
+        (_, Some("killed")) => "no work is running: it was killed",
+        _ => "no work is running",
+    };
+    let is_failing =
+        |status: &&Status| status.conditions.iter().any(|it| it.kind == "work_failing");
+    let failing: Vec<&str> =
+        group.answers.values().filter(is_failing).map(|status| status.node.as_str()).collect();
+    match failing.is_empty() {
+        true => now.to_owned(),
+        false => format!("{now} (repeated failures on {})", failing.join(", ")),
+    }
+}
+
+/// Past failures and dropped log lines. They do not make the cluster unhealthy.
+pub(super) fn notes(group: &Group) -> Vec<String> {
+    let failures = |status: &Status| {
+        let work = status.work.as_ref()?;
+        let last = work.last_failure.as_ref()?;
+        let count = match work.failures {
+            1 => "once,".to_owned(),
+            count => format!("{count} times since the member started, last"),
+        };
+        let (node, message) = (&status.node, printable(&last.message));
+        Some(format!("the work failed on {node} {count} {} ago: {message}", age(last.ago_ms)))
+    };
+    let dropped = |status: &Status| {
+        let (node, lines) = (&status.node, status.log_lines_dropped);
+        (lines > 0).then(|| {
+            format!("{node} has dropped {lines} log lines: check what reads its standard error")
+        })
+    };
+    let members = group.answers.values();
+    members.clone().filter_map(failures).chain(members.filter_map(dropped)).collect()
+}

@@ -1,0 +1,153 @@
+//! When a group's work may start, and which calls get its leadership.
+
+use std::sync::Arc;
+
+use super::{Group, Work};
+use crate::driver::command::{StartWhen, WorkEnd};
+use crate::driver::guard::{Delivery, Guard};
+use crate::driver::lifecycle::Activity;
+use crate::driver::mailbox::MailSender;
+use crate::driver::standby::NoWork;
+use crate::driver::waiter::Waiter;
+use crate::types::{Term, Time};
+
+impl Group {
+    /// Whether work can begin that the core has to hear of.
+    pub(in crate::driver) fn can_start_work(&mut self, now: Time) -> bool {
+        self.waiters.retain(|waiter| !waiter.is_gone());
+        self.work.is_none() && self.waiters.iter().any(|waiter| self.may_lead(waiter, now))
+    }
+
+    /// Whether a call that waits can join work that runs.
+    pub(in crate::driver) fn can_join_work(&self, now: Time) -> bool {
+        self.work.as_ref().is_some_and(|work| self.holds_lease(&work.lease))
+            && self.waiters.iter().any(|waiter| self.may_lead(waiter, now))
+    }
+
+    fn may_lead(&self, waiter: &Waiter, now: Time) -> bool {
+        let (Waiter::Lead { when, .. }, Some(lease)) = (waiter, &self.lease) else {
+            return false;
+        };
+        match when {
+            _ if now < self.work_starts_at() => false,
+            StartWhen::Exclusive => lease.has_begun(now) && lease.may_begin(now),
+            StartWhen::Elected => lease.may_begin(now),
+        }
+    }
+
+    /// When the lifecycle lets work start in this term, whatever the lease says.
+    fn work_starts_at(&self) -> Time {
+        let is_barred = self.maintenance.standby().is_some() || self.must_pass_on_failure();
+        match self.node.lease() {
+            Some(lease) if !is_barred => {
+                self.lifecycle.starts_at(self.node.term(), lease.committed_at)
+            }
+            _ => Time::NEVER,
+        }
+    }
+
+    /// Whether the work of this term has failed, and the handover has not begun.
+    pub(in crate::driver) fn must_pass_on_failure(&self) -> bool {
+        self.lifecycle.has_failed_in(self.node.term())
+            && self.work.is_none()
+            && self.node.lease().is_some_and(|lease| !lease.revoked)
+    }
+
+    /// When every member in contact has answered a new leader.
+    pub(in crate::driver) fn all_heard_by(&self) -> Time {
+        let established = self.node.lease().map_or(Time::NEVER, |lease| lease.committed_at);
+        established + self.node.timing().round_timeout()
+    }
+
+    /// When work may start, failed work is handed over, or a failure is forgotten.
+    pub(super) fn work_due(&self, now: Time) -> Time {
+        let mut due = self.lifecycle.expires_at();
+        let Some(lease) = self.node.lease() else { return due };
+        let mut consider = |at: Time| due = if at > now { due.min(at) } else { due };
+        if self.waiters.iter().any(|waiter| matches!(waiter, Waiter::Lead { .. })) {
+            consider(lease.begin());
+            consider(self.work_starts_at());
+        }
+        if self.must_pass_on_failure() || self.maintenance.standby().is_some() {
+            consider(self.all_heard_by());
+        }
+        due
+    }
+
+    /// Gives the guard of the term to those who wait, after the core has accepted the work.
+    pub(in crate::driver) fn hand_out(&mut self, now: Time, mail: &MailSender) {
+        let Some(lease) = &self.lease else { return };
+        let guard = match &self.work {
+            Some(work) if !Arc::ptr_eq(&work.lease, lease) => return,
+            Some(work) => match work.guard.upgrade() {
+                Some(guard) => guard,
+                None => return,
+            },
+            None if self.node.working() == Some(lease.term) => {
+                let who = self.node.identity().clone();
+                let running_work = self.heartbeats.gauges().running_work().clone();
+                let guard =
+                    Arc::new(Guard::new(who, lease.clone(), mail.issuer(self.index), running_work));
+                let guard_ref = Arc::downgrade(&guard);
+                self.work =
+                    Some(Work { lease: lease.clone(), guard: guard_ref, overrun_reported: false });
+                guard
+            }
+            None => return,
+        };
+        for mut waiter in std::mem::take(&mut self.waiters) {
+            let ready = self.may_lead(&waiter, now);
+            match &mut waiter {
+                Waiter::Lead { caller, .. } if ready => caller.answer(Delivery::of(guard.clone())),
+                _ => self.waiters.push(waiter),
+            }
+        }
+    }
+
+    /// Whether work runs, or a call waits for leadership.
+    pub(in crate::driver) fn is_wanted(&self) -> bool {
+        self.work.is_some() || self.waiters.iter().any(Waiter::wants_leadership)
+    }
+
+    /// Ends the work of `term`. Returns whether the core has to hear of it.
+    pub(in crate::driver) fn end_work(&mut self, term: Term) -> bool {
+        self.work.take_if(|work| work.lease.term == term).is_some()
+    }
+
+    /// Ends the work of `term`, which nobody took. Returns whether the core has to hear of it.
+    pub(in crate::driver) fn decline_work(&mut self, term: Term, now: Time) -> bool {
+        let ended = self.end_work(term);
+        if ended {
+            self.willingness.decline(now);
+        }
+        ended
+    }
+
+    /// Why this leader runs no work and will start none, if that is so.
+    pub(in crate::driver) fn leads_idly(&self) -> Option<NoWork> {
+        let established = self.node.lease().is_some_and(|lease| lease.committed_at != Time::NEVER);
+        if !established || self.is_leaving || self.work.is_some() {
+            return None;
+        }
+        match (self.maintenance.standby(), self.lifecycle.end_in(self.node.term())) {
+            (Some(standby), _) => Some(NoWork::Standby(standby)),
+            (None, Some((WorkEnd::FinishedUntilNextTerm, _))) => Some(NoWork::Finished),
+            (None, _) => (!self.is_wanted()).then_some(NoWork::Unwanted),
+        }
+    }
+
+    /// Publishes the state of the work.
+    pub(in crate::driver) fn update_lifecycle(&mut self, now: Time) {
+        let term = self.node.term();
+        let activity = match &self.work {
+            Some(work) if work.lease.cause().is_some() => Activity::Stopping,
+            Some(_) => Activity::Running,
+            None if self.maintenance.standby().is_some() => Activity::Standby,
+            None => Activity::Resting {
+                leads: self.node.lease().map(|_| term),
+                is_wanted: self.is_wanted(),
+            },
+        };
+        self.lifecycle.update(now, activity, self.node.leader().map(|_| term));
+    }
+}

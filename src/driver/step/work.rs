@@ -1,0 +1,128 @@
+//! The end of work: what is recorded, and what becomes of the leadership.
+
+use std::sync::Arc;
+
+use super::{GroupMut, HasLeft};
+use crate::driver::command::{EndedRun, WorkEnd};
+use crate::driver::diagnosis;
+use crate::driver::error::LossCause;
+use crate::driver::guard::Guard;
+use crate::driver::members::members;
+use crate::event::Event;
+use crate::message::Willingness;
+use crate::node::Input;
+use crate::observer::{ReportKind, WorkFailure};
+use crate::types::{Millis, Term};
+
+impl GroupMut<'_> {
+    /// One call's work has ended. The leadership lasts until that of the last call has.
+    pub(super) fn end_run(&mut self, run: EndedRun) -> Result<(), HasLeft> {
+        let node = &self.group.node;
+        let others =
+            members(node).map(|(name, _)| name).filter(|name| **name != node.config().node);
+        let failed =
+            others.filter(|name| node.willingness_of(name) == Some(Willingness::WorkFailed));
+        let others_failed = u32::try_from(failed.count()).unwrap_or(0);
+        let failure = match &run.end {
+            WorkEnd::Failed(failure) => Some(failure.clone()),
+            _ => None,
+        };
+        let (work_term, ran) = (run.term, run.ran);
+        self.group.lifecycle.record_end(self.io.clock.now(), run, others_failed);
+        let Some(failure) = failure else { return Ok(()) };
+        self.log_failure(work_term, Millis(ran), failure.clone());
+        self.report(ReportKind::WorkOutcome { work_term, ran, failure: Some(failure) });
+        self.drive_willingness()
+    }
+
+    fn log_failure(&mut self, term: Term, ran: Millis, failure: WorkFailure) {
+        let (group, node) = (self.group.id.clone(), self.group.node.config().node.clone());
+        self.io.observers.log(move || {
+            tracing::warn!(
+                target: "hustings::election", %group, %node, term = term.0, failure = failure.code(),
+                "the work failed after {ran}: {}", failure.to_string().escape_debug()
+            );
+        });
+    }
+
+    /// All work of that term has ended.
+    pub(super) fn end_work(&mut self, term: Term) -> Result<(), HasLeft> {
+        if !self.group.end_work(term) {
+            return Ok(());
+        }
+        let (has_finished, resigns) = match self.group.lifecycle.end_in(term) {
+            Some((WorkEnd::FinishedUntilNextTerm | WorkEnd::FinishedToRepeat, ran)) => {
+                (Some(ran), false)
+            }
+            Some((WorkEnd::Finished, ran)) => (Some(ran), true),
+            // `drive_maintenance` ends the leadership, unless a stall has revoked it already.
+            Some((WorkEnd::Failed(_), _)) => {
+                let successor = self.successor_after_failure();
+                self.group.node.set_successor_after_failure(successor);
+                (None, false)
+            }
+            Some((WorkEnd::Stopped | WorkEnd::Killed, _)) | None => (None, true),
+        };
+        if let Some(ran) = has_finished {
+            self.report(ReportKind::WorkOutcome { work_term: term, ran, failure: None });
+        }
+        if let Some(lease) = self.group.lease_in(Some(term)).filter(|_| resigns) {
+            lease.revoke(LossCause::WorkEnded);
+        }
+        self.note_panic();
+        self.give_up_work()
+    }
+
+    /// The member is not ready until a call waits for leadership again.
+    pub(super) fn note_panic(&mut self) {
+        if self.group.is_wanted() || !std::mem::take(&mut self.group.has_panicked) {
+            return;
+        }
+        self.io.inbox.condition().set_panicked(self.group.index, true);
+        let group = self.group.id.clone();
+        self.io.observers.log(move || {
+            tracing::error!(target: "hustings::election", %group, "the work panicked: this member is not ready until its work is started again");
+        });
+    }
+
+    /// Whoever was to get this guard has gone. The next one who waits gets it; if nobody does,
+    /// nothing was worked on, and leadership is kept: for whoever asks next, or until a member that
+    /// contends takes over (E12).
+    pub(super) fn offer_again(&mut self, guard: Arc<Guard>) -> Result<(), HasLeft> {
+        self.drive_work()?;
+        let term = guard.lease.term;
+        let is_unclaimed = Arc::into_inner(guard).is_some_and(Guard::take_back);
+        if is_unclaimed && self.group.decline_work(term, self.io.clock.now()) {
+            return self.give_up_work();
+        }
+        Ok(())
+    }
+
+    /// Tells the core that no work runs any more, and begins anew where somebody waits.
+    fn give_up_work(&mut self) -> Result<(), HasLeft> {
+        self.step(Input::WorkEnded)?;
+        self.drive_maintenance()?;
+        self.drive_willingness()?;
+        self.drive_work()
+    }
+
+    /// Reports dropped work, and tells the core if the lease has lapsed.
+    pub(super) fn report_drop(&mut self, kind: ReportKind) -> Result<(), HasLeft> {
+        self.report(kind);
+        self.receive(Input::Tick)
+    }
+
+    /// Reports the reason, if the events of a step begin a handover.
+    pub(super) fn report_handover(&mut self, events: &[Event]) {
+        let has_failed =
+            events.first().is_some_and(|it| self.group.lifecycle.has_failed_in(it.term));
+        if let Some(reason) = self.group.handovers.record(events, has_failed) {
+            self.report(ReportKind::Handover { reason });
+        }
+    }
+
+    fn report(&mut self, kind: ReportKind) {
+        let now = self.io.clock.now();
+        self.io.observers.show_report(diagnosis::report(now, &self.group.node, kind));
+    }
+}

@@ -1,0 +1,197 @@
+//! The states of work, its failures, and the reasons for a handover.
+
+use std::fmt;
+use std::sync::Arc;
+
+use crate::codes::codes;
+use crate::message::STATUS_LEN_MAX;
+use crate::types::truncated;
+
+/// The state of a member's work in one group.
+///
+/// ```text
+/// idle -> waiting -> running -> stopping -> waiting
+///                       |           `-----> killed
+///                       |-> stalled ------> failed
+///                       |-----------------> failed
+///                       `-----------------> finished
+/// ```
+///
+/// An outcome (finished, failed or killed) lasts until the work starts again, or until the member
+/// has given up that leadership and a call waits for the next.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum WorkState {
+    /// No call waits for leadership, or the member is drained or a witness.
+    #[default]
+    Idle,
+    /// A call waits for leadership.
+    Waiting,
+    /// The work runs.
+    Running,
+    /// The work was asked to stop, and has not ended yet.
+    Stopping,
+    /// The work runs, and has shown no progress within the `work_timeout`.
+    Stalled,
+    /// The work ended by itself, without an error.
+    Finished,
+    /// The work failed. A leader that waits out the backoff is in this state, too.
+    Failed(WorkFailure),
+    /// The work did not end within the drain limit or the lease, and was ended by force.
+    Killed,
+}
+
+codes! {
+    impl WorkState {
+        Idle => "idle",
+        Waiting => "waiting",
+        Running => "running",
+        Stopping => "stopping",
+        Stalled => "stalled",
+        Finished => "finished",
+        Failed => "failed",
+        Killed => "killed",
+    }
+}
+
+impl WorkState {
+    /// The code of each state.
+    #[cfg(feature = "telemetry")]
+    pub(crate) const CODES: &[&str] =
+        &["idle", "waiting", "running", "stopping", "stalled", "finished", "failed", "killed"];
+}
+
+/// The way in which work failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum WorkFailure {
+    /// It returned this error, panicked, or could not be started. At most [`STATUS_LEN_MAX`] bytes
+    /// of the text are kept.
+    Error(Arc<str>),
+    /// The command exited with this status.
+    Exit(i32),
+    /// The command was ended by this signal.
+    Signal(i32),
+    /// It showed no progress within the `work_timeout`, and was stopped.
+    Stalled,
+}
+
+codes! {
+    impl WorkFailure {
+        Error => "error",
+        Exit => "exit",
+        Signal => "signal",
+        Stalled => "stalled",
+    }
+}
+
+impl WorkFailure {
+    pub(crate) fn of_error(error: impl fmt::Display) -> WorkFailure {
+        WorkFailure::Error(truncated(&error.to_string(), STATUS_LEN_MAX).into())
+    }
+
+    pub(crate) fn exit_status(&self) -> Option<i32> {
+        if let WorkFailure::Exit(status) = self { Some(*status) } else { None }
+    }
+
+    pub(crate) fn signal(&self) -> Option<i32> {
+        if let WorkFailure::Signal(signal) = self { Some(*signal) } else { None }
+    }
+}
+
+/// `exit status 3`, `signal 9, SIGKILL`, or the error's text.
+impl fmt::Display for WorkFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            WorkFailure::Error(text) => f.write_str(text),
+            WorkFailure::Exit(status) => write!(f, "exit status {status}"),
+            WorkFailure::Signal(signal) => {
+                write!(f, "signal {signal}")?;
+                signal_name(*signal).map_or(Ok(()), |name| write!(f, ", SIG{name}"))
+            }
+            WorkFailure::Stalled => f.write_str("stalled: no progress within the work_timeout"),
+        }
+    }
+}
+
+/// The names of the signals that have the same number on every Unix.
+fn signal_name(signal: i32) -> Option<&'static str> {
+    Some(match signal {
+        1 => "HUP",
+        2 => "INT",
+        3 => "QUIT",
+        4 => "ILL",
+        6 => "ABRT",
+        8 => "FPE",
+        9 => "KILL",
+        11 => "SEGV",
+        13 => "PIPE",
+        14 => "ALRM",
+        15 => "TERM",
+        _ => return None,
+    })
+}
+
+/// The reason for which a leader gives up leadership that it could have kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum HandoverReason {
+    /// Its work failed or stalled.
+    Failure,
+    /// Its work ended without an error, or its `Leadership` was dropped.
+    Finished,
+    /// It is drained.
+    Drain,
+    /// It is a witness.
+    Witness,
+    /// A member with a higher priority is back.
+    Failback,
+    /// It is about to be removed from the cluster.
+    Removal,
+    /// It shuts down.
+    Shutdown,
+    /// An operator or the application asked for a transfer or a resignation.
+    Request,
+    /// No call waits for leadership here, and one does elsewhere.
+    Idle,
+    /// The application reports itself unfit.
+    Unfit,
+    /// A write to its storage hangs.
+    Storage,
+}
+
+codes! {
+    impl HandoverReason {
+        Failure => "failure",
+        Finished => "finished",
+        Drain => "drain",
+        Witness => "witness",
+        Failback => "failback",
+        Removal => "removal",
+        Shutdown => "shutdown",
+        Request => "request",
+        Idle => "idle",
+        Unfit => "unfit",
+        Storage => "storage",
+    }
+}
+
+impl HandoverReason {
+    /// The code of each reason.
+    #[cfg(feature = "telemetry")]
+    pub(crate) const CODES: &[&str] = &[
+        "failure", "finished", "drain", "witness", "failback", "removal", "shutdown", "request",
+        "idle", "unfit", "storage",
+    ];
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_error_is_cut_between_characters() {
+        let failure = WorkFailure::of_error(format!("x{}", "é".repeat(500)));
+        assert_eq!(failure.to_string(), format!("x{}", "é".repeat(127)));
+    }
+}

@@ -1,0 +1,36 @@
+//! The seeds in which work fails, finishes or hangs.
+
+use super::Simulation;
+use crate::elector::{ElectorBuilder, OnStall, RETRY_MAX};
+use crate::sim::stack::options::WorkKind;
+
+impl Simulation {
+    pub(super) fn with_work_timeout(&self, builder: ElectorBuilder, at: usize) -> ElectorBuilder {
+        let options = &self.plan.options;
+        let Some(limit) = options.work_timeout else { return builder };
+        let builder = builder.work_timeout(limit, OnStall::HandOver);
+        if options.usage[at].work.is_none() { builder.witness() } else { builder }
+    }
+
+    /// V13: if some member's work would succeed, it runs once each other member has had one turn.
+    pub(super) fn expect_sound_work_to_run(&mut self) {
+        let options = &self.plan.options;
+        let Some(work_timeout) = options.work_timeout else { return };
+        let succeeds = |at: &usize| options.usage[*at].work.is_some_and(WorkKind::succeeds);
+        let sound: Vec<usize> = self.members.iter().copied().filter(succeeds).collect();
+        // The longest run that fails or hangs, with its handover.
+        let turn = RETRY_MAX + self.timeouts(6) + work_timeout + options.drain_limit;
+        let bound = turn * u32::try_from(self.members.len() - 1).unwrap_or(u32::MAX);
+        let until = self.executor.now() + bound;
+        while !sound.is_empty() && !sound.iter().any(|at| self.history.works_at(*at)) {
+            if self.executor.now() >= until || self.history.violation().is_some() {
+                let text = format!(
+                    "the work of members {sound:?} would succeed, but has not run within {bound:?}"
+                );
+                return self.history.report("V13", text);
+            }
+            // Shorter than the shortest run.
+            self.run(self.timing.election_timeout_min / 50);
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! A cluster of the released `hustings run` is upgraded one member at a time.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use rustix::process::Signal;
+
+use super::cluster::{Cluster, HUSTINGS, signal, with_script};
+use crate::support::waiting::wait_for;
+
+/// `a` works, `b` is drained and `w` is a witness. The leader and the others are upgraded first in turn.
+#[test]
+#[ignore = "needs HUSTINGS_RELEASED, a build of the released version: see .ci/upgrade"]
+fn drains_and_witnesses_are_kept() {
+    let released = std::env::var_os("HUSTINGS_RELEASED").expect("run this by .ci/upgrade");
+    let released = PathBuf::from(released).join("hustings");
+    for order in [["a", "b", "w"], ["w", "b", "a"]] {
+        let mut cluster = Cluster::of(&["a", "b", "w"]);
+        let start = |cluster: &mut Cluster, program, node| {
+            let mut member = cluster.member(Command::new(program), node);
+            member
+                .args(["--journal", &format!("{node}.journal")])
+                .args((node == "w").then_some("--witness"));
+            cluster.spawn(node, with_script(&mut member, "work"));
+        };
+        order.into_iter().for_each(|node| start(&mut cluster, released.clone(), node));
+        cluster.move_to("a");
+        assert!(cluster.admin("drain", "b", &[]).status().unwrap().success());
+        for node in order {
+            signal(cluster.pid(node), Signal::TERM);
+            assert_eq!(cluster.exit_code(node), Some(0));
+            start(&mut cluster, HUSTINGS.into(), node);
+            wait_for("a to work again", || {
+                cluster.status_code("a") == Some(0) && cluster.get("a", "/leader").0 == 200
+            });
+            for (standby, reason) in [("b", "is drained"), ("w", "is a witness")] {
+                let refused =
+                    cluster.admin("transfer", "a", &["--to-member", standby]).output().unwrap();
+                assert!(String::from_utf8_lossy(&refused.stderr).contains(reason), "{refused:?}");
+            }
+        }
+        assert!(cluster.notes("start").iter().all(|note| note.node == "a"));
+        let mut check = Command::new(&released);
+        let checked = check.arg("check").arg(cluster.path("a.journal")).output().unwrap();
+        let said = String::from_utf8_lossy(&[checked.stdout, checked.stderr].concat()).into_owned();
+        assert!(cluster.read("a.journal").contains("in_term") || order[0] != "a");
+        assert!(!said.contains("newer hustings") && !said.contains("violated"), "{said}");
+    }
+}

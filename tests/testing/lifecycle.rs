@@ -1,0 +1,332 @@
+//! Work that fails, finishes or hangs, and the handovers that follow, in virtual time.
+
+use std::future::pending;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use hustings::elector::{ConditionKind, DrainError, OnStall, WorkFailure, WorkState};
+use hustings::event::Event;
+use hustings::observer::{Notice, Observer, ReportKind};
+use hustings::testing::TestCluster;
+use hustings::{BoxError, ElectorBuilder, Leadership, NodeId, TransferError};
+use tokio::time::{Instant, sleep};
+
+use super::jobs::{MS, SECOND};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Clone, Copy)]
+enum Job {
+    Works,
+    FailsAfter(Duration),
+    Hangs,
+}
+
+struct Stage {
+    cluster: TestCluster,
+    jobs: Arc<Mutex<Vec<Job>>>,
+    /// The member and the time of each start.
+    starts: Arc<Mutex<Vec<(usize, Instant)>>>,
+    reports: Reports,
+}
+
+/// Handovers and outcomes of work: `node-0 drain`, `node-1 failed: broken`.
+#[derive(Clone, Default)]
+struct Reports(Arc<Mutex<Vec<String>>>);
+
+impl Observer for Reports {
+    fn observe(&mut self, _: &Event) {}
+
+    fn notice(&mut self, notice: &Notice) {
+        let Notice::Report(report) = notice else { return };
+        let what = match &report.kind {
+            ReportKind::Handover { reason, .. } => reason.code().to_owned(),
+            ReportKind::WorkOutcome { failure: Some(failure), .. } => {
+                format!("failed: {}", failure.code())
+            }
+            _ => return,
+        };
+        self.0.lock().unwrap().push(format!("{} {what}", number(&report.who.node)));
+    }
+}
+
+fn number(node: &NodeId) -> usize {
+    node.as_str()["node-".len()..].parse().unwrap()
+}
+
+fn name(number: usize) -> NodeId {
+    NodeId::new(format!("node-{number}")).unwrap()
+}
+
+async fn run(lead: Leadership, jobs: Arc<Mutex<Vec<Job>>>) -> Result<(), BoxError> {
+    let began = Instant::now();
+    loop {
+        let job = jobs.lock().unwrap()[number(lead.node())];
+        let pause = match job {
+            Job::FailsAfter(length) if began.elapsed() >= length => return Err("broken".into()),
+            Job::FailsAfter(length) => SECOND.min(length - began.elapsed()),
+            Job::Hangs => pending().await,
+            Job::Works => SECOND,
+        };
+        lead.alive();
+        lead.sleep(pause).await?;
+    }
+}
+
+impl Stage {
+    /// Member 0 works, and all are ready.
+    async fn new(
+        size: usize,
+        configure: impl Fn(usize, ElectorBuilder) -> ElectorBuilder + Send + Sync + 'static,
+    ) -> Stage {
+        let jobs = Arc::new(Mutex::new(vec![Job::Works; size]));
+        let (starts, reports) = (Arc::<Mutex<Vec<_>>>::default(), Reports::default());
+        let (planned, started, observer) = (jobs.clone(), starts.clone(), reports.clone());
+        let builder = TestCluster::builder(size).configure(move |node, builder| {
+            configure(number(node), builder.tolerate_pauses(2 * SECOND).observer(observer.clone()))
+        });
+        let cluster = builder.start(move |lead| {
+            started.lock().unwrap().push((number(lead.node()), Instant::now()));
+            run(lead, planned.clone())
+        });
+        let stage = Stage { cluster: cluster.await.unwrap(), jobs, starts, reports };
+        stage.cluster.leader().await;
+        sleep(5 * SECOND).await;
+        let leader = stage.cluster.leader().await;
+        if leader != name(0) {
+            stage.cluster.elector(leader).transfer_to(Some(name(0))).await.unwrap();
+        }
+        sleep(SECOND).await;
+        stage.take_starts();
+        stage.take_reports();
+        stage
+    }
+
+    async fn plain(size: usize) -> Stage {
+        Stage::new(size, |_, builder| builder).await
+    }
+
+    fn set(&self, members: impl IntoIterator<Item = usize>, job: Job) {
+        members.into_iter().for_each(|at| self.jobs.lock().unwrap()[at] = job);
+    }
+
+    fn take_starts(&self) -> Vec<usize> {
+        self.starts.lock().unwrap().drain(..).map(|(at, _)| at).collect()
+    }
+
+    fn take_reports(&self) -> Vec<String> {
+        std::mem::take(&mut self.reports.0.lock().unwrap())
+    }
+
+    /// The members with the condition `work_failing`.
+    fn failing(&self) -> Vec<usize> {
+        let is_failing = |node: &NodeId| {
+            let conditions = self.cluster.elector(node).conditions();
+            conditions.iter().any(|condition| condition.kind == ConditionKind::WorkFailing)
+        };
+        self.cluster.members().iter().filter(|node| is_failing(node)).map(number).collect()
+    }
+
+    fn term(&self, at: usize) -> u64 {
+        self.cluster.elector(name(at)).view().term.0
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_member_is_tried_before_any_is_tried_twice() {
+    for length in [Duration::ZERO, 1500 * MS, 20 * SECOND] {
+        let stage = Stage::plain(5).await;
+        stage.set(0..4, Job::FailsAfter(length));
+        sleep(4 * length + 2 * SECOND).await;
+        assert_eq!(stage.take_starts(), [1, 2, 3, 4], "after {length:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_healthy_member_is_tried_although_each_failure_is_forgotten_before_the_next() {
+    let priority = |at| [200, 150, 100][at];
+    let stage = Stage::new(3, move |at, builder| builder.priority(priority(at))).await;
+    stage.set([0], Job::FailsAfter(Duration::ZERO));
+    stage.set([1], Job::FailsAfter(11 * MINUTE));
+    sleep(12 * MINUTE).await;
+    assert_eq!(stage.take_starts(), [1, 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_failure_hands_over_at_once_by_priority_and_raises_no_condition() {
+    let stage = Stage::new(3, |at, builder| builder.priority([200, 100, 150][at])).await;
+    stage.set([0], Job::FailsAfter(Duration::ZERO));
+    assert_eq!(stage.cluster.leader_other_than(name(0)).await, name(2));
+    let status = stage.cluster.elector(name(0)).status().await.work.unwrap();
+    let failure = status.last_failure.unwrap();
+    assert!(failure.ago_ms < 20, "{failure:?}");
+    assert_eq!((status.failures, &*failure.kind, &*failure.message), (1, "error", "broken"));
+    for _ in 0..20 {
+        sleep(SECOND).await;
+        assert_eq!(stage.failing(), [0; 0]);
+    }
+    assert_eq!(stage.take_reports(), ["0 failed: error", "0 failure"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_that_failed_ranks_last_after_a_crash_and_a_shutdown() {
+    for crashes in [true, false] {
+        let stage = Stage::new(3, |at, builder| builder.priority([200, 150, 100][at])).await;
+        stage.set([0], Job::FailsAfter(Duration::ZERO));
+        sleep(MINUTE).await;
+        match crashes {
+            true => stage.cluster.kill(name(1)).await,
+            false => stage.cluster.stop(name(1)).await.unwrap(),
+        }
+        sleep(5 * SECOND).await;
+        assert_eq!(stage.take_starts(), [1, 2]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn work_that_fails_everywhere_is_reported_and_tried_at_most_twelve_times_a_minute() {
+    for (size, length) in [(1, 0), (3, 0), (3, 1500), (3, 5000), (5, 200)] {
+        let stage = Stage::plain(size).await;
+        stage.set(0..size, Job::FailsAfter(length * MS));
+        sleep(15 * SECOND).await;
+        for _ in 0..120 {
+            assert!(!stage.failing().is_empty(), "{size} members, {length} ms");
+            sleep(SECOND).await;
+        }
+        let starts: Vec<Instant> = stage.starts.lock().unwrap().iter().map(|(_, at)| *at).collect();
+        let last = &starts[starts.len() - 13..];
+        let twelve = last[12] - last[0];
+        assert!(MINUTE <= twelve && twelve < MINUTE + 6 * SECOND, "{size}, {length}: {twelve:?}");
+        let order = stage.take_starts();
+        assert!(order.windows(2).all(|pair| pair[1] == (pair[0] + 1) % size), "{order:?}");
+
+        stage.set(0..size, Job::Works);
+        sleep(25 * SECOND).await;
+        assert_eq!(stage.failing(), [0; 0]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repaired_member_does_not_wait_for_the_backoff_of_another() {
+    let stage = Stage::plain(3).await;
+    stage.set(0..3, Job::FailsAfter(Duration::ZERO));
+    sleep(MINUTE).await;
+    // Just after an attempt, so that the leader's backoff outlasts the restart quarantine.
+    stage.take_starts();
+    while stage.starts.lock().unwrap().is_empty() {
+        sleep(100 * MS).await;
+    }
+    sleep(100 * MS).await;
+    let repaired = stage.take_starts()[0];
+    let leader = stage.cluster.elector(name((repaired + 1) % 3));
+    assert_eq!(leader.work_state(), WorkState::Failed(WorkFailure::Error("broken".into())));
+    stage.cluster.kill(name(repaired)).await;
+    stage.set([repaired], Job::Works);
+    stage.cluster.restart(name(repaired)).await.unwrap();
+    sleep(3500 * MS).await;
+    assert_eq!(stage.take_starts(), [repaired]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn hung_work_is_recorded_as_stalled_and_moves_on() {
+    let stage =
+        Stage::new(3, |_, builder| builder.work_timeout(3 * SECOND, OnStall::HandOver)).await;
+    stage.set(0..2, Job::Hangs);
+    sleep(7 * SECOND).await;
+    assert_eq!(stage.cluster.elector(name(0)).work_state(), WorkState::Stalled);
+    sleep(30 * SECOND).await;
+    assert_eq!(stage.take_starts(), [1, 2]);
+    let reports = ["0 failure", "0 failed: stalled", "1 failure", "1 failed: stalled"];
+    assert_eq!(stage.take_reports(), reports);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_healthy_member_is_tried_although_each_stall_is_forgotten_before_the_next() {
+    let stage =
+        Stage::new(3, |_, builder| builder.work_timeout(11 * MINUTE, OnStall::HandOver)).await;
+    stage.set(0..2, Job::Hangs);
+    sleep(23 * MINUTE).await;
+    assert_eq!(stage.take_starts(), [1, 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_past_the_lease_is_no_stall_of_the_work() {
+    let stage =
+        Stage::new(3, |_, builder| builder.work_timeout(3 * SECOND, OnStall::HandOver)).await;
+    stage.cluster.pause(name(0), 20 * SECOND);
+    sleep(30 * SECOND).await;
+    assert_eq!(stage.cluster.elector(name(0)).status().await.work.unwrap().failures, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_handover_is_reported_with_its_reason() {
+    let stage = Stage::new(3, |at, builder| {
+        builder.priority([200, 150, 100][at]).failback_after(10 * SECOND)
+    });
+    let stage = stage.await;
+    let [a, b] = [0, 1].map(|at| stage.cluster.elector(name(at)));
+    a.drain().await.unwrap();
+    assert_eq!(a.work_state(), WorkState::Idle);
+    a.undrain().await.unwrap();
+    sleep(12 * SECOND).await;
+    assert_eq!((a.work_state(), b.work_state()), (WorkState::Running, WorkState::Waiting));
+    a.transfer_to(Some(name(1))).await.unwrap();
+    sleep(SECOND).await;
+    b.resign().await.unwrap();
+    sleep(SECOND).await;
+    a.set_fit(false, "").unwrap();
+    sleep(5 * SECOND).await;
+    stage.cluster.stop(name(1)).await.unwrap();
+    let reasons = ["0 drain", "1 failback", "0 request", "1 request", "0 unfit", "1 shutdown"];
+    assert_eq!(stage.take_reports(), reasons);
+}
+
+async fn with_witness() -> Stage {
+    Stage::new(3, |at, builder| if at == 2 { builder.witness() } else { builder }).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drain_waits_for_a_successor_in_its_restart_quarantine_while_the_work_goes_on() {
+    let stage = with_witness().await;
+    let (a, term) = (stage.cluster.elector(name(0)), stage.term(0));
+    stage.cluster.stop(name(1)).await.unwrap();
+    stage.cluster.restart(name(1)).await.unwrap();
+    sleep(500 * MS).await;
+    assert_eq!(a.transfer_to(None).await, Err(TransferError::CalledOff));
+    let still_works = async {
+        sleep(500 * MS).await;
+        a.work_state()
+    };
+    let (drained, state) = tokio::join!(a.drain(), still_works);
+    assert_eq!((drained.map(drop), state), (Ok::<_, DrainError>(()), WorkState::Running));
+    assert_eq!((stage.cluster.leader().await, stage.term(0)), (name(1), term + 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_on_standby_gives_way_to_a_replica_that_only_others_reach() {
+    for (leader, other) in [(0, 2), (2, 0)] {
+        let stage = with_witness().await;
+        stage.cluster.elector(name(0)).drain().await.unwrap();
+        stage.cluster.kill(name(1)).await;
+        sleep(MINUTE).await;
+        if stage.cluster.elector(name(other)).view().leader == Some(name(other)) {
+            stage.cluster.elector(name(other)).resign().await.unwrap();
+            sleep(MINUTE).await;
+        }
+        assert_eq!(stage.cluster.elector(name(other)).view().leader, Some(name(leader)));
+        stage.cluster.network().isolate(&name(1), &[name(leader)]);
+        stage.take_starts();
+        stage.cluster.restart(name(1)).await.unwrap();
+        sleep(8 * SECOND).await;
+        assert_eq!(stage.take_starts(), [1], "while {leader} led");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_only_worker_is_started_again_through_a_witness() {
+    let stage = Stage::new(3, |at, builder| if at > 0 { builder.witness() } else { builder }).await;
+    stage.cluster.kill(name(2)).await;
+    stage.set([0], Job::FailsAfter(2 * SECOND));
+    sleep(2 * SECOND).await;
+    assert_eq!(stage.take_starts(), [0]);
+}
