@@ -7,11 +7,12 @@
 //! ```
 //!
 //! `etcd` and `etcdctl` must be on PATH. `HUSTINGS_PROGRAM` names another `hustings` than the one that
-//! was built with this benchmark's profile.
+//! was built with this benchmark's profile. If `HUSTINGS_RELEASED` names a folder with the `hustings`
+//! of another release, that is measured, too.
 //!
 //! Each system has three contenders. The child is this program, and it has started when it has
-//! connected to the benchmark's socket. Each child runs for 1.5 s before it is killed. A run of 1 s
-//! resets a supervisor's backoff, so no trial includes one. `etcdctl lock` exits with its child, and is
+//! connected to the benchmark's socket. Each child runs for 5.5 s before it is killed, which is
+//! longer than any backoff, so no trial includes one. `etcdctl lock` exits with its child, and is
 //! started again between trials.
 
 #[path = "../../../tests/support/ports.rs"]
@@ -32,7 +33,7 @@ use rustix::process::{Pid, Signal, kill_process};
 const ETCDCTL: &str = "etcdctl lock";
 const NAMES: [&str; 3] = ["a", "b", "c"];
 /// How long a child runs at least.
-const RUN: Duration = Duration::from_millis(1500);
+const RUN: Duration = Duration::from_millis(5500);
 /// Trials are spread over the default interval between heartbeats.
 const HEARTBEAT: Duration = Duration::from_millis(250);
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -94,6 +95,10 @@ fn measure(words: &[String]) -> Result<(), Failure> {
     let folder = folder.path();
     let etcd = with_etcd.then(|| etcd(folder)).transpose()?;
     let mut systems = vec![System::start("hustings run", supervisors(&program, folder), folder)?];
+    if let Some(released) = env::var_os("HUSTINGS_RELEASED") {
+        let members = supervisors(&Path::new(&released).join("hustings"), &folder.join("released"));
+        systems.push(System::start("released hustings run", members, folder)?);
+    }
     if let Some((_, endpoints)) = &etcd {
         let lock = |_| {
             let mut command = etcdctl(endpoints);

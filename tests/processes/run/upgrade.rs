@@ -40,10 +40,11 @@ fn drains_and_witnesses_are_kept() {
             }
         }
         assert!(cluster.notes("start").iter().all(|note| note.node == "a"));
+        assert!(cluster.admin("resign", "a", &[]).status().unwrap().success());
+        wait_for("a report of this release", || cluster.read("a.journal").contains("in_term"));
         let mut check = Command::new(&released);
         let checked = check.arg("check").arg(cluster.path("a.journal")).output().unwrap();
         let said = String::from_utf8_lossy(&[checked.stdout, checked.stderr].concat()).into_owned();
-        assert!(cluster.read("a.journal").contains("in_term") || order[0] != "a");
         assert!(!said.contains("newer hustings") && !said.contains("violated"), "{said}");
     }
 }
