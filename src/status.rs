@@ -126,6 +126,8 @@ pub struct WorkStatus {
     pub failures: u64,
     /// The newest failure.
     pub last_failure: Option<FailureStatus>,
+    /// How many milliseconds ago work was last killed at the drain limit or the end of its lease.
+    pub killed_ago_ms: Option<u64>,
 }
 
 /// A failure of a member's work.

@@ -261,10 +261,10 @@ impl Diagnosis {
         self.is_stale |= self.symptoms.record_work(stalled_since);
     }
 
-    /// Records the last failure of the work, while failures repeat.
-    pub(super) fn record_failing(&mut self, failure: Option<&WorkFailure>) {
-        if self.symptoms.failing.as_ref() != failure {
-            (self.symptoms.failing, self.is_stale) = (failure.cloned(), true);
+    /// While failures repeat, records the last one and how long a leader must last to end them.
+    pub(super) fn record_failing(&mut self, failing: Option<(WorkFailure, Duration)>) {
+        if self.symptoms.failing != failing {
+            (self.symptoms.failing, self.is_stale) = (failing, true);
         }
     }
 

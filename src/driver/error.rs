@@ -322,7 +322,7 @@ pub enum TransferError {
     #[error("a handover is already in progress")]
     InProgress,
     /// The successor is not a voter, or is this node. Nothing was changed.
-    #[error("the successor is not another voter")]
+    #[error("the successor leads already, or is not a voter")]
     NotAVoter,
     /// No successor is in contact. Nothing was changed.
     #[error("no successor is in contact")]

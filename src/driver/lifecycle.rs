@@ -49,11 +49,12 @@ struct LastRun {
 struct Streak {
     /// An estimate for the whole group: other members take their turn between two attempts here.
     attempts: u32,
-    /// The wait between this member's election and the start of its work.
     backoff: Duration,
-    /// This member has passed one turn to a member without a failure. It does so only once, since
+    /// How much longer than [`RETRY_MAX`] the previous leader lasted. It counts towards the backoff.
+    credit: Duration,
+    /// This member may pass its turn to a member without a failure. It does so only once, since
     /// an older release, or a transport that uses serde, reports no failures.
-    has_yielded: bool,
+    may_yield: bool,
     /// How long one leader must last to end the streak.
     recovery: Duration,
     /// The term of the known leader, and since when no failure was seen under it.
@@ -104,7 +105,12 @@ impl Lifecycle {
                     if ran < FULL_RUN { self.short_runs.saturating_add(1) } else { 0 };
                 now + wait
             }
-            WorkEnd::Finished | WorkEnd::Stopped | WorkEnd::Killed => now,
+            WorkEnd::Killed => {
+                self.summary.last_killed = Some(now);
+                self.published.publish(self.summary.clone());
+                now
+            }
+            WorkEnd::Finished | WorkEnd::Stopped => now,
         };
         self.last_run = Some(LastRun { term, ran, end, restart_at });
     }
@@ -115,9 +121,16 @@ impl Lifecycle {
         let attempts = before.saturating_add(1 + others_failed);
         let backoff = backoff(attempts, ran);
         let recovery = (ran.saturating_mul(2) + RETRY_MAX).clamp(RECOVERY_MIN, RECENT);
-        self.streak =
-            Some(Streak { attempts, backoff, has_yielded: false, recovery, stable_since: None });
-        self.summary.is_failing = attempts > 1 || self.failed_until.is_some();
+        let is_repeated = attempts > 1 || self.failed_until.is_some();
+        self.streak = Some(Streak {
+            attempts,
+            backoff,
+            credit: Duration::ZERO,
+            may_yield: is_repeated,
+            recovery,
+            stable_since: None,
+        });
+        self.summary.is_failing = is_repeated;
         self.failed_until = Some(failed.at + RECENT);
         self.summary.failures += 1;
         self.summary.last_failure = Some(failed);
@@ -130,6 +143,9 @@ impl Lifecycle {
         if let Some(streak) = &mut self.streak
             && streak.stable_since.map(|(term, _)| term) != led
         {
+            if let Some((_, since)) = streak.stable_since {
+                streak.credit = now.since(since).saturating_sub(RETRY_MAX);
+            }
             streak.stable_since = led.map(|term| (term, now));
         }
         let state = self.state(activity);
@@ -146,13 +162,15 @@ impl Lifecycle {
             Activity::Standby => return WorkState::Idle,
             Activity::Resting { leads, is_wanted } => (leads, is_wanted),
         };
-        let backs_off =
-            leads.is_some() && self.streak.as_ref().is_some_and(|streak| !streak.backoff.is_zero());
+        let backs_off = self.streak.as_ref().is_some_and(|streak| !streak.wait().is_zero());
+        let has_run = self.last_run.as_ref().is_some_and(|run| leads == Some(run.term));
+        if let Some(last) = &self.summary.last_failure
+            && (backs_off && is_wanted && leads.is_some() && !has_run)
+        {
+            return WorkState::Failed(last.failure.clone());
+        }
         match &self.last_run {
-            Some(LastRun { end: WorkEnd::Failed(failure), .. }) if backs_off && is_wanted => {
-                WorkState::Failed(failure.clone())
-            }
-            Some(run) if leads == Some(run.term) || !is_wanted => match &run.end {
+            Some(run) if has_run || !is_wanted => match &run.end {
                 WorkEnd::Failed(failure) => WorkState::Failed(failure.clone()),
                 WorkEnd::Killed => WorkState::Killed,
                 WorkEnd::Stopped if is_wanted => WorkState::Waiting,
@@ -183,29 +201,29 @@ impl Lifecycle {
     pub(super) fn starts_at(&self, term: Term, established: Time) -> Time {
         match (self.run_in(term), &self.streak) {
             (Some(run), _) => run.restart_at,
-            (None, Some(streak)) => established + streak.backoff,
+            (None, Some(streak)) => established + streak.wait(),
             (None, None) => Time::ZERO,
         }
     }
 
     /// Whether a leader since `established` waits out its backoff, and may pass its turn on.
     pub(super) fn may_yield(&self, now: Time, established: Time) -> bool {
-        let backs_off = |streak: &Streak| established <= now && now < established + streak.backoff;
-        self.streak.as_ref().is_some_and(|streak| backs_off(streak) && !streak.has_yielded)
+        let backs_off = |streak: &Streak| established <= now && now < established + streak.wait();
+        self.streak.as_ref().is_some_and(|streak| backs_off(streak) && streak.may_yield)
     }
 
     pub(super) fn record_yield(&mut self) {
-        self.streak.iter_mut().for_each(|streak| streak.has_yielded = true);
+        self.streak.iter_mut().for_each(|streak| streak.may_yield = false);
     }
 
     pub(super) fn has_failed_recently(&self) -> bool {
         self.failed_until.is_some()
     }
 
-    /// The last failure, while failures repeat.
-    pub(super) fn failing(&self) -> Option<&WorkFailure> {
-        let last = self.summary.last_failure.as_ref().filter(|_| self.summary.is_failing);
-        last.map(|failed| &failed.failure)
+    /// While failures repeat: the last one, and how long a leader must last to end the streak.
+    pub(super) fn failing(&self) -> Option<(WorkFailure, Duration)> {
+        let last = self.summary.last_failure.as_ref().filter(|_| self.summary.is_failing)?;
+        Some((last.failure.clone(), self.streak.as_ref()?.recovery))
     }
 
     /// How the last run of that term ended, and how long it ran.
@@ -223,6 +241,11 @@ impl Lifecycle {
 }
 
 impl Streak {
+    /// The time between this member's election and the start of its work.
+    fn wait(&self) -> Duration {
+        self.backoff.saturating_sub(self.credit)
+    }
+
     fn ends_at(&self) -> Time {
         self.stable_since.map_or(Time::NEVER, |(_, since)| since + self.recovery)
     }

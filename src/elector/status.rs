@@ -81,7 +81,12 @@ fn work_status(summary: WorkSummary, now: Time) -> WorkStatus {
         term: term.0,
         ago_ms: millis(now.since(at)),
     });
-    WorkStatus { state: summary.state.code().to_owned(), failures: summary.failures, last_failure }
+    WorkStatus {
+        state: summary.state.code().to_owned(),
+        failures: summary.failures,
+        last_failure,
+        killed_ago_ms: summary.last_killed.map(|at| millis(now.since(at))),
+    }
 }
 
 fn other_clusters(conditions: &[Condition]) -> Vec<String> {

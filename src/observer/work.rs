@@ -23,6 +23,8 @@ pub(crate) struct WorkSummary {
     /// The failures since this process started.
     pub(crate) failures: u64,
     pub(crate) last_failure: Option<FailedRun>,
+    /// When work was last ended by force.
+    pub(crate) last_killed: Option<Time>,
     /// Whether the condition `work_failing` holds.
     pub(crate) is_failing: bool,
 }

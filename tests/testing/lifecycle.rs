@@ -330,3 +330,46 @@ async fn the_only_worker_is_started_again_through_a_witness() {
     sleep(2 * SECOND).await;
     assert_eq!(stage.take_starts(), [0]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_transfer_to_a_member_that_failed_once_is_not_passed_back() {
+    let stage = Stage::plain(3).await;
+    stage.cluster.elector(name(0)).transfer_to(Some(name(2))).await.unwrap();
+    sleep(SECOND).await;
+    stage.set([0], Job::FailsAfter(Duration::ZERO));
+    stage.cluster.elector(name(2)).transfer_to(Some(name(0))).await.unwrap();
+    sleep(SECOND).await;
+    stage.set([0], Job::Works);
+    stage.cluster.elector(name(1)).transfer_to(Some(name(0))).await.unwrap();
+    sleep(SECOND).await;
+    assert_eq!(stage.take_starts(), [2, 0, 1, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transfer_from_a_leader_that_has_lasted_skips_the_backoff() {
+    let stage = Stage::plain(3).await;
+    stage.set(0..3, Job::FailsAfter(Duration::ZERO));
+    sleep(MINUTE).await;
+    stage.set(0..3, Job::Works);
+    stage.take_starts();
+    while stage.starts.lock().unwrap().is_empty() {
+        sleep(100 * MS).await;
+    }
+    let worker = stage.take_starts()[0];
+    sleep(6 * SECOND).await;
+    assert_eq!(stage.failing().len(), 3);
+    stage.cluster.elector(name(worker)).transfer_to(None).await.unwrap();
+    sleep(100 * MS).await;
+    assert_eq!(stage.take_starts().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn runs_of_different_lengths_are_tried_at_most_twelve_times_a_minute() {
+    let stage = Stage::plain(3).await;
+    stage.set(0..2, Job::FailsAfter(Duration::ZERO));
+    stage.set([2], Job::FailsAfter(9 * SECOND));
+    sleep(2 * MINUTE).await;
+    stage.take_starts();
+    sleep(10 * MINUTE).await;
+    assert!((110..=121).contains(&stage.take_starts().len()));
+}

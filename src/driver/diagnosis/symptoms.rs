@@ -33,7 +33,7 @@ pub(super) struct Symptoms {
     /// Campaigns of this node since a leader was known.
     campaigns: u64,
     /// The last failure of the work, while failures repeat.
-    pub(super) failing: Option<WorkFailure>,
+    pub(super) failing: Option<(WorkFailure, Duration)>,
 }
 
 impl Symptoms {
@@ -110,8 +110,11 @@ impl Symptoms {
         );
         findings.extend(self.terms_exhausted.then(|| Finding::new(ConditionKind::TermExhausted)));
         findings.extend(self.idleness(node));
-        findings.extend(self.failing.as_ref().map(|failure| {
-            Finding::new(ConditionKind::WorkFailing).with_detail(format!("last failure: {failure}"))
+        findings.extend(self.failing.as_ref().map(|(failure, recovery)| {
+            Finding::new(ConditionKind::WorkFailing).with_detail(format!(
+                "last failure: {failure}; ends when one leader has lasted {} s",
+                recovery.as_secs_f64().ceil()
+            ))
         }));
         if self.work_stalled_since.is_some() {
             findings.push(Finding::new(ConditionKind::WorkStalled).since(self.work_stalled_since));
@@ -130,7 +133,10 @@ impl Symptoms {
 
     fn idleness(&self, node: &Node) -> Option<Finding> {
         let (since, why) = self.idle?;
-        let grace = (node.timing().election_timeout_max * 2).max(Duration::from_secs(1));
+        let grace = match why {
+            NoWork::Finished => Duration::ZERO,
+            _ => (node.timing().election_timeout_max * 2).max(Duration::from_secs(1)),
+        };
         let detail = match why {
             NoWork::Standby(standby) => format!(
                 "it is {standby}, and no other member can take over. Start or undrain a member that runs work"

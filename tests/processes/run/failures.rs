@@ -65,7 +65,8 @@ fn a_command_that_fails_everywhere_fails_the_status_backs_off_and_is_in_the_jour
         Some(cluster.status("a"))
             .filter(|status| status.contains("no work is running: it has failed"))
     });
-    assert!(status.contains("the work keeps failing (last failure: exit status 3)"), "{status}");
+    let condition = "(last failure: exit status 3; ends when one leader has lasted ";
+    assert!(status.contains(condition), "{status}");
     wait_for("the journal", || {
         let journal = cluster.read("b.journal");
         journal.contains(r#""failure":"exit","exit_status":3"#)

@@ -170,6 +170,8 @@ fn admin_commands_and_shutdown_kill_at_the_drain_limit_and_hand_over() {
         } else {
             let output = cluster.admin(order, &leader.node, &[]).output().expect("it runs");
             assert!(output.status.success(), "{output:?}");
+            let work = || cluster.get(&leader.node, "/status").1["work"].clone();
+            wait_for("the kill in the status", || work()["killed_ago_ms"].is_u64());
         }
         cluster.note("start", index + 1);
         assert!(began.elapsed() >= Duration::from_secs(1));

@@ -9,7 +9,7 @@ use hustings::types::GroupId;
 use super::{NAMES, Places, leader};
 use crate::support::authority::Authority;
 use crate::support::process;
-use crate::support::waiting::{PATIENCE, patiently};
+use crate::support::waiting::{PATIENCE, patiently, until};
 
 #[tokio::test]
 async fn a_command_is_logged_with_its_operator_and_group_and_names_ignore_case() {
@@ -35,8 +35,7 @@ async fn a_command_is_logged_with_its_operator_and_group_and_names_ignore_case()
         done.expect("it is an operator");
         let name = certified.to_lowercase();
         let fields = format!(r#""operator":"{name}","group":"billing","order":"Campaign""#);
-        let lines = std::fs::read_to_string(&log).expect("the log");
-        assert!(lines.contains(&fields), "{lines}");
+        until(&fields, || std::fs::read_to_string(&log).expect("the log").contains(&fields)).await;
     }
     for elector in &electors {
         patiently(elector.shutdown()).await;

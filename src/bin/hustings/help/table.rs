@@ -36,8 +36,9 @@ const RUN: &[Entry] = &[Entry {
     summary: "Run a member, and run a program only while that member leads",
     notes: "\
 The program gets HUSTINGS_FENCE, HUSTINGS_CLUSTER, HUSTINGS_NODE, HUSTINGS_TERM and TRACEPARENT.
-Its process group gets SIGTERM when leadership ends, and SIGKILL before the lease expires. If the
-program fails, leadership is handed over. The member keeps running when the program exits.",
+It gets the stop signal when leadership ends, and SIGKILL before the lease expires. If it fails,
+or does not touch $HUSTINGS_ALIVE_FILE within --work-timeout, the next member runs it. The member
+keeps running when the program exits.",
     examples: &[
         ("run --single -- python3 worker.py", "a cluster of one, for development"),
         (

@@ -1,19 +1,26 @@
 //! The file that the command touches to show progress.
 
-use std::fs::{self, DirBuilder, File, Permissions};
+use std::fs::{self, DirBuilder, File, Metadata, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use rustix::process::geteuid;
+
 pub(super) const VARIABLE: &str = "HUSTINGS_ALIVE_FILE";
+
+/// A file's inode and time of last change. Only compared, so the wall clock does not matter.
+type Stamp = (u64, i64, i64);
 
 /// A file with a random name in a directory that others cannot list. Anyone who knows the name may
 /// touch it, because the command may change its user. Dropping this removes both.
 #[derive(Debug)]
 pub(super) struct AliveFile {
     path: PathBuf,
-    /// The file's inode and time of last change. Only compared, so the wall clock does not matter.
-    stamp: Option<(u64, i64, i64)>,
+    /// The file as it was when the command started, which the command may keep open.
+    opened: File,
+    /// Of the path, and of the open file.
+    stamps: [Option<Stamp>; 2],
 }
 
 impl AliveFile {
@@ -23,8 +30,7 @@ impl AliveFile {
             let directory = format!("hustings-{:016x}", rand::random::<u64>());
             let name = format!("alive-{:016x}", rand::random::<u64>());
             let path = std::path::absolute(parent)?.join(directory).join(name);
-            let file = AliveFile { path, stamp: None };
-            file.make().map(|()| file)
+            make(&path).map(|opened| AliveFile { path, opened, stamps: [None; 2] })
         };
         create_in(&std::env::temp_dir())
             .or_else(|error: io::Error| create_in(Path::new("/dev/shm")).map_err(|_| error))
@@ -34,33 +40,28 @@ impl AliveFile {
         &self.path
     }
 
-    /// Creates the file again, if a cleaner of temporary files has removed its directory.
-    pub(super) fn restore(&mut self) {
-        if self.make().is_ok() {
-            self.stamp = self.read_stamp();
-        }
+    /// Gives the next command a new file, whatever the last one did to its own.
+    pub(super) fn renew(&mut self) -> io::Result<()> {
+        self.opened = make(&self.path)?;
+        self.stamps = self.read_stamps();
+        Ok(())
     }
 
-    /// Whether the file has changed since the last call.
+    /// Whether the file has changed since the last call. Creates it again if it was removed, as a
+    /// cleaner of temporary files does.
     pub(super) fn was_touched(&mut self) -> bool {
-        let Some(stamp) = self.read_stamp() else {
-            self.restore();
-            return false;
-        };
-        self.stamp.replace(stamp) != Some(stamp)
+        let mut stamps = self.read_stamps();
+        let was_touched = stamps[0].is_some() && stamps != self.stamps;
+        if stamps[0].is_none() && make(&self.path).is_ok() {
+            stamps = self.read_stamps();
+        }
+        self.stamps = stamps;
+        was_touched
     }
 
-    fn read_stamp(&self) -> Option<(u64, i64, i64)> {
-        let found = fs::metadata(&self.path).ok()?;
-        Some((found.ino(), found.ctime(), found.ctime_nsec()))
-    }
-
-    /// Fails if the directory exists: it may be another user's.
-    fn make(&self) -> io::Result<()> {
-        let directory = self.path.parent().ok_or(io::ErrorKind::InvalidInput)?;
-        DirBuilder::new().mode(0o700).create(directory)?;
-        File::create_new(&self.path)?.set_permissions(Permissions::from_mode(0o666))?;
-        fs::set_permissions(directory, Permissions::from_mode(0o711))
+    fn read_stamps(&self) -> [Option<Stamp>; 2] {
+        let stamp = |found: Metadata| (found.ino(), found.ctime(), found.ctime_nsec());
+        [fs::metadata(&self.path), self.opened.metadata()].map(|found| found.ok().map(stamp))
     }
 }
 
@@ -70,8 +71,61 @@ impl Drop for AliveFile {
     }
 }
 
+/// Replaces the file, and creates its directory if that is missing.
+fn make(path: &Path) -> io::Result<File> {
+    let directory = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
+    if let Err(error) = DirBuilder::new().mode(0o700).create(directory) {
+        let is_ours = |found: Metadata| found.is_dir() && found.uid() == geteuid().as_raw();
+        if !fs::symlink_metadata(directory).is_ok_and(is_ours) {
+            return Err(error);
+        }
+        let _ = fs::remove_file(path);
+    }
+    let file = File::create_new(path)?;
+    file.set_permissions(Permissions::from_mode(0o666))?;
+    fs::set_permissions(directory, Permissions::from_mode(0o711))?;
+    Ok(file)
+}
+
 /// Removes the file, and its directory if that is empty then.
 pub(super) fn remove(path: &Path) {
     let _ = fs::remove_file(path);
     let _ = path.parent().map(fs::remove_dir);
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    /// Repeats `touch` until it is seen: the file system's clock is coarse.
+    fn sees(file: &mut AliveFile, mut touch: impl FnMut()) -> bool {
+        let began = std::time::Instant::now();
+        while began.elapsed().as_secs() < 5 {
+            touch();
+            if file.was_touched() {
+                return true;
+            }
+        }
+        false
+    }
+
+    #[test]
+    fn a_removed_file_comes_back_and_its_removal_is_no_progress() {
+        let mut file = AliveFile::create().unwrap();
+        file.renew().unwrap();
+        let path = file.path().to_owned();
+        let mut kept_open = File::options().append(true).open(&path).unwrap();
+        for whole_directory in [false, true] {
+            match whole_directory {
+                true => remove(&path),
+                false => fs::remove_file(&path).unwrap(),
+            }
+            assert!(!file.was_touched() && !file.was_touched());
+            assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o666);
+            assert!(sees(&mut file, || fs::write(&path, "x").unwrap()));
+            assert!(sees(&mut file, || kept_open.write_all(b"x").unwrap()));
+        }
+    }
 }

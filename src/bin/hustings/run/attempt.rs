@@ -8,9 +8,9 @@ use hustings::elector::{Elector, Leadership};
 use hustings::types::Time;
 use rustix::process::{Pid, Signal};
 use tokio::time::sleep;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
-use super::alive_file::AliveFile;
+use super::alive_file::{self, AliveFile};
 use super::channel::{Channel, Ending, Launch, Order, Report, StopPolicy};
 use super::deadline::{Deadline, Moment, TICK};
 use super::guard_handle::GuardHandle;
@@ -120,7 +120,12 @@ impl Parent {
     ) -> io::Result<(Ending, bool)> {
         let lead = attempt.lead;
         let mut progress_due = Moment::now().after(PROGRESS_INTERVAL);
-        self.alive_file.iter_mut().for_each(AliveFile::restore);
+        if let Some(Err(error)) = self.alive_file.as_mut().map(AliveFile::renew) {
+            warn!(
+                "cannot create the file that {} names: {error}. Check TMPDIR",
+                alive_file::VARIABLE
+            );
+        }
         guard.send(&Order::Start { launch, stop: self.stop, deadline: attempt.sent })?;
         loop {
             // Read before the reports, so that a pause here is not blamed on the guard.

@@ -27,7 +27,7 @@ pub(super) fn headline(group: &Group, leader: &Status) -> String {
     }
 }
 
-/// Past failures and dropped log lines. They do not make the cluster unhealthy.
+/// Past failures, kills and dropped log lines. They do not make the cluster unhealthy.
 pub(super) fn notes(group: &Group) -> Vec<String> {
     let failures = |status: &Status| {
         let work = status.work.as_ref()?;
@@ -39,6 +39,12 @@ pub(super) fn notes(group: &Group) -> Vec<String> {
         let (node, message) = (&status.node, printable(&last.message));
         Some(format!("the work failed on {node} {count} {} ago: {message}", age(last.ago_ms)))
     };
+    let killed = |status: &Status| {
+        let (node, ago) = (&status.node, age(status.work.as_ref()?.killed_ago_ms?));
+        Some(format!(
+            "the work was killed on {node} {ago} ago: it did not stop within the drain_limit or the lease"
+        ))
+    };
     let dropped = |status: &Status| {
         let (node, lines) = (&status.node, status.log_lines_dropped);
         (lines > 0).then(|| {
@@ -46,5 +52,8 @@ pub(super) fn notes(group: &Group) -> Vec<String> {
         })
     };
     let members = group.answers.values();
-    members.clone().filter_map(failures).chain(members.filter_map(dropped)).collect()
+    members
+        .flat_map(|status| [failures(status), killed(status), dropped(status)])
+        .flatten()
+        .collect()
 }
