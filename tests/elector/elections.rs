@@ -313,10 +313,10 @@ async fn work_that_fails_resigns_and_returns_its_error() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader(&[0, 1, 2]).await;
     let elector = &cluster.electors[leader];
+    let term = elector.view().term;
     let failed = patiently(elector.while_leader(async |_| Err("the disk is on fire".into()))).await;
     let Err(LeadError::Work(error)) = failed else { panic!("{failed:?}") };
     assert_eq!(error.to_string(), "the disk is on fire");
-    let term = elector.view().term;
     until("it resigned", || {
         (elector.view().role != Role::Leader || elector.view().term > term).then_some(())
     })
