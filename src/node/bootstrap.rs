@@ -233,7 +233,9 @@ impl Bootstrap {
         common.join_cluster(cluster_hash);
         if record.has_voter(&common.config.node, common.identity.disk) {
             common.hard.votes_above = Some(Term(0));
+            // A fence floor means that an earlier cluster has run, whose work may not have ended.
             if !common.config.volatile
+                && common.config.fence_floor == 0
                 && self.consent == (Consent::Given { keeps_quarantine: false })
             {
                 // E3: there was no leader to whom a promise could be owed.

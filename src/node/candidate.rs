@@ -28,6 +28,8 @@ impl Candidate {
         }
         common.hard.voted_for = Some(common.config.node.clone());
         common.voted_instance = Some(common.instance());
+        // E3: work can outlive this process until its lease ends, so a restart must wait that long.
+        common.hard.promise_max = common.hard.promise_max.max(common.config.timing.promise_max);
         common.storage.changed(PersistCause::OwnVote);
         campaign.votes_requested = common.now;
         let (timing, min) = (&common.timing, common.attempt_timeout());

@@ -19,7 +19,8 @@
 //! - Observers block; observers, propagators and transports panic.
 //!
 //! In a tenth of the seeds, work fails, finishes or hangs on some or all members, under a
-//! `work_timeout` and sometimes beside a witness.
+//! `work_timeout` and sometimes beside a witness. In a twentieth, members restart with other timings.
+//! The work of a killed process counts as running until its lease ends.
 //!
 //! Then all faults end, and at last everybody shuts down.
 //!

@@ -5,6 +5,7 @@
 mod cluster;
 mod failures;
 mod logs;
+mod orphans;
 mod parent;
 mod start;
 mod stops;

@@ -26,6 +26,8 @@ mod member;
 #[cfg(unix)]
 mod reaper;
 #[cfg(unix)]
+mod runtime_dir;
+#[cfg(unix)]
 mod signals;
 #[cfg(unix)]
 mod supervisor;

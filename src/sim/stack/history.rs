@@ -10,7 +10,7 @@ use crate::elector::{CancelToken, Leadership, StartWhen};
 use crate::event::{Event, EventKind};
 use crate::sim::check::Violation;
 use crate::sim::log::{Detail, Log};
-use crate::types::{NodeId, Term};
+use crate::types::{NodeId, Term, Time};
 
 /// The history. Clones are the same one.
 #[derive(Debug, Clone)]
@@ -33,6 +33,8 @@ pub(super) struct Entries {
     given: Vec<Vec<(u64, CancelToken)>>,
     /// The highest fence of an exclusive act.
     highest: u64,
+    /// The fence of the last work that outlived its process, and when it ends.
+    orphan: (u64, Time),
     elected: BTreeMap<Term, NodeId>,
     pub(super) exclusive: usize,
     violation: Option<Violation>,
@@ -87,6 +89,7 @@ impl History {
             has_failed: vec![false; members],
             given: vec![Vec::new(); members],
             highest: 0,
+            orphan: (0, Time::ZERO),
             elected: BTreeMap::new(),
             exclusive: 0,
             violation: None,
@@ -173,6 +176,11 @@ impl History {
         (entries.unfit[at], entries.has_failed[at]) = (false, false);
     }
 
+    /// The work with that fence goes on without its process.
+    pub(super) fn orphan(&self, fence: u64, until: Time) {
+        lock(&self.entries).orphan = (fence, until);
+    }
+
     pub(super) fn record_failure(&self, at: usize) {
         lock(&self.entries).has_failed[at] = true;
     }
@@ -208,6 +216,13 @@ impl History {
             let text =
                 format!("member {at} has work of term {fence} while that of {} runs", old.fence);
             fail(&mut entries.violation, "F2", text);
+        }
+        if let (old, until) = entries.orphan
+            && exclusive
+            && now < until
+        {
+            let text = format!("member {at} begins with fence {fence} beside the orphan of {old}");
+            fail(&mut entries.violation, "E1", text);
         }
         if exclusive && fence < entries.highest {
             let text = format!(

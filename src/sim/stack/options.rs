@@ -181,6 +181,8 @@ pub(super) struct Options {
     /// Set in the seeds in which work fails, finishes or hangs, and users do nothing else. A member
     /// without work is a witness there.
     pub(super) work_timeout: Option<Duration>,
+    /// The only faults are restarts, each with a timing of its own.
+    pub(super) changes_timing: bool,
 }
 
 impl Options {
@@ -211,10 +213,15 @@ impl Options {
             on_current_runtime: false,
             peace: Duration::ZERO,
             work_timeout: None,
+            changes_timing: false,
         }
     }
 
     pub(super) fn draw(seed: u64) -> Options {
+        if Rng::stream(seed, "changes timing").chance(0.05) {
+            let steady = Options::steady(Duration::from_millis(1), Duration::ZERO);
+            return Options { changes_timing: true, ..steady };
+        }
         let (options, mut rng) = (Options::mixed(seed), Rng::stream(seed, "broken work"));
         if rng.chance(0.1) { options.with_broken_work(&mut rng) } else { options }
     }
@@ -274,6 +281,7 @@ impl Options {
             admits: rng.chance(0.5),
             peace: Duration::from_secs([0, 0, 0, 12][rng.index(4)]),
             work_timeout: None,
+            changes_timing: false,
         }
     }
 

@@ -4,6 +4,7 @@ mod broken_work;
 mod endure;
 mod inject;
 mod operator;
+mod restarts;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -187,6 +188,9 @@ impl Simulation {
         if let Some(schedule) = self.plan.schedule.clone() {
             return self.simulate_with_operator(&schedule);
         }
+        if self.plan.options.changes_timing {
+            return self.simulate_restarts();
+        }
         for at in 0..self.names.len() {
             self.start(at);
         }
@@ -289,8 +293,8 @@ impl Simulation {
             .start_when(if options.elected { StartWhen::Elected } else { StartWhen::Exclusive })
             .clock(Handle::simulated(machine.clone()));
         // Only a builder without a timing adapts its heartbeat.
-        let is_default = self.timing == Timing::default();
-        let builder = if is_default { builder } else { builder.timing(self.timing.clone()) };
+        let timing = self.timing_of_start(&mut rng("timing"));
+        let builder = if timing == Timing::default() { builder } else { builder.timing(timing) };
         let builder = self.with_work_timeout(self.with_members(builder, at), at);
         let builder =
             if options.on_current_runtime { builder.on_current_runtime() } else { builder };
@@ -375,6 +379,7 @@ impl Simulation {
     fn kill(&mut self, at: usize) {
         let Some(process) = self.processes[at].take() else { return };
         self.history.note(&self.names[at], "dies");
+        self.leave_orphans(&process);
         self.network.kill(&self.names[at]);
         process.machine.kill();
         process.release();
@@ -512,6 +517,7 @@ impl Simulation {
             watches_progress: self.plan.options.work_timeout.is_some(),
             quiet: self.plan.options.is_quiet(),
             calm: self.plan.options.loss == 0.0
+                && !self.plan.options.changes_timing
                 && self.cuts.is_empty()
                 && self.operator.as_ref().is_none_or(|operator| operator.busy.is_none()),
         }

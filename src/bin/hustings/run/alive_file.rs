@@ -5,15 +5,13 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use rustix::process::geteuid;
-
 pub(super) const VARIABLE: &str = "HUSTINGS_ALIVE_FILE";
 
 /// A file's inode and time of last change. Only compared, so the wall clock does not matter.
 type Stamp = (u64, i64, i64);
 
 /// A file with a random name in a directory that others cannot list. Anyone who knows the name may
-/// touch it, because the command may change its user. Dropping this removes both.
+/// touch it, because the command may change its user.
 #[derive(Debug)]
 pub(super) struct AliveFile {
     path: PathBuf,
@@ -24,16 +22,9 @@ pub(super) struct AliveFile {
 }
 
 impl AliveFile {
-    /// `/dev/shm` serves containers whose root file system is read-only.
-    pub(super) fn create() -> io::Result<AliveFile> {
-        let create_in = |parent: &Path| {
-            let directory = format!("hustings-{:016x}", rand::random::<u64>());
-            let name = format!("alive-{:016x}", rand::random::<u64>());
-            let path = std::path::absolute(parent)?.join(directory).join(name);
-            make(&path).map(|opened| AliveFile { path, opened, stamps: [None; 2] })
-        };
-        create_in(&std::env::temp_dir())
-            .or_else(|error: io::Error| create_in(Path::new("/dev/shm")).map_err(|_| error))
+    pub(super) fn create(directory: &Path) -> io::Result<AliveFile> {
+        let path = directory.join(format!("alive-{:016x}", rand::random::<u64>()));
+        make(&path).map(|opened| AliveFile { path, opened, stamps: [None; 2] })
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -65,18 +56,11 @@ impl AliveFile {
     }
 }
 
-impl Drop for AliveFile {
-    fn drop(&mut self) {
-        remove(&self.path);
-    }
-}
-
 /// Replaces the file, and creates its directory if that is missing.
 fn make(path: &Path) -> io::Result<File> {
     let directory = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     if let Err(error) = DirBuilder::new().mode(0o700).create(directory) {
-        let is_ours = |found: Metadata| found.is_dir() && found.uid() == geteuid().as_raw();
-        if !fs::symlink_metadata(directory).is_ok_and(is_ours) {
+        if !super::runtime_dir::is_own(directory) {
             return Err(error);
         }
         let _ = fs::remove_file(path);
@@ -85,12 +69,6 @@ fn make(path: &Path) -> io::Result<File> {
     file.set_permissions(Permissions::from_mode(0o666))?;
     fs::set_permissions(directory, Permissions::from_mode(0o711))?;
     Ok(file)
-}
-
-/// Removes the file, and its directory if that is empty then.
-pub(super) fn remove(path: &Path) {
-    let _ = fs::remove_file(path);
-    let _ = path.parent().map(fs::remove_dir);
 }
 
 #[cfg(test)]
@@ -113,13 +91,14 @@ mod tests {
 
     #[test]
     fn a_removed_file_comes_back_and_its_removal_is_no_progress() {
-        let mut file = AliveFile::create().unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let mut file = AliveFile::create(directory.path()).unwrap();
         file.renew().unwrap();
         let path = file.path().to_owned();
         let mut kept_open = File::options().append(true).open(&path).unwrap();
         for whole_directory in [false, true] {
             match whole_directory {
-                true => remove(&path),
+                true => fs::remove_dir_all(directory.path()).unwrap(),
                 false => fs::remove_file(&path).unwrap(),
             }
             assert!(!file.was_touched() && !file.was_touched());

@@ -100,6 +100,18 @@ impl Parent {
         STOPPING.contains(&signal) || signal.as_raw() == self.stop.signal
     }
 
+    /// Waits for `future`, or for a signal that ends the member.
+    pub(super) async fn unless_leaving(&mut self, future: impl Future<Output = ()>) {
+        let mut future = std::pin::pin!(future);
+        while !self.is_leaving {
+            tokio::select! {
+                biased;
+                signal = self.signals.next() => self.is_leaving = self.is_stopping(signal),
+                () = &mut future => return,
+            }
+        }
+    }
+
     /// Begins the shutdown, which keeps the lease until the command has ended.
     pub(super) async fn leave(&mut self, elector: &Elector) {
         self.is_leaving = true;

@@ -5,6 +5,7 @@
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::time::Duration;
 
@@ -15,12 +16,12 @@ use super::channel::{Channel, Ending, Launch, Order, Report, SECRET, StopPolicy}
 use super::deadline::{Deadline, Moment, TICK};
 use super::reaper::Reaper;
 use super::signals::Signals;
-use super::{alive_file, command};
+use super::{alive_file, command, runtime_dir};
 
 /// The first argument of the guard. The socket and the command follow.
 pub(super) const ROLE: &str = "__guard";
 
-/// The lease of a single member never ends, and a restarted supervisor leads at once.
+/// How long a command outlives a single member, whose lease never ends.
 const SINGLE_GRACE: Duration = Duration::from_millis(250);
 
 pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
@@ -36,14 +37,16 @@ pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
     #[cfg(target_os = "linux")]
     let _ = std::fs::write("/proc/self/comm", "lease-guard");
     let reaper = Reaper::new()?;
+    let alive_file = std::env::var_os(alive_file::VARIABLE).map(PathBuf::from);
+    let directory = alive_file.as_deref().and_then(Path::parent);
+    let data = std::env::var_os(runtime_dir::DATA).map(PathBuf::from);
+    let _locks = runtime_dir::lock_as_guard(directory, data.as_deref());
     let socket = UnixStream::connect(super::guard_handle::address(socket)).await?;
     let channel = Channel::new(socket)?;
     channel.send(&Report::Hello(secret))?;
     Guard { channel, reaper, is_orphan: false }.serve(command).await;
     // The supervisor was killed, and could not remove it.
-    if let Some(file) = std::env::var_os(alive_file::VARIABLE) {
-        alive_file::remove(file.as_ref());
-    }
+    directory.into_iter().for_each(runtime_dir::remove);
     Ok(())
 }
 

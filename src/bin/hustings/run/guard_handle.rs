@@ -12,7 +12,7 @@ use tokio::net::UnixListener;
 use tokio::signal::unix::{self, SignalKind};
 
 use super::channel::{Channel, Report, SECRET};
-use super::{alive_file, command, guard};
+use super::{alive_file, command, guard, runtime_dir};
 
 const START_LIMIT: Duration = Duration::from_secs(30);
 
@@ -28,7 +28,11 @@ struct Process(Pid);
 
 impl GuardHandle {
     /// Fails as soon as the guard exits.
-    pub(super) async fn start(command: &[OsString], alive_file: Option<&Path>) -> io::Result<Self> {
+    pub(super) async fn start(
+        command: &[OsString],
+        alive_file: Option<&Path>,
+        data: Option<&Path>,
+    ) -> io::Result<Self> {
         let name = OsString::from(format!("hustings-{:016x}", rand::random::<u64>()));
         let secret = format!("{:032x}", rand::random::<u128>());
         let listener = UnixListener::bind(address(&name))?;
@@ -37,6 +41,7 @@ impl GuardHandle {
             let mut guard = command::this_program(guard::ROLE)?;
             guard.arg(&name).args(command).env(SECRET, &secret).env_remove(alive_file::VARIABLE);
             guard.envs(alive_file.map(|file| (alive_file::VARIABLE, file)));
+            guard.env_remove(runtime_dir::DATA).envs(data.map(|data| (runtime_dir::DATA, data)));
             let process = Process(Pid::from_child(&guard.spawn()?));
             let channel = tokio::select! {
                 channel = accept(&listener, &secret) => channel?,

@@ -32,9 +32,17 @@ pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     check(&settings, arguments)?;
     let command = if settings.witness { Vec::new() } else { arguments.command.clone() };
     let exporter = exporter()?;
-    let mut supervisor = Supervisor::new(command, arguments.restart, &settings).await?;
+    let mut supervisor = Supervisor::new(command, arguments.restart, &settings)?;
+    supervisor.wait_for_orphans().await;
+    if supervisor.is_leaving() {
+        return Ok(ExitCode::SUCCESS);
+    }
     let builder = if exporter.is_some() { builder } else { builder.without_telemetry() };
     let elector = builder.start().await.map_err(|error| error.to_string())?;
+    if let Err(error) = supervisor.prepare().await {
+        elector.shutdown().await;
+        return Err(error);
+    }
 
     let mut is_removed = false;
     let until_removed = async {

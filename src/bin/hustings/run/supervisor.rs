@@ -4,6 +4,7 @@
 use std::ffi::OsString;
 use std::future::pending;
 use std::io;
+use std::path::PathBuf;
 use std::pin::pin;
 
 use hustings::Settings;
@@ -18,6 +19,7 @@ use super::attempt::Parent;
 use super::channel::{Ending, Launch, Report, StopPolicy};
 use super::guard_handle::GuardHandle;
 use super::reaper::Reaper;
+use super::runtime_dir::{self, Prefix, RuntimeDir};
 use super::signals::{self, Signals};
 
 pub(super) struct Supervisor {
@@ -25,11 +27,15 @@ pub(super) struct Supervisor {
     command: Vec<OsString>,
     restart: Restart,
     enters_pwd: bool,
+    data: Option<PathBuf>,
+    prefix: Prefix,
     parent: Parent,
+    /// Dropped after the guard.
+    _runtime_dir: Option<RuntimeDir>,
 }
 
 impl Supervisor {
-    pub(super) async fn new(
+    pub(super) fn new(
         command: Vec<OsString>,
         restart: Restart,
         settings: &Settings,
@@ -47,19 +53,41 @@ impl Supervisor {
                  unless it installs a handler, it is killed at the drain limit"
             );
         }
+        let prefix = Prefix::of(settings);
+        let files = if command.is_empty() { None } else { temporary_files(&prefix, settings)? };
+        let (runtime_dir, alive_file) = files.unzip();
         let parent = Parent {
             signals,
             reaper: Reaper::new().map_err(|error| no_guard(&error))?,
             guard: None,
-            alive_file: if command.is_empty() { None } else { alive_file(settings)? },
+            alive_file,
             stop,
             has_stop_signal: stop_signal.is_some(),
             is_leaving: false,
         };
-        let mut supervisor =
-            Supervisor { command, restart, enters_pwd: super::command::is_in_pwd(), parent };
-        supervisor.start_guard().await.map_err(|error| no_guard(&error))?;
-        Ok(supervisor)
+        let (enters_pwd, data) = (super::command::is_in_pwd(), settings.data.clone());
+        Ok(Supervisor {
+            command,
+            restart,
+            enters_pwd,
+            data,
+            prefix,
+            parent,
+            _runtime_dir: runtime_dir,
+        })
+    }
+
+    /// Before the elector starts: a new cluster must not form beside an old command.
+    pub(super) async fn wait_for_orphans(&mut self) {
+        let orphans = runtime_dir::wait_for_orphans(&self.prefix, None);
+        self.parent.unless_leaving(orphans).await;
+    }
+
+    /// After the elector has started, which proves that the previous supervisor has ended.
+    pub(super) async fn prepare(&mut self) -> Result<(), String> {
+        let orphans = runtime_dir::wait_for_orphans(&self.prefix, self.data.as_deref());
+        self.parent.unless_leaving(orphans).await;
+        self.start_guard().await.map_err(|error| no_guard(&error))
     }
 
     /// Whether a signal has asked this member to leave.
@@ -178,9 +206,10 @@ impl Supervisor {
     }
 
     async fn start_guard(&mut self) -> io::Result<()> {
-        if !self.command.is_empty() {
+        if !self.command.is_empty() && !self.parent.is_leaving {
             let alive_file = self.parent.alive_file.as_ref().map(AliveFile::path);
-            self.parent.guard = Some(GuardHandle::start(&self.command, alive_file).await?);
+            let guard = GuardHandle::start(&self.command, alive_file, self.data.as_deref());
+            self.parent.guard = Some(guard.await?);
         }
         Ok(())
     }
@@ -208,16 +237,23 @@ impl Supervisor {
     }
 }
 
-/// The file is needed only with a `work_timeout`.
-fn alive_file(settings: &Settings) -> Result<Option<AliveFile>, String> {
-    match AliveFile::create() {
-        Err(error) if settings.work_timeout.is_some_and(|limit| !limit.is_zero()) => Err(format!(
-            "work_timeout needs a file that the command can touch, and none can be created in {}: \
-             {error}. Set TMPDIR to a writable directory",
-            std::env::temp_dir().display()
-        )),
-        created => Ok(created.ok()),
+/// Only a `work_timeout` cannot do without them.
+fn temporary_files(
+    prefix: &Prefix,
+    settings: &Settings,
+) -> Result<Option<(RuntimeDir, AliveFile)>, String> {
+    let created = RuntimeDir::create(prefix)
+        .and_then(|directory| AliveFile::create(directory.path()).map(|file| (directory, file)));
+    let Err(error) = &created else { return Ok(created.ok()) };
+    let cause = format!(
+        "no file can be created in {}: {error}. Set TMPDIR to a writable directory",
+        std::env::temp_dir().display()
+    );
+    if settings.work_timeout.is_some_and(|limit| !limit.is_zero()) {
+        return Err(format!("work_timeout needs a file that the command can touch, and {cause}"));
     }
+    warn!("the command gets no HUSTINGS_ALIVE_FILE, because {cause}");
+    Ok(None)
 }
 
 fn no_guard(error: &io::Error) -> String {
