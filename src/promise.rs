@@ -148,6 +148,13 @@ impl Promises {
         self.others_until.max(self.own_lease_until).max(current)
     }
 
+    /// Whether a promise to this leader would overlap no promise to another, and no quarantine.
+    pub(crate) fn is_free_for(&self, now: Time, leader: &Instance, term: Term) -> bool {
+        // A promise that is renewed has passed this check when it was first given.
+        let renews = self.current.as_ref().is_some_and(|it| it.to.is(leader) && it.term == term);
+        self.quarantine_until <= now && (renews || self.others_until(leader) <= now)
+    }
+
     /// When everything is over that binds this node.
     #[must_use]
     pub fn end(&self) -> Time {

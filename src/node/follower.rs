@@ -332,6 +332,12 @@ fn promise(common: &mut Common, leader: &Instance, asked: Duration) -> Duration 
     if common.is_amnesiac() || common.storage.has_failed() {
         return Duration::ZERO;
     }
+    // E1: a volatile node may have forgotten a vote for this leader's successor. It backs one leader
+    // at a time, so the quorums of two leases cannot both last.
+    if common.config.volatile && !common.promises.is_free_for(common.now, leader, common.hard.term)
+    {
+        return Duration::ZERO;
+    }
     common.adjust_promise_max(asked);
     // E3: after a restart the node owes what its disk remembers, and so it promises no more.
     let remembered = common.storage.promise_max().min(common.hard.promise_max);

@@ -94,6 +94,8 @@ impl Leader {
         let mut lease = Lease::new(*barrier);
         // A cluster of one needs nobody's promise.
         lease.end = followers.promised_by_quorum();
+        // Volatile followers give no promise before their former ones have ended.
+        let promises_from = if common.config.volatile { now.max(*barrier) } else { now };
         Leader {
             election: Election {
                 won_at: now,
@@ -105,7 +107,7 @@ impl Leader {
             },
             lease,
             phase: Phase::Leading,
-            grace_until: now + timing.promise,
+            grace_until: promises_from + timing.promise,
             promise: timing.promise,
             next_heartbeat: now + timing.heartbeat,
             repeat_at: Time::NEVER,

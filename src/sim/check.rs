@@ -251,8 +251,8 @@ impl Checker {
 
     /// Nothing happens from `from` to `to`.
     pub(crate) fn time_passes(&mut self, from: Time, to: Time) {
-        if let Err((time, text)) = self.claims.time_passes(from, to) {
-            self.report(time, "E1", text);
+        for (property, (time, text)) in self.claims.time_passes(from, to) {
+            self.report(time, property, text);
         }
     }
 

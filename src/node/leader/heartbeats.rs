@@ -22,6 +22,10 @@ impl Leader {
         }
         let interval = common.timing.heartbeat;
         self.next_heartbeat = common.now + interval;
+        if common.config.volatile && self.lease.barrier > common.now {
+            // The first heartbeat that volatile followers answer with a promise.
+            self.next_heartbeat = self.next_heartbeat.min(self.lease.barrier);
+        }
         self.repeat_at = common.now + interval / REPEATS;
         self.rounds.begin(common.next_request, common.now);
         let lately = common.now.before(common.timing.election_timeout_max);

@@ -123,16 +123,21 @@ impl Claims {
         }
     }
 
-    /// E1 between two events: no two hosts' claims overlap in this time.
-    pub(crate) fn time_passes(&mut self, from: Time, to: Time) -> Result<(), (Time, String)> {
+    /// The violations between two events: claims that overlap (E1), or begin out of order (F1).
+    pub(crate) fn time_passes(
+        &mut self,
+        from: Time,
+        to: Time,
+    ) -> Vec<(&'static str, (Time, String))> {
+        let mut found = Vec::new();
         for (at, claims) in self.claims.iter().enumerate() {
             for claim in claims {
                 let begin = claim.begin.max(from);
                 if begin >= claim.end.min(to) {
                     continue;
                 }
-                self.in_order(at, claim, begin)?;
-                self.is_alone(at, claim, (begin, to))?;
+                found.extend(self.is_alone(at, claim, (begin, to)).err().map(|it| ("E1", it)));
+                found.extend(self.in_order(at, claim, begin).err().map(|it| ("F1", it)));
             }
         }
         let claims = self
@@ -146,7 +151,7 @@ impl Claims {
                 self.exclusive_terms.push((claim.term, at));
             }
         }
-        Ok(())
+        found
     }
 
     /// F1: fencing tokens grow in the order in which leaders become exclusive.

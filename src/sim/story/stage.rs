@@ -14,8 +14,9 @@ use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions};
 use crate::sim::{Cluster, Death, Detail, Figures};
 use crate::types::{ClusterId, DiskId, Incarnation, NameError, NodeId, Term, Time};
 
-/// What volatile storage does not promise: whatever rests on a stored vote or record.
-const FORGOTTEN: [&str; 11] = ["S1", "S2", "S4", "L1", "L2", "L3", "L5", "D2", "E1", "F1", "A1"];
+/// The rules that need a stored vote or record. `docs/guarantees.md` excludes them for volatile
+/// storage.
+const FORGOTTEN: [&str; 10] = ["S1", "S2", "S4", "L1", "L2", "L3", "L5", "D2", "F1", "A1"];
 
 /// A cluster, and what must be remembered between two commands.
 #[derive(Debug)]

@@ -129,6 +129,7 @@ macro_rules! tests {
 
 seeds! {
     // Votes and disks
+    a_volatile_node_that_backs_two_leaders: VolatileBacksTwo, Volatile, 2000, ["E1"];
     a_vote_that_is_not_written: VolatileVote, Disks, 20, ["S3"];
     a_vote_forgotten_at_a_restart: SecondVoteAfterRestart, Promises, 400, ["S2"];
     a_vote_before_it_is_durable: VoteBeforeDurable, Disks, 20, ["S3"];
@@ -199,6 +200,7 @@ stack! {
     work_that_never_expires: WorkNeverExpires, 300, ["E1", "E11"];
     expired_work_that_goes_on: ExpiredWorkGoesOn, 300, ["E1", "E11", "E12"];
     a_lease_whose_end_is_overstated: LeaseEndOverstated, 300, ["E1"];
+    a_lease_that_a_restart_forgets: OwnLeaseNotStored, 1000, ["E1"];
     a_drain_limit_that_is_ignored: DrainLimitIgnored, 300, ["E11"];
     an_end_of_work_that_is_not_told: WorkEndNotTold, 300, ["E12"];
     a_resignation_that_is_not_answered: ResignNotAnswered, 300, ["bounded"];
