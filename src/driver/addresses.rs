@@ -2,13 +2,15 @@
 //!
 //! An address that was set has a version. Requests carry these addresses, and each member keeps the
 //! one with the highest version. It wins over the list, until the list names an address that this
-//! member did not know before: then the operator has edited the list, and the list wins.
+//! member did not know before: then the operator has edited the list, and the list wins. Once the
+//! list has named that address or a new one, it wins for good, also if it goes back to an old one.
 //!
 //! Addresses are not part of the record: no rule of safety depends on them (D1).
 
 mod stored;
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -125,7 +127,38 @@ impl Addresses {
             supersedes.push(configured);
         }
         supersedes.drain(..supersedes.len().saturating_sub(SUPERSEDED_MAX));
-        self.learned.insert(node, Learned { address, version, supersedes });
+        self.learned.insert(node.clone(), Learned { address, version, supersedes });
+        self.yield_to_list(&node);
+    }
+
+    /// Forgets the node's former addresses if the list is not stale. Returns whether there were any.
+    fn yield_to_list(&mut self, node: &NodeId) -> bool {
+        let (Some(listed), Some(learned)) = (self.configured(node), self.learned.get_mut(node))
+        else {
+            return false;
+        };
+        let is_stale = listed != learned.address && learned.supersedes.contains(&listed);
+        !is_stale && !std::mem::take(&mut learned.supersedes).is_empty()
+    }
+
+    /// Takes what was stored. Returns whether it has to be stored again.
+    fn restore(&mut self, learned: BTreeMap<NodeId, Learned>) -> bool {
+        self.learned = learned;
+        self.learned().iter().filter(|node| self.yield_to_list(node)).count() > 0
+    }
+
+    /// Refuses an address that means "this host" while another member is on another host. The leader
+    /// may well reach it, and the others would call themselves.
+    pub(super) fn check_reachable(&self, node: &NodeId, address: &str) -> Result<(), String> {
+        let remote = self.all().into_iter().find(|(other, at)| other != node && !is_local(at));
+        match remote.filter(|_| is_local(address)) {
+            None => Ok(()),
+            Some((other, at)) => Err(format!(
+                "{address:?} is a loopback or wildcard address, at which {other} ({}) would not \
+                 reach {node}. Give the address at which the other members reach it",
+                at.escape_debug()
+            )),
+        }
     }
 
     /// Returns whether an address of that node was learned.
@@ -172,6 +205,24 @@ impl Addresses {
     }
 }
 
+/// Whether the address leads to the caller's own host.
+fn is_local(address: &str) -> bool {
+    let address = address.trim_start_matches("http://").to_ascii_lowercase();
+    let host = address.rsplit_once(':').map_or(&*address, |(host, _)| host);
+    let host = host.trim_matches(['[', ']', '.']);
+    match host.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
+        Ok(ip) => ip.is_loopback() || ip.is_unspecified(),
+        // The resolver also reads `0` and `127.1` as addresses.
+        Err(_) if host.chars().all(|c| c.is_ascii_digit() || c == '.') => {
+            matches!(host.split('.').next(), Some("0" | "127"))
+        }
+        Err(_) => {
+            matches!(host, "localhost.localdomain" | "ip6-localhost" | "ip6-loopback")
+                || host.rsplit('.').next() == Some("localhost")
+        }
+    }
+}
+
 fn parse(told: &str) -> Vec<Update> {
     let mut updates = Vec::new();
     let mut parts = told.split(',').peekable();
@@ -214,7 +265,9 @@ mod tests {
     }
 
     fn restarted(before: &Addresses, list: &[(&str, &str)]) -> Addresses {
-        Addresses { learned: before.learned.clone(), ..member(before.me.as_str(), list) }
+        let mut after = member(before.me.as_str(), list);
+        after.restore(before.learned.clone());
+        after
     }
 
     const LIST: &[(&str, &str)] = &[("a", "0.0.0.0:1"), ("b", "b:1"), ("c", "c:1")];
@@ -260,6 +313,44 @@ mod tests {
             "b=b:1,c=c:4",
             "the old order is not taken up again"
         );
+    }
+
+    #[test]
+    fn a_list_that_has_caught_up_can_go_back() {
+        let mut a = member("a", LIST);
+        set(&mut a, "c", "c:2", 1);
+        for updated in ["c:2", "c:3"] {
+            let rolled_back = restarted(&restarted(&a, &[("c", updated)]), LIST);
+            assert_eq!(rolled_back.of(&name("c")).as_deref(), Some("c:1"), "after {updated}");
+        }
+        // The list was updated before the order.
+        let mut b = restarted(&a, &[("c", "c:3")]);
+        set(&mut b, "c", "c:3", 2);
+        assert_eq!(restarted(&b, &[("c", "c:2")]).of(&name("c")).as_deref(), Some("c:2"));
+    }
+
+    #[test]
+    fn a_local_address_is_refused_only_beside_a_remote_member() {
+        let (remote, local) =
+            (member("a", LIST), member("a", &[("b", "127.0.0.1:2"), ("c", "c:1")]));
+        for address in [
+            "127.0.0.1:1",
+            "http://127.0.1.1:1/",
+            "0.0.0.0:1",
+            "[::]:1",
+            "[::1]:1",
+            "0:1",
+            "127.1:1",
+            "[::ffff:127.0.0.1]:1",
+            "LocalHost:1",
+            "c.localhost.:1",
+        ] {
+            assert!(remote.check_reachable(&name("c"), address).is_err(), "{address}");
+            assert_eq!(local.check_reachable(&name("c"), address), Ok(()), "{address}");
+        }
+        for address in ["10.0.0.1:1", "localhost.example.org:1", "127.example.org:1"] {
+            assert_eq!(remote.check_reachable(&name("c"), address), Ok(()), "{address}");
+        }
     }
 
     #[test]

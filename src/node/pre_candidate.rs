@@ -11,6 +11,7 @@ use crate::event::{Alarm, Ballot, Counted, Outcome, RoundOutcome, Trigger};
 use crate::message::{CallError, Identity, Reason, Reply, ReplyBody, RequestId, Verdict};
 use crate::quorum::Tally;
 use crate::record::Record;
+use crate::record::RecordId;
 use crate::types::{NodeId, Term, Time};
 
 /// What means something only to a pre-candidate.
@@ -18,6 +19,8 @@ use crate::types::{NodeId, Term, Time};
 pub(super) struct PreCandidate {
     campaign: Campaign,
     stage: Stage,
+    /// The refusals of this round by disks that the first record lists, and that have yet to store it.
+    bootstrapping: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +35,7 @@ enum Stage {
 
 impl PreCandidate {
     pub(super) fn new(campaign: Campaign) -> PreCandidate {
-        PreCandidate { campaign, stage: Stage::Learning }
+        PreCandidate { campaign, stage: Stage::Learning, bootstrapping: 0 }
     }
 
     pub(super) fn deadline(&self) -> Time {
@@ -57,6 +60,7 @@ impl PreCandidate {
             self.stage = Stage::Learning;
             return Next::Stay;
         }
+        self.bootstrapping = 0;
         let timeout = common.attempt_timeout();
         let patience = common.draw(timeout / 5, timeout * 3 / 5);
         self.stage = Stage::Asking { until: common.now + patience };
@@ -77,6 +81,12 @@ impl PreCandidate {
         if self.campaign.round.contains(reply.id) {
             if reply.verdict == Verdict::Refused(Reason::NotAMember) {
                 common.alarm(Alarm::NotAMember, Some(common.config.node.clone()));
+            }
+            let first = common.hard.record.as_ref().filter(|it| it.id == RecordId::default());
+            if reply.verdict == Verdict::Refused(Reason::Amnesiac)
+                && first.is_some_and(|first| first.has_voter(&reply.from.node, reply.from.disk))
+            {
+                self.bootstrapping += 1;
             }
             if let Some(next) = self.learn(common, reply) {
                 return next;
@@ -210,7 +220,8 @@ impl PreCandidate {
 
     fn why_lost(&self, common: &mut Common, unreachable: usize) -> Outcome {
         let (voters, quorum) = (common.voters(), common.quorum());
-        if voters - self.campaign.round.refused_for(Reason::Amnesiac) < quorum {
+        let amnesiac = self.campaign.round.refused_for(Reason::Amnesiac);
+        if voters - amnesiac.saturating_sub(self.bootstrapping) < quorum {
             // D2: too few disks are left that remember, and no rule can name a new one.
             common.alarm(Alarm::DiskAdmissionImpossible, None);
         }

@@ -1,7 +1,8 @@
 //! Turns settings into calls of the builder.
 
 use super::check::{Member, STATEFULSET_PORT};
-use super::{Settings, SettingsError};
+use super::value::leftover;
+use super::{Key, Settings, SettingsError};
 use crate::elector::{Elector, ElectorBuilder, OnStall};
 use crate::transport::memory::MemoryNetwork;
 use crate::types::NodeId;
@@ -28,6 +29,9 @@ impl Settings {
                 "{} has no effect in this program: only `hustings run` sends signals", self.cited(key)
             );
         }
+        for (key, problem) in self.leftovers() {
+            tracing::warn!(target: "hustings::election", "{}: {problem}. It is used as it stands", self.cited(key));
+        }
         if self.has_outgrown_single() {
             tracing::warn!(
                 target: "hustings::election",
@@ -36,6 +40,15 @@ impl Settings {
             );
         }
         Ok(builder)
+    }
+
+    /// The keys whose valid values contain a comment or a variable.
+    fn leftovers(&self) -> impl Iterator<Item = (&'static str, String)> {
+        Key::all().iter().filter_map(|key| {
+            let value = (key.write)(self)?;
+            let items = value.as_array().map_or(std::slice::from_ref(&value), Vec::as_slice);
+            Some((key.name, items.iter().find_map(|item| leftover(item.as_str()?))?))
+        })
     }
 
     /// Checks names, addresses, timing, certificates and paths. Nothing is written or started.

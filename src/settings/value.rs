@@ -1,7 +1,7 @@
 //! Reads and writes the value of one key. Every value may arrive as text.
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
@@ -54,6 +54,21 @@ pub(super) fn quoted(text: &str) -> String {
     }
 }
 
+/// Finds the syntax of a shell or a template in a value. Docker and systemd pass the comments of an
+/// environment file on as part of the value.
+pub(super) fn leftover(text: &str) -> Option<String> {
+    let is_variable =
+        |rest: &str| rest.starts_with(|c: char| c.is_alphabetic() || "_{(".contains(c));
+    let problem = if text.split_whitespace().any(|word| word.starts_with('#')) {
+        "contains a comment, which belongs on a line of its own"
+    } else if text.split('$').skip(1).any(is_variable) || text.contains("{{") {
+        "contains a variable that was not expanded"
+    } else {
+        return None;
+    };
+    Some(format!("{} {problem}", quoted(text)))
+}
+
 /// A duration as the settings accept it: `1m30s`.
 pub(super) fn written(duration: Duration) -> String {
     humantime::format_duration(duration).to_string().replace(' ', "")
@@ -88,7 +103,11 @@ impl Field for PathBuf {
             text if text.contains(char::is_control) => {
                 Err(format!("{} contains a control character", quoted(text)))
             }
-            text => Ok(text.into()),
+            // A path that exists may hold a member's data, so it only draws a warning.
+            text => match leftover(text).filter(|_| !Path::new(text).exists()) {
+                Some(problem) => Err(problem),
+                None => Ok(text.into()),
+            },
         }
     }
 

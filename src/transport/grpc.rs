@@ -39,6 +39,7 @@ mod exchange;
 mod frames;
 mod health;
 mod link;
+mod loopback;
 mod metered;
 mod names;
 pub(crate) mod net;
@@ -181,6 +182,9 @@ impl Transport for GrpcTransport {
         #[cfg(feature = "tls-no-provider")]
         if let Security::Tls(tls) = &self.config.security {
             tasks.spawn(tls.clone().watch(inbox.driver_gauges().clone()));
+        }
+        if let Some(warning) = loopback::warning(&self.config, address, &self.net) {
+            tasks.spawn(warning);
         }
         tasks.spawn(server::serve(listener, inbox, peers.clone()));
         peers.connect();

@@ -4,7 +4,7 @@
 use hustings::elector::{Elector, MembershipError};
 use hustings::node::MembershipRefused;
 
-use crate::support::electors::node;
+use crate::support::electors::{node, steady};
 use crate::support::ports;
 use crate::support::site::{Site, exclusively, lead, ready, remove, start_one, stop, voters};
 use crate::support::waiting::until_told;
@@ -156,4 +156,43 @@ async fn the_stored_addresses_of_version_1_open_and_damaged_ones_are_named() {
         assert!(error.contains("addresses.json") && error.contains(cause), "{error}");
         assert_eq!(std::fs::read_to_string(&file).expect("it is kept"), text);
     }
+}
+
+#[tokio::test]
+async fn an_earlier_peer_list_works_once_the_list_had_caught_up() {
+    let mut site = Site::new();
+    let (all, first) = (site.three().await, site.addresses[2].clone());
+    lead(&all[0]).await;
+    stop([&all[2]]).await;
+    site.addresses[2] = ports::free();
+    let moved = start_one(site.member(2, &[0, 1, 2])).await;
+    all[0].add_member(node(2), &site.addresses[2]).await.expect("it has moved");
+    stop([&all[0], &all[1], &moved]).await;
+    stop(&site.three().await).await;
+
+    site.addresses[2] = first;
+    let n0 = start_one(site.member(0, &[0, 1, 2])).await;
+    assert_eq!(address_of(&n0, 2).await.as_ref(), Some(&site.addresses[2]));
+    ready([&n0, &start_one(site.member(2, &[0, 1, 2])).await]).await;
+}
+
+#[tokio::test]
+async fn a_loopback_address_is_refused_while_a_peer_is_on_another_host() {
+    let site = Site::new();
+    let all = site.three().await;
+    stop([&all[0]]).await;
+    let peers =
+        [("n0", &*site.addresses[0]), ("n1", &site.addresses[1]), ("n2", "n2.invalid:7300")];
+    let leader = Elector::builder().cluster("site").node("n0").listen(&site.addresses[0]);
+    let leader = leader.peers(peers).insecure().timing(steady()).data_dir(site.disk(0));
+    let leader = start_one(leader).await;
+    lead(&leader).await;
+    for (at, address) in [(0, &*site.addresses[0]), (3, &site.addresses[3]), (3, "0.0.0.0:7300")] {
+        let refused = exclusively(async || leader.add_member(node(at), address).await).await;
+        assert!(
+            matches!(&refused, Err(MembershipError::Address(why)) if why.contains("at which n2")),
+            "{refused:?}"
+        );
+    }
+    assert!(!site.disk(0).join("addresses.json").exists());
 }

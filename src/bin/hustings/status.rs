@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use hustings::NodeId;
-use hustings::status::Status;
+use hustings::status::{ConditionStatus, Status};
 use hustings::trace::printable;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -236,6 +236,11 @@ fn rows(group: &Group) -> Vec<Vec<String>> {
 
 /// What is wrong, each with what to do.
 pub(crate) fn troubles(group: &Group) -> Vec<String> {
+    [faults(group), mismatches(group)].concat()
+}
+
+/// The troubles that make the command fail.
+fn faults(group: &Group) -> Vec<String> {
     let mut troubles = Vec::new();
     let (leader, several) = (group.leader(), several_leaders(group));
     if let Some(several) = &several {
@@ -253,31 +258,41 @@ pub(crate) fn troubles(group: &Group) -> Vec<String> {
         if let Some(reason) = &status.unready {
             troubles.push(format!("{node} is not ready: {}", printable(reason)));
         }
-        for condition in &status.conditions {
-            troubles.push(format!(
-                "{node}, for {}: {}\n  {}",
-                age(condition.for_ms),
-                printable(&condition.message),
-                printable(&condition.advice)
-            ));
-        }
+        let conditions = status.conditions.iter().filter(|it| it.kind != OTHER_TIMING);
+        troubles.extend(conditions.map(|condition| described(node, condition)));
     }
     troubles.extend(partial::troubles(group));
+    troubles
+}
+
+/// Differences between members. They are no fault, because a rolling restart passes through them.
+fn mismatches(group: &Group) -> Vec<String> {
+    let mut differences = Vec::new();
+    for status in group.answers.values() {
+        let conditions = status.conditions.iter().filter(|it| it.kind == OTHER_TIMING);
+        differences.extend(conditions.map(|condition| described(&status.node, condition)));
+    }
     let versions: BTreeMap<&str, &NodeId> =
         group.answers.values().map(|status| (status.version.as_str(), &status.node)).collect();
     if versions.len() > 1 {
         let each: Vec<_> =
             versions.iter().map(|(version, node)| format!("{node} {version}")).collect();
-        troubles.push(format!("members run different versions: {}", printable(&each.join(", "))));
+        differences
+            .push(format!("members run different versions: {}", printable(&each.join(", "))));
     }
-    troubles
+    differences
+}
+
+fn described(node: &NodeId, condition: &ConditionStatus) -> String {
+    let (message, advice) = (printable(&condition.message), printable(&condition.advice));
+    format!("{node}, for {}: {message}\n  {advice}", age(condition.for_ms))
 }
 
 fn judge(group: &Group) -> Verdict {
     let absent = group.absent();
     let is_unknown = |node: &&NodeId| partial::contact(group, node) == Contact::Unknown;
     match group.partial {
-        _ if group.leader().is_none() || !troubles(group).is_empty() => Verdict::Failed,
+        _ if group.leader().is_none() || !faults(group).is_empty() => Verdict::Failed,
         None if !absent.is_empty() => Verdict::Failed,
         Some(Partial::Forwarded) if absent.iter().any(is_unknown) => Verdict::Unproven,
         _ => Verdict::Held,
@@ -290,6 +305,8 @@ fn follows(status: &Status) -> String {
         None => format!("knows no leader in term {}", status.term),
     }
 }
+
+const OTHER_TIMING: &str = "other_timing";
 
 /// Between two questions to the members.
 pub(crate) const PAUSE: Duration = Duration::from_millis(250);

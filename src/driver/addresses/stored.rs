@@ -33,15 +33,18 @@ impl AddressStore {
         addresses: &mut Addresses,
     ) -> Result<(AddressStore, Box<dyn Storage>), StorageError> {
         let saved: Option<Arc<str>> = storage.load_addresses()?.map(Arc::from);
+        let store = AddressStore { newest: Arc::new(Mutex::new(saved.clone())) };
         if let Some(text) = &saved {
-            addresses.learned = decode(text).map_err(|why| {
+            let learned = decode(text).map_err(|why| {
                 StorageError::Other(format!(
                     "the stored addresses (addresses.json in a data directory) cannot be read: {why}. \
                      Delete them, and list every member among the peers: they hold no votes"
                 ))
             })?;
+            if addresses.restore(learned) {
+                store.save(addresses);
+            }
         }
-        let store = AddressStore { newest: Arc::new(Mutex::new(saved.clone())) };
         let storage = WithAddresses { storage, store: store.clone(), saved, has_warned: false };
         Ok((store, Box::new(storage)))
     }

@@ -15,6 +15,12 @@ impl GroupMut<'_> {
     pub(super) fn change_members(&mut self, mut order: MemberChange) -> Result<(), HasLeft> {
         let permitted = self.group.node.can_change(order.change, &order.node);
         let is_voter = permitted == Err(MembershipRefused::AlreadyMember);
+        if let Some(address) = order.address.as_ref().filter(|_| permitted.is_ok() || is_voter)
+            && let Err(why) = self.io.addresses.check_reachable(&order.node, address)
+        {
+            order.caller.answer(Err(MembershipError::Address(why)));
+            return Ok(());
+        }
         if order.check == AddressCheck::Open
             && (permitted.is_ok() || is_voter)
             && self.moves(&order)

@@ -102,11 +102,51 @@ fn the_command_reads_a_terminal_and_ctrl_c_ends_the_member() {
     let line =
         r#"exec "$BINARY" run --single -- sh -c 'read line; echo "$line" >typed; sleep 600'"#;
     let (keys, mut keyboard) = std::io::pipe().expect("a pipe");
-    let mut script = Command::new(find("script"));
+    // A test runner in the background ignores SIGINT.
+    let mut script = Command::new("env");
+    script.arg("--default-signal").arg(find("script"));
     script.args(["--quiet", "--return", "--command", line, "/dev/null"]).env("BINARY", HUSTINGS);
     cluster.spawn("a", script.current_dir(cluster.path("")).stdin(Stdio::from(keys)));
     keyboard.write_all(b"hello\n").expect("it is read");
     wait_for("the line", || cluster.read("typed") == "hello\n");
     keyboard.write_all(b"\x03").expect("it is read");
     assert_eq!(cluster.exit_code("a"), Some(0));
+}
+
+/// `127.1` stands for a host name here: it is no IP address to Rust, and the resolver reads it.
+#[test]
+fn an_own_name_that_resolves_to_loopback_is_reported_with_the_remedy() {
+    let mut cluster = Cluster::of(&[]);
+    let port = crate::support::ports::free().rsplit(':').next().expect("a port").to_owned();
+    let mut member = Command::new(HUSTINGS);
+    member.args(["run", "--id", "a", "--insecure", "--data"]).arg(cluster.path("a"));
+    member.args(["--peer", &format!("a=127.1:{port},b=b.invalid:1,c=c.invalid:1"), "--", "true"]);
+    cluster.spawn("a", &mut member);
+    cluster.wait_for_log("a", "127.1 resolves to the loopback address 127.0.0.1 on this host");
+    assert!(cluster.log("a").contains(&format!("Set --listen 0.0.0.0:{port}")));
+}
+
+#[test]
+fn leftovers_of_an_environment_file_are_refused_unless_the_path_exists() {
+    let mut cluster = Cluster::of(&[]);
+    for (variable, value, problem) in [
+        ("HUSTINGS_DATA", "volume  # keep this", "contains a comment"),
+        ("HUSTINGS_DATA", "$HOME/data", "not expanded"),
+        ("HUSTINGS_DATA", "$(STATE)/data", "not expanded"),
+        ("HUSTINGS_DATA", "\"volume\" # quoted", "contains a comment"),
+        ("HUSTINGS_JOURNAL", "${LOGS}.journal", "not expanded"),
+    ] {
+        let mut member = cluster.member(Command::new(HUSTINGS), "a");
+        let output = member.env(variable, value).args(["--", "true"]).output().expect("it runs");
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(2));
+        assert!(said.contains(variable) && said.contains(problem), "{said}");
+    }
+    assert_eq!(std::fs::read_dir(cluster.path("")).expect("a directory").count(), 0);
+
+    std::fs::create_dir(cluster.path("$OLD")).expect("a directory");
+    cluster.start("a", &["--data", "$OLD", "--advertise", "http://a:80 # web"], "work");
+    cluster.note("start", 0);
+    cluster.wait_for_log("a", "\"$OLD\" contains a variable that was not expanded");
+    cluster.wait_for_log("a", "\"http://a:80 # web\" contains a comment");
 }
