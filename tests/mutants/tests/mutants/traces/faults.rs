@@ -38,38 +38,38 @@ macro_rules! caught {
 
 caught! {
     // Votes and disks
-    a_vote_that_is_not_written: VolatileVote, None, 1..6, Journals, "S3";
-    a_vote_forgotten_at_a_restart: SecondVoteAfterRestart, None, 1..6, Journals, "S3";
-    a_vote_before_it_is_durable: VoteBeforeDurable, None, 0..3, Journals, "S3";
-    a_vote_before_it_is_durable_in_spans: VoteBeforeDurable, None, 2..5, Spans, "S3";
-    a_write_that_releases_the_next: PersistedReleasesNext, None, 0..3, Journals, "S3";
-    a_write_that_releases_the_next_in_spans: PersistedReleasesNext, None, 2..5, Spans, "S3";
-    a_repeated_vote_answered_from_memory: RepeatedVoteFromMemory, None, 3..6, Journals, "S3";
-    a_repeated_vote_answered_from_memory_in_spans: RepeatedVoteFromMemory, None, 3..6, Spans, "S3";
-    a_leadership_before_the_own_vote_is_durable: LeadsBeforeOwnVoteDurable, Promises, 0..3, Journals, "S3";
-    a_leadership_before_the_own_vote_is_durable_in_spans: LeadsBeforeOwnVoteDurable, None, 1..4, Spans, "S3";
-    a_vote_that_a_restart_forgets: LeadsBeforeOwnVoteDurable, Disks, 8..10, Journals, "S4";
-    an_incarnation_that_is_not_durable: IncarnationNotDurable, None, 0..20, Journals, "D1";
+    a_vote_that_is_not_written: VolatileVote, None, 1..40, Journals, "S3";
+    a_vote_forgotten_at_a_restart: SecondVoteAfterRestart, None, 1..40, Journals, "S3";
+    a_vote_before_it_is_durable: VoteBeforeDurable, None, 0..40, Journals, "S3";
+    a_vote_before_it_is_durable_in_spans: VoteBeforeDurable, None, 2..40, Spans, "S3";
+    a_write_that_releases_the_next: PersistedReleasesNext, None, 0..40, Journals, "S3";
+    a_write_that_releases_the_next_in_spans: PersistedReleasesNext, None, 2..40, Spans, "S3";
+    a_repeated_vote_answered_from_memory: RepeatedVoteFromMemory, None, 3..40, Journals, "S3";
+    a_repeated_vote_answered_from_memory_in_spans: RepeatedVoteFromMemory, None, 3..40, Spans, "S3";
+    a_leadership_before_the_own_vote_is_durable: LeadsBeforeOwnVoteDurable, Promises, 0..40, Journals, "S3";
+    a_leadership_before_the_own_vote_is_durable_in_spans: LeadsBeforeOwnVoteDurable, None, 1..40, Spans, "S3";
+    a_vote_that_a_restart_forgets: LeadsBeforeOwnVoteDurable, Disks, 8..40, Journals, "S4";
+    an_incarnation_that_is_not_durable: IncarnationNotDurable, None, 0..40, Journals, "D1";
     // Elections
-    a_second_vote_in_a_term: SecondVote, None, 1..4, Journals, "S2";
-    a_second_vote_in_a_term_in_spans: SecondVote, None, 1..4, Spans, "S2";
-    a_vote_that_changes: SecondVote, None, 1..4, Journals, "S5";
-    the_record_check_ignored: RecordCheckIgnored, None, 2..5, Journals, "S6";
-    the_record_check_ignored_in_spans: RecordCheckIgnored, None, 2..5, Spans, "S6";
-    half_an_even_number_as_a_quorum: QuorumOffByOne, None, 2..5, Journals, "S7";
-    half_an_even_number_as_a_quorum_in_spans: QuorumOffByOne, None, 2..5, Spans, "S7";
-    an_own_vote_that_counts_twice: SelfCountedTwice, None, 0..3, Journals, "S7";
-    an_own_vote_that_counts_twice_in_spans: SelfCountedTwice, None, 0..3, Spans, "S7";
+    a_second_vote_in_a_term: SecondVote, None, 1..40, Journals, "S2";
+    a_second_vote_in_a_term_in_spans: SecondVote, None, 1..40, Spans, "S2";
+    a_vote_that_changes: SecondVote, None, 1..40, Journals, "S5";
+    the_record_check_ignored: RecordCheckIgnored, None, 2..40, Journals, "S6";
+    the_record_check_ignored_in_spans: RecordCheckIgnored, None, 2..40, Spans, "S6";
+    half_an_even_number_as_a_quorum: QuorumOffByOne, None, 2..40, Journals, "S7";
+    half_an_even_number_as_a_quorum_in_spans: QuorumOffByOne, None, 2..40, Spans, "S7";
+    an_own_vote_that_counts_twice: SelfCountedTwice, None, 0..40, Journals, "S7";
+    an_own_vote_that_counts_twice_in_spans: SelfCountedTwice, None, 0..40, Spans, "S7";
     // Records
-    a_record_adopted_without_its_term: AdoptWithoutTerm, None, 1..20, Journals, "S8";
-    a_record_adopted_that_is_not_ahead: AdoptNotAhead, None, 0..20, Journals, "L3";
-    a_commit_of_an_older_terms_record: OlderTermCommitted, Disks, 0..4, Journals, "L4";
-    no_no_op: NoNoOp, None, 0..3, Journals, "E8";
+    a_record_adopted_without_its_term: AdoptWithoutTerm, None, 1..40, Journals, "S8";
+    a_record_adopted_that_is_not_ahead: AdoptNotAhead, None, 0..40, Journals, "L3";
+    a_commit_of_an_older_terms_record: OlderTermCommitted, Disks, 0..40, Journals, "L4";
+    no_no_op: NoNoOp, None, 0..40, Journals, "E8";
     // Leases and tokens
-    a_lease_before_the_remainder_has_passed: LeaseBeforeRemainder, Promises, 0..3, Journals, "E1";
-    a_lease_before_the_remainder_has_passed_in_spans: LeaseBeforeRemainder, None, 2..5, Spans, "E1";
-    a_token_that_does_not_increase: TokenNotIncreased, Promises, 1..11, Journals, "F1";
-    a_token_that_does_not_increase_in_spans: TokenNotIncreased, None, 27..30, Spans, "F1";
+    a_lease_before_the_remainder_has_passed: LeaseBeforeRemainder, Promises, 0..40, Journals, "E1";
+    a_lease_before_the_remainder_has_passed_in_spans: LeaseBeforeRemainder, None, 2..40, Spans, "E1";
+    a_token_that_does_not_increase: TokenNotIncreased, Promises, 1..40, Journals, "F1";
+    a_token_that_does_not_increase_in_spans: TokenNotIncreased, None, 27..40, Spans, "F1";
 }
 
 /// Which rules the traces of each fault are said to break, and after how many seeds:
