@@ -15,4 +15,5 @@ mod trace {
     mod readers;
     mod render;
     mod saved;
+    mod work;
 }

@@ -86,7 +86,7 @@ pub(crate) enum Command {
     /// The last guard of this term was dropped.
     WorkEnded { term: Term },
     /// `while_leader` has dropped work: a report for the observers.
-    WorkDropped(crate::observer::ReportKind),
+    Report(crate::observer::ReportKind),
     /// Work has panicked.
     WorkPanicked,
     /// A guard has lapsed while the core still leads, or work has become stalled, or is no longer.

@@ -316,6 +316,7 @@ impl Diagnosis {
         self.anomalies.expire(now);
         self.contacts.expire(now);
         self.symptoms.record_idleness(now, leads_idly);
+        self.reports.has_finished = leads_idly == Some(NoWork::Finished);
         let mut findings =
             self.symptoms.findings(node, &self.contacts, &self.anomalies, self.outsiders.holders());
         findings.extend(self.certificates.findings());

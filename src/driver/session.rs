@@ -19,7 +19,7 @@ use super::lease_cell::{LeaseCell, Phase};
 use super::mailbox::{Mail, MailSender};
 use super::watchdog::{self, Watched};
 use crate::message::Identity;
-use crate::observer::{Liveness, RunningWork, WorkFailure};
+use crate::observer::{Liveness, ReportKind, RunningWork, WorkFailure};
 use crate::types::{Millis, Time, whole_millis};
 
 /// How long work may delay the end of a leadership before the log says so.
@@ -220,17 +220,20 @@ impl Session {
         let until = self.silent_until();
         let stalled = now >= until;
         if self.running_work.set_stalled(&self.liveness, stalled) {
-            if stalled && then == OnStall::HandOver {
-                self.give_up_stalled(now);
+            // Work that was already asked to stop, or was paused past its lease, has not stalled.
+            if self.lease.may_begin(now) {
+                self.report_stall(now, stalled, then);
             }
             self.send(Command::Look);
         }
         if stalled { now + limit.min(STALLED_LOOK) } else { until }
     }
 
-    /// Work that was already asked to stop, or was paused past its lease, has not failed.
-    fn give_up_stalled(&self, now: Time) {
-        if self.lease.may_begin(now) {
+    fn report_stall(&self, now: Time, holds: bool, then: OnStall) {
+        let silent_for = whole_millis(now.since(self.liveness.alive_at()));
+        let work_term = self.lease.term;
+        self.send(Command::Report(ReportKind::WorkStalled { work_term, silent_for, holds }));
+        if holds && then == OnStall::HandOver {
             self.set_work_end(WorkEnd::Failed(WorkFailure::Stalled));
             self.lease.revoke(LossCause::WorkStalled);
         }

@@ -123,7 +123,7 @@ pub(super) fn record_kill(session: &Session) -> LossCause {
     #[cfg(feature = "telemetry")]
     session.open_spans.for_each(|id, dispatch| crate::telemetry::mark_dropped(id, dispatch, cause));
     let (work_term, drain_limit) = (session.lease.term, whole_millis(session.lease.drain_limit()));
-    session.send(Command::WorkDropped(ReportKind::WorkDropped { work_term, cause, drain_limit }));
+    session.send(Command::Report(ReportKind::WorkDropped { work_term, cause, drain_limit }));
     loss
 }
 

@@ -25,6 +25,7 @@
 //! {"v":2,"run":{...},"peer_regained":"n2","role":"leader","term":4}
 //! {"v":2,"run":{...},"condition":"no_quorum","holds":true,"peers":"n1=tls n2=silent","text":"...","role":"follower","term":4}
 //! {"v":2,"run":{...},"work_dropped":"drain_limit","work_term":4,"drain_limit_ms":10000,"role":"leader","term":4}
+//! {"v":2,"run":{...},"work":"stalled","work_term":4,"silent_ms":32004,"role":"leader","in_term":4}
 //! {"v":2,"run":{...},"work":"failed","work_term":4,"ran_ms":212,"failure":"exit","exit_status":3,"text":"exit status 3","role":"leader","in_term":4}
 //! {"v":2,"run":{...},"handover":"failure","role":"leader","in_term":4}
 //! ```
@@ -36,6 +37,7 @@
 //! | `leader` | the leader that it knows | itself if it leads, else none |
 //! | `vote` | its vote in the term | the leader |
 //! | `exclusive`, `working` | whether it holds the exclusive lease, and whether work runs | true if it leads |
+//! | `idle` | why it would run no work as leader: `drained`, `witness` or `finished` | no such reason |
 //! | `interval_s` | the next sign of life is due within this time | 5 |
 //! | `timeout_ms` | the smallest election timeout in force | |
 //! | `stall_ms` | the longest delay of its timers since the previous sign of life | |

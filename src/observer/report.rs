@@ -86,6 +86,16 @@ pub enum ReportKind {
         /// `None` if it finished.
         failure: Option<WorkFailure>,
     },
+    /// Work has shown no progress within the `work_timeout`, or shows progress again.
+    #[non_exhaustive]
+    WorkStalled {
+        /// The term under which the work began.
+        work_term: Term,
+        /// Since its last progress: whole milliseconds.
+        silent_for: Duration,
+        /// `false` if it shows progress again.
+        holds: bool,
+    },
     /// The leader gives up leadership, and asks its work to stop. This cannot be called off.
     #[non_exhaustive]
     Handover {
@@ -109,6 +119,8 @@ pub struct SignOfLife {
     pub is_exclusive: bool,
     /// Whether work runs under its leadership.
     pub is_working: bool,
+    /// Why it would run no work as leader: `drained`, `witness` or `finished`.
+    pub(crate) idle: Option<&'static str>,
     /// The other voters, and the members without a vote if it leads. A follower's leader is first.
     pub peers: Vec<PeerContact>,
     /// The smallest election timeout in force: whole milliseconds.

@@ -31,6 +31,8 @@ pub(super) mod span {
     pub(in crate::telemetry) const WORK_DROPPED: &str = "raft.work.dropped";
     pub(in crate::telemetry) const WORK_FINISHED: &str = "raft.work.finished";
     pub(in crate::telemetry) const WORK_FAILED: &str = "raft.work.failed";
+    pub(in crate::telemetry) const WORK_STALLED: &str = "raft.work.stalled";
+    pub(in crate::telemetry) const WORK_RESUMED: &str = "raft.work.resumed";
     pub(in crate::telemetry) const HANDOVER: &str = "raft.handover";
 }
 

@@ -40,11 +40,15 @@ mod moment;
 mod phases;
 mod review;
 mod roster;
+mod runs;
 mod scene;
 mod slo;
 mod spread;
 mod state;
 mod stats;
+mod subject;
+mod work;
+mod work_causes;
 
 use super::{
     Ballot, Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, SignOfLife, Source,
@@ -66,3 +70,4 @@ pub use slo::{Judged, Objective, ObjectiveVerdict};
 pub use spread::Spread;
 pub use state::{MemberState, states};
 pub use stats::{Stats, stats};
+pub(super) use work::Work;

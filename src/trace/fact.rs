@@ -97,6 +97,8 @@ pub struct SignOfLife {
     pub is_exclusive: bool,
     /// Whether work runs under its leadership.
     pub is_working: bool,
+    /// Why it would run no work as leader: `drained`, `witness` or `finished`.
+    pub(crate) idle: Option<Name>,
     /// The other voters, and the members without a vote if it leads.
     pub peers: Box<[Peer]>,
     /// The smallest election timeout in force.
@@ -533,6 +535,16 @@ pub enum Fact {
         ran: Duration,
         /// Its error, exit status or signal; `None` if it finished.
         failure: Option<Box<str>>,
+    },
+    /// Work has shown no progress within the `work_timeout`, or shows progress again.
+    #[non_exhaustive]
+    WorkStalled {
+        /// The term under which the work began.
+        term: u64,
+        /// Since its last progress.
+        silent_for: Duration,
+        /// `false` if it shows progress again.
+        holds: bool,
     },
     /// The leader gives up leadership.
     #[non_exhaustive]

@@ -33,6 +33,9 @@ pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Op
     } else if let Some(cause) = name("work_dropped") {
         let (term, drain_limit) = (line.number("work_term")?, millis("drain_limit_ms")?);
         return Some(Fact::WorkDropped { term, cause, drain_limit });
+    } else if let Some(work @ ("stalled" | "resumed")) = line.text("work") {
+        let (term, silent_for) = (line.number("work_term")?, millis("silent_ms")?);
+        return Some(Fact::WorkStalled { term, silent_for, holds: work == "stalled" });
     } else if let Some(work) = line.text("work") {
         let failure = if work == "finished" { None } else { Some(line.text("text")?.into()) };
         let (term, ran) = (line.number("work_term")?, millis("ran_ms")?);
@@ -56,6 +59,7 @@ pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Op
         leader: state.leader.clone(),
         is_exclusive: line.flag("exclusive").unwrap_or(leads),
         is_working: line.flag("working").unwrap_or(leads),
+        idle: line.text("idle").map(|why| names.get(why)),
         peers: peers.into(),
         election_timeout: millis("timeout_ms")?,
         stall: millis("stall_ms")?,
@@ -74,6 +78,7 @@ pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
             leader: name("raft.leader.id"),
             is_exclusive: attributes.flag("raft.alive.exclusive")?,
             is_working: attributes.flag("raft.work.running")?,
+            idle: name("raft.work.idle"),
             peers: peers(attributes.text("raft.peers").unwrap_or_default(), names).into(),
             election_timeout: attributes.seconds("raft.timeout.min")?,
             stall: attributes.seconds("raft.driver.lag")?,
@@ -97,6 +102,11 @@ pub(super) fn of_span(span: &Span<'_>, names: &mut Names) -> Option<Fact> {
                 "raft.work.failed" => Some(attributes.text("raft.work.error")?.into()),
                 _ => None,
             },
+        },
+        "raft.work.stalled" | "raft.work.resumed" => Fact::WorkStalled {
+            term: attributes.number("raft.term.work")?,
+            silent_for: attributes.seconds("raft.work.silence")?,
+            holds: span.name == "raft.work.stalled",
         },
         "raft.handover" => Fact::Handover { reason: name("raft.handover.reason")? },
         "raft.condition" => {

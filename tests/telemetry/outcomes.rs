@@ -1,15 +1,20 @@
-//! Work that finishes or fails under `campaign`: its spans, its journal lines, and `why`.
+//! Work that finishes, fails or stalls under `campaign`: its spans, its journal lines, and `why`.
 
-use hustings::elector::{ElectorBuilder, WorkEnd, WorkFailure};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use hustings::elector::{ElectorBuilder, OnStall, WorkEnd, WorkFailure, WorkState};
 use hustings::telemetry::Spans;
-use hustings::trace::explain::{Histories, Wanted, review};
+use hustings::trace::explain::{Histories, History, Wanted, review};
 use hustings::trace::{Evidence, Reader};
 use hustings::transport::memory::MemoryNetwork;
+use opentelemetry::KeyValue;
 use opentelemetry::trace::Status;
+use opentelemetry_sdk::trace::SpanData;
 
 use super::stage::{Exported, text};
 use crate::support::electors::{members_with, steady};
-use crate::support::waiting::patiently;
+use crate::support::waiting::{patiently, until};
 
 #[tokio::test]
 pub(crate) async fn outcomes_of_work_are_in_spans_and_journals() {
@@ -39,13 +44,54 @@ pub(crate) async fn outcomes_of_work_are_in_spans_and_journals() {
         named("raft.handover").map(|span| text(&span, "raft.handover.reason")).collect();
     assert_eq!(reasons, ["failure", "failure", "failure", "finished", "request"]);
 
+    for history in histories(&file, &exported) {
+        let brief = review(&history, Wanted::Term(2)).expect("a term").brief();
+        assert!(brief.contains("WORK FAILED on n0") && brief.contains(" 3 times "), "{brief}");
+        assert!(brief.contains("database") && !brief.contains('\u{1b}'), "{brief}");
+    }
+}
+
+#[tokio::test]
+pub(crate) async fn a_stall_counts_from_the_last_progress_until_the_next() {
+    let (exported, directory) = (Exported::default(), tempfile::tempdir().expect("a directory"));
+    let file = directory.path().join("journal");
+    let build = |_, builder: ElectorBuilder| {
+        let spans = Spans::builder().provider(exported.provider()).without_metrics().build();
+        let builder = builder.work_timeout(Duration::from_secs(1), OnStall::Warn);
+        builder.timing(steady()).journal(&file).telemetry(spans)
+    };
+    let elector = members_with(&MemoryNetwork::new(1), 1, build).await.remove(0);
+    let lead = patiently(elector.campaign()).await.expect("it leads");
+    let began = Instant::now();
+    until("the stall", || elector.work_state() == WorkState::Stalled).await;
+    lead.alive();
+    let silent = began.elapsed().as_secs_f64();
+    until("progress", || {
+        lead.alive();
+        elector.work_state() == WorkState::Running && began.elapsed().as_secs_f64() > silent + 0.2
+    })
+    .await;
+    lead.end(WorkEnd::FinishedUntilNextTerm);
+    let finished = KeyValue::new("raft.work.idle", "finished");
+    let is_idle = |span: &SpanData| span.attributes.contains(&finished);
+    until("a sign of life that says so", || exported.all().iter().any(is_idle)).await;
+    patiently(elector.shutdown()).await;
+    for history in histories(&file, &exported) {
+        let newest = review(&history, Wanted::Newest).expect("a review").to_json();
+        assert_eq!(newest["cause"]["cause"], "work_finished", "{newest}");
+        let early = history.eras()[0].work_began.expect("work").after(Duration::from_millis(500));
+        let json = review(&history, Wanted::At(early)).expect("a review").to_json();
+        assert_eq!(json["cause"]["cause"], "work_stalled", "{json}");
+        assert!(json["gap"]["min_s"].as_f64() >= Some(silent - 0.01), "{silent} s: {json}");
+        assert!(json["gap"]["to"].is_string(), "{json}");
+    }
+}
+
+/// From the journal, and from the spans.
+fn histories(file: &Path, exported: &Exported) -> [History; 2] {
     let (mut journal, mut spans) = (Histories::lean(), Histories::lean());
     let lines = std::fs::read(file).expect("a journal");
     Reader::new().read("journal", &lines[..], &mut |read| journal.add(read.expect("a line")));
     exported.all().read(&mut Reader::new(), &mut |read| spans.add(read.expect("a span")));
-    for histories in [journal, spans] {
-        let brief = review(&histories.finish()[0], Wanted::Term(2)).expect("a term").brief();
-        assert!(brief.contains("gave up leadership (failure)"), "{brief}");
-        assert!(brief.contains("database") && !brief.contains('\u{1b}'), "{brief}");
-    }
+    [journal, spans].map(|histories| histories.finish().remove(0))
 }

@@ -40,26 +40,26 @@ const INCIDENTS: [(&str, &[&str], Status, Option<f64>); 16] = [
     ),
 ];
 
-fn records(sample: &str) -> Vec<Record> {
+pub(super) fn records(sample: &str) -> Vec<Record> {
     let (records, flaws) = samples::read(&[&format!("incidents/{sample}.gz")]);
     assert_eq!(flaws, [], "{sample}");
     records
 }
 
-fn history(records: impl IntoIterator<Item = Record>) -> Option<History> {
+pub(super) fn history(records: impl IntoIterator<Item = Record>) -> Option<History> {
     let mut histories = Histories::lean();
     records.into_iter().for_each(|record| histories.add(record));
     histories.finish().pop()
 }
 
-fn whole(sample: &str) -> (History, Review) {
+pub(super) fn whole(sample: &str) -> (History, Review) {
     let history = history(records(sample)).expect("a group");
     let review = review(&history, Wanted::Newest).expect("a review");
     (history, review)
 }
 
 /// Each finding as its cause and its members.
-fn findings(review: &Review) -> Vec<String> {
+pub(super) fn findings(review: &Review) -> Vec<String> {
     let json = review.to_json();
     let all =
         [&json["cause"], &json["trigger"]].into_iter().chain(json["also"].as_array().unwrap());

@@ -199,7 +199,7 @@ fn terms(asked: &Asked, out: &mut dyn Write) -> io::Result<Verdict> {
             let eras: Vec<Value> = history.eras().iter().map(trace::Era::to_json).collect();
             let intervals: Vec<Value> =
                 history.intervals().iter().map(trace::Interval::to_json).collect();
-            let line = serde_json::json!({ "group": name(history), "terms": eras, "intervals": intervals });
+            let line = serde_json::json!({ "group": name(history), "terms": eras, "intervals": intervals, "work": history.work_to_json() });
             writeln!(out, "{line}")?;
             continue;
         }
@@ -225,9 +225,9 @@ fn term_rows(history: &History) -> Vec<(Moment, [String; 8])> {
             era.leader.to_string(),
             era.since.to_string(),
             clock(era.until),
-            trace::spoken(era.until.unwrap_or(era.led_until()).since(era.since)),
+            era.tenure(),
             clock(era.exclusive),
-            work.unwrap_or("-".to_owned()),
+            work.unwrap_or(if era.is_told { "-" } else { "unobserved" }.to_owned()),
             era.ending(),
         ];
         (era.since, row)
@@ -422,7 +422,7 @@ fn print(stats: &Stats, out: &mut dyn Write) -> io::Result<()> {
         share(stats.led),
         share(stats.exclusive),
         share(stats.worked),
-        share(stats.unobserved())
+        share(stats.work_unobserved().max(stats.unobserved()))
     )?;
     if let Some(lasted) = stats.ongoing_outage() {
         writeln!(out, "  ongoing outage: no known leader for the last {}", trace::spoken(lasted))?;

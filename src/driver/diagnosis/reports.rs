@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::contacts::Contacts;
 use super::reach::{ROUND_TRIPS_MAX, Reach};
 use crate::event::{Event, EventKind, Role};
-use crate::message::Request;
+use crate::message::{Request, Willingness};
 use crate::node::{Node, Output};
 use crate::observer::report::ALIVE_INTERVAL;
 use crate::observer::{
@@ -25,6 +25,8 @@ pub(super) struct Reports {
     pub(super) reach: Reach,
     /// How many groups this process runs.
     pub(super) groups: u32,
+    /// This member leads, and its work has finished.
+    pub(super) has_finished: bool,
     alive_at: Time,
     /// When round trips are measured next.
     timed_at: Time,
@@ -38,6 +40,7 @@ impl Reports {
         Reports {
             reach: Reach::default(),
             groups: 1,
+            has_finished: false,
             alive_at: Time::ZERO,
             timed_at: Time::ZERO,
             stall: Duration::ZERO,
@@ -119,6 +122,10 @@ impl Reports {
             interval: self.interval(),
             is_exclusive: node.lease().is_some_and(|lease| lease.is_exclusive(now)),
             is_working: leads && node.working() == Some(node.term()),
+            idle: match node.willingness() {
+                standby @ (Willingness::Drained | Willingness::Witness) => Some(standby.code()),
+                _ => self.has_finished.then_some("finished"),
+            },
             peers: self.reach.take_contacts(now, node),
             election_timeout: whole_millis(node.timing().election_timeout_min),
             stall: whole_millis(std::mem::take(&mut self.stall)),

@@ -37,7 +37,7 @@ impl GroupMut<'_> {
             Command::Shutdown => self.shut_down(),
             Command::RunEnded(run) => self.end_run(run),
             Command::WorkEnded { term } => self.end_work(term),
-            Command::WorkDropped(kind) => self.report_drop(kind),
+            Command::Report(kind) => self.report_of_work(kind),
             Command::WorkPanicked => {
                 self.group.has_panicked = true;
                 self.note_panic();

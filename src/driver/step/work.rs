@@ -106,8 +106,8 @@ impl GroupMut<'_> {
         self.drive_work()
     }
 
-    /// Reports dropped work, and tells the core if the lease has lapsed.
-    pub(super) fn report_drop(&mut self, kind: ReportKind) -> Result<(), HasLeft> {
+    /// Reports stalled or dropped work, and tells the core if the lease has lapsed.
+    pub(super) fn report_of_work(&mut self, kind: ReportKind) -> Result<(), HasLeft> {
         self.report(kind);
         self.receive(Input::Tick)
     }

@@ -54,6 +54,8 @@ enum What<'a> {
         #[serde(skip_serializing_if = "Option::is_none")]
         working: Option<bool>,
         #[serde(skip_serializing_if = "Option::is_none")]
+        idle: Option<&'static str>,
+        #[serde(skip_serializing_if = "Option::is_none")]
         interval_s: Option<u64>,
         timeout_ms: u64,
         stall_ms: u64,
@@ -102,6 +104,12 @@ enum What<'a> {
         text: String,
         role: &'static str,
     },
+    WorkStalled {
+        work: &'static str,
+        work_term: Term,
+        silent_ms: u64,
+        role: &'static str,
+    },
     Handover {
         handover: &'static str,
         role: &'static str,
@@ -146,12 +154,16 @@ impl ReportLine<'_> {
                     role,
                 }
             }
+            &ReportKind::WorkStalled { work_term, silent_for, holds } => {
+                let work = if holds { "stalled" } else { "resumed" };
+                What::WorkStalled { work, work_term, silent_ms: millis(silent_for), role }
+            }
             ReportKind::Handover { reason } => What::Handover { handover: reason.code(), role },
         };
         let term = match report.kind {
-            ReportKind::WorkOutcome { .. } | ReportKind::Handover { .. } => {
-                TermField::InTerm(*term)
-            }
+            ReportKind::WorkOutcome { .. }
+            | ReportKind::WorkStalled { .. }
+            | ReportKind::Handover { .. } => TermField::InTerm(*term),
             _ => TermField::Term(*term),
         };
         ReportLine {
@@ -181,6 +193,7 @@ fn alive<'a>(report: &MemberReport, sign: &SignOfLife) -> What<'a> {
         alive: report.role.code(),
         exclusive: lacks(sign.is_exclusive),
         working: lacks(sign.is_working),
+        idle: sign.idle,
         interval_s: (sign.interval != ALIVE_INTERVAL).then_some(sign.interval.as_secs()),
         timeout_ms: millis(sign.election_timeout),
         stall_ms: millis(sign.stall),

@@ -341,6 +341,12 @@ pub const ATTRIBUTES: &[Attribute] = &[
     one_of("raft.work.drop_cause", &["drain_limit", "lease_lost"], "why the work was cancelled"),
     seconds("raft.work.drain_limit", "the time that work has to finish after it is asked to stop"),
     one_of("raft.work.state", WorkState::CODES, "the state of the work"),
+    one_of(
+        "raft.work.idle",
+        &["drained", "witness", "finished"],
+        "why the member would run no work as leader",
+    ),
+    seconds("raft.work.silence", "the time since the work last showed progress"),
     seconds("raft.work.duration", "how long the work ran"),
     one_of("raft.work.failure", &["error", "exit", "signal", "stalled"], "how the work failed"),
     text("raft.work.error", "the work's error, exit status or signal as text"),

@@ -33,7 +33,7 @@ fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
     match kind {
         ReportKind::Alive(sign) => (
             span::ALIVE,
-            vec![
+            [
                 keys::seconds("raft.alive.interval", sign.interval),
                 keys::flag("raft.alive.exclusive", sign.is_exclusive),
                 keys::flag("raft.work.running", sign.is_working),
@@ -41,7 +41,10 @@ fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
                 keys::seconds("raft.timeout.min", sign.election_timeout),
                 keys::seconds("raft.driver.lag", sign.stall),
                 KeyValue::new("raft.conditions", conditions_text(&sign.conditions)),
-            ],
+            ]
+            .into_iter()
+            .chain(sign.idle.map(|why| keys::code("raft.work.idle", why)))
+            .collect(),
         ),
         ReportKind::PeerLost { peer, cause, silent_for } => {
             let silence = silent_for.map(|silence| keys::seconds("raft.peer.silence", silence));
@@ -82,6 +85,13 @@ fn describe(kind: &ReportKind) -> (&'static str, Vec<KeyValue>) {
             attributes.extend(number("raft.work.signal", failure.signal()));
             (span::WORK_FAILED, attributes)
         }
+        ReportKind::WorkStalled { work_term, silent_for, holds } => (
+            if *holds { span::WORK_STALLED } else { span::WORK_RESUMED },
+            vec![
+                keys::count("raft.term.work", work_term.0),
+                keys::seconds("raft.work.silence", *silent_for),
+            ],
+        ),
         ReportKind::Handover { reason } => {
             (span::HANDOVER, vec![keys::code("raft.handover.reason", reason.code())])
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::campaign::{Campaign, campaigns};
-use super::cause::{Diagnosis, list};
+use super::cause::{Cause, Diagnosis, list};
 use super::eras::{Era, iso, words};
 use super::history::History;
 use super::incident::IncidentKind;
@@ -78,23 +78,6 @@ pub fn explain(history: &History, wanted: Wanted) -> Result<Explanation, String>
 }
 
 impl Scene<'_> {
-    pub(super) fn explanation(&self, cause: Diagnosis, trigger: Option<Diagnosis>) -> Explanation {
-        Explanation {
-            cluster: self.history.cluster.clone(),
-            group: self.history.group.clone(),
-            from: self.incident.from,
-            until: self.incident.until,
-            story: self.story(),
-            cause,
-            trigger,
-            is_leaderless: self.is_change(),
-            phases: phases(self.history, self.incident),
-            workless: self.workless(),
-            notes: self.notes(),
-            trace: self.trace(),
-        }
-    }
-
     fn trace(&self) -> Option<u128> {
         let mut elections = self.events.iter().rev().filter(|event| {
             matches!(event.record.fact, Fact::Elected { .. } | Fact::ElectionEnded { .. })
@@ -176,7 +159,7 @@ impl Scene<'_> {
 
     /// How the leadership ended, and who noticed first.
     fn loss(&self, leader: &Era) -> String {
-        let (name, led) = (&leader.leader, spoken(self.incident.from.since(leader.since)));
+        let (name, led) = (&leader.leader, leader.tenure());
         let who = format!("leader {name} of T{} (led for {led})", leader.term);
         if let Some(end) = &leader.end {
             return format!("{who} stepped down ({})", words(end));
@@ -221,15 +204,13 @@ impl Scene<'_> {
             _ => None,
         }
     }
+}
 
-    fn workless(&self) -> Option<Duration> {
-        Some(self.after?.work_began?.since(self.before?.work_ended?))
-    }
-
+impl History {
     /// What a reader must know of the evidence itself.
-    fn notes(&self) -> Vec<String> {
-        let (history, mut notes) = (self.history, Vec::new());
-        let outage = history.outage(self.incident).filter(|outage| !outage.unobserved.is_zero());
+    fn notes(&self, at: Moment, outage: Option<Outage>) -> Vec<String> {
+        let (history, mut notes) = (self, Vec::new());
+        let outage = outage.filter(|outage| !outage.unobserved.is_zero());
         notes.extend(outage.map(|outage| {
             let signs = self.roster.interval().map(|interval| {
                 format!(
@@ -249,7 +230,7 @@ impl Scene<'_> {
                 list(&silent)
             ));
         }
-        if let Some((node, offset)) = history.offsets(self.from).largest()
+        if let Some((node, offset)) = history.offsets(at).largest()
             && offset.ahead.unsigned_abs() > 50_000_000
         {
             let off = spoken(Duration::from_nanos(offset.ahead.unsigned_abs()));
@@ -269,6 +250,29 @@ impl Scene<'_> {
 }
 
 impl Explanation {
+    /// A gap in the work under one leader has no scene.
+    pub(super) fn of(
+        history: &History,
+        scene: Option<&Scene<'_>>,
+        cause: Diagnosis,
+    ) -> Explanation {
+        let from = scene.map_or(history.span().1, |scene| scene.incident.from);
+        Explanation {
+            cluster: history.cluster.clone(),
+            group: history.group.clone(),
+            from,
+            until: scene.and_then(|scene| scene.incident.until),
+            story: scene.map(Scene::story).unwrap_or_default(),
+            cause,
+            trigger: None,
+            is_leaderless: scene.is_some_and(Scene::is_change),
+            phases: scene.map(|scene| phases(history, scene.incident)).unwrap_or_default(),
+            workless: None,
+            notes: history.notes(from, scene.and_then(|scene| history.outage(scene.incident))),
+            trace: scene.and_then(Scene::trace),
+        }
+    }
+
     /// For how long there was no leader at most, or for how long it lasted.
     #[must_use]
     pub fn lasted(&self) -> Option<Duration> {
@@ -278,50 +282,66 @@ impl Explanation {
     /// A few lines: what happened, the cause, the time, what to do.
     #[must_use]
     pub fn brief(&self) -> String {
-        self.summary(None) + &self.closing(&self.cause.advice())
+        self.text(false)
     }
 
-    /// What happened, the cause, and the time.
-    pub(super) fn summary(&self, outage: Option<Outage>) -> String {
-        let mut text = String::new();
+    fn text(&self, in_full: bool) -> String {
+        let gap =
+            self.workless.map(|workless| format!("Gap: no work for up to {}.\n", spoken(workless)));
+        let (causes, closing) = (self.causes(in_full), self.closing(&self.cause.advice()));
+        format!(
+            "{}{causes}\n{closing}\n\n{}",
+            gap.unwrap_or_default(),
+            self.election(in_full, None)
+        )
+    }
+
+    /// In full, with a line for each piece of evidence.
+    pub(super) fn causes(&self, in_full: bool) -> String {
+        let mut lines = Vec::new();
+        for (title, found) in
+            [("Cause", Some(&self.cause)), ("It began with", self.trigger.as_ref())]
+        {
+            match found {
+                Some(found) if in_full => {
+                    lines.push(format!("{title}: {}", found.headline()));
+                    lines.extend(found.support.iter().map(|line| format!("  for      {line}")));
+                    lines.extend(found.against.iter().map(|line| format!("  against  {line}")));
+                }
+                Some(found) => lines.push(format!("{title}: {}.", found.summary())),
+                None => {}
+            }
+        }
+        lines.join("\n")
+    }
+
+    /// What the members did, and the time. In full, with every step and a bar for each phase.
+    pub(super) fn election(&self, in_full: bool, outage: Option<Outage>) -> String {
+        let mut text = if in_full { "What happened\n".to_owned() } else { String::new() };
+        let last = self.story.len().saturating_sub(2);
         for (at, (when, what)) in self.story.iter().enumerate() {
-            // The first failed election is like the others, which the next line counts.
-            if self.story.len() <= 4 || at != 1 {
+            // The first failed election is like the others, which the next line counts. Those of a
+            // first start are usual.
+            let is_usual = self.story.len() > 4 && at == 1
+                || self.cause.cause == Cause::ColdStart && (1..last).contains(&at);
+            if in_full {
+                let after = spoken(when.since(self.from));
+                let _ = writeln!(text, "  {}  +{after:<10} {what}.", when.clock());
+            } else if !is_usual {
                 let _ = writeln!(text, "{}  {what}.", when.clock());
             }
         }
-        let _ = writeln!(text, "Cause: {}.", self.cause.summary());
-        if let Some(trigger) = &self.trigger {
-            let _ = writeln!(text, "It began with: {}.", trigger.summary());
-        }
-        text + &self.duration(outage) + "\n"
-    }
-
-    /// The same with every step, all evidence, and the phases.
-    pub(super) fn details(&self, outage: Option<Outage>) -> String {
-        let mut text = "\nWhat happened\n".to_owned();
-        for (at, what) in &self.story {
-            let _ =
-                writeln!(text, "  {}  +{:<10} {what}.", at.clock(), spoken(at.since(self.from)));
-        }
-        for (title, verdict) in
-            [("Cause", Some(&self.cause)), ("It began with", self.trigger.as_ref())]
-        {
-            let Some(verdict) = verdict else { continue };
-            let _ = writeln!(text, "\n{title}: {}", verdict.headline());
-            text.extend(verdict.support.iter().map(|line| format!("  for      {line}\n")));
-            text.extend(verdict.against.iter().map(|line| format!("  against  {line}\n")));
-        }
         let total: u128 = self.phases.iter().map(|(_, took)| took.as_nanos()).sum();
-        if total > 0 {
+        if in_full && total > 0 {
             text += "\nWhere the time went\n";
             for (phase, took) in &self.phases {
                 let width = usize::try_from((took.as_nanos() * 40).div_ceil(total));
                 let bar = "#".repeat(width.unwrap_or_default());
                 let _ = writeln!(text, "  {phase:<16} {:>9}  {bar}", spoken(*took));
             }
+            text += "\n";
         }
-        text + "\n" + &self.duration(outage) + "\n"
+        text + &self.duration(outage)
     }
 
     /// The advice and the notes.
@@ -340,9 +360,10 @@ impl Explanation {
                     (false, true) => " from the beginning of the evidence",
                     (false, false) => ", which is all the time that the evidence covers",
                 };
-                match unobserved.is_zero() {
-                    true => format!("No leader for {}{rest}", spoken(at_most)),
-                    false => format!(
+                match (at_least == at_most, unobserved.is_zero()) {
+                    (true, _) => format!("No leader for {}{rest}", spoken(at_most)),
+                    (_, true) => format!("No leader for up to {}{rest}", spoken(at_most)),
+                    _ => format!(
                         "No leader for up to {}{rest}, and for at least {}",
                         spoken(at_most),
                         spoken(at_least)
@@ -367,21 +388,18 @@ impl Explanation {
         // The wait for it comes after there is a leader.
         let (lease, led): (Vec<_>, Vec<_>) =
             self.phases.iter().partition(|(phase, _)| *phase == FORMER_LEASE);
-        let parts: Vec<String> =
-            led.iter().map(|(phase, took)| format!("{phase} {}", spoken(*took))).collect();
+        // It counts from the leader's last heartbeat, and the fault came some time after that.
+        let is_bound = outage.is_none_or(|outage| outage.at_least < outage.at_most);
+        let part = |(phase, took): &&(&str, Duration)| match *phase {
+            "detection" if is_bound => format!("detection up to {}", spoken(*took)),
+            _ => format!("{phase} {}", spoken(*took)),
+        };
+        let parts: Vec<String> = led.iter().map(part).collect();
         if !parts.is_empty() {
             let _ = write!(text, " ({})", parts.join(", "));
         }
         if let [(_, took)] = &*lease {
             let _ = write!(text, "; the former leader's lease ran for another {}", spoken(*took));
-        }
-        if let Some(workless) = self.workless {
-            let _ = write!(
-                text,
-                "; no work for {}{}",
-                if is_partial { "up to " } else { "" },
-                spoken(workless)
-            );
         }
         text + "."
     }
@@ -411,6 +429,6 @@ impl Explanation {
 impl fmt::Display for Explanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "{}/{}, {} UTC", self.cluster, self.group, self.from)?;
-        write!(f, "{}{}", self.details(None), self.closing(&self.cause.advice()))
+        f.write_str(&self.text(true))
     }
 }

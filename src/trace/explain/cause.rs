@@ -44,6 +44,18 @@ pub enum Cause {
     LostDisk,
     /// Names, addresses, certificates or timing of the members do not fit together.
     Misconfigured,
+    /// The work returned an error, exited with another status than 0, or died of a signal.
+    WorkFailed,
+    /// The work showed no progress within the `work_timeout`.
+    WorkStalled,
+    /// The work ended without an error, and was not started again.
+    WorkFinished,
+    /// The members that could have run the work were drained.
+    Drained,
+    /// Somebody led, and no member in contact asked for the work.
+    NoWorker,
+    /// Members refused each other's certificates, which had expired.
+    CertificateExpired,
 }
 
 impl Cause {
@@ -68,10 +80,17 @@ impl Cause {
             Cause::Unknown => "unknown",
             Cause::LostDisk => "lost_disk",
             Cause::Misconfigured => "misconfigured",
+            Cause::WorkFailed => "work_failed",
+            Cause::WorkStalled => "work_stalled",
+            Cause::WorkFinished => "work_finished",
+            Cause::Drained => "drained",
+            Cause::NoWorker => "no_worker",
+            Cause::CertificateExpired => "certificate_expired",
         }
     }
 
     /// What to do about it. `{}` stands for whom it is about.
+    // tidy: a table, one arm each
     fn advice(self) -> &'static str {
         match self {
             Cause::ColdStart | Cause::Planned => "this event needs no action.",
@@ -121,6 +140,25 @@ impl Cause {
             Cause::Misconfigured => {
                 "compare the cluster name, peer addresses, certificates and timing of {} with those of \
                  the other members."
+            }
+            Cause::WorkFailed => {
+                "read the work's own log on {}. If the failures began with a deploy, roll it back."
+            }
+            Cause::WorkStalled => {
+                "find out what the work on {} waited for. If a step may take that long, raise \
+                 `work_timeout`."
+            }
+            Cause::WorkFinished => {
+                "to run a command again, use `hustings resign`, or `--restart always` for every \
+                 exit. In Rust, call `while_leader` again."
+            }
+            Cause::Drained => "run `hustings undrain` on a member that is up and drained: {}.",
+            Cause::NoWorker => {
+                "start a member that runs the work: one that is no witness, and has a command or \
+                 calls `while_leader`."
+            }
+            Cause::CertificateExpired => {
+                "renew the certificates of {}. Members load new files without a restart."
             }
         }
     }
@@ -189,6 +227,12 @@ impl Finding {
         self.diagnosis.cause
     }
 
+    /// A start or a planned change that needs no action.
+    pub(super) fn is_routine(&self) -> bool {
+        matches!(self.cause(), Cause::ColdStart | Cause::Planned)
+            && self.advice == self.diagnosis.advice()
+    }
+
     /// Adds the same finding about other members.
     pub(super) fn join(&mut self, other: Finding) {
         fn union<T: PartialEq>(all: &mut Vec<T>, more: Vec<T>) {
@@ -251,6 +295,16 @@ impl Diagnosis {
             (Cause::Planned, [_, ..]) => format!("PLANNED, by {who}"),
             (Cause::Misconfigured, [_, ..]) => format!("MISCONFIGURATION of {who}"),
             (Cause::Unknown, [_, ..]) => format!("UNKNOWN, affecting {who}"),
+            (
+                Cause::WorkFailed
+                | Cause::WorkStalled
+                | Cause::WorkFinished
+                | Cause::CertificateExpired,
+                [_, ..],
+            ) => {
+                format!("{} on {who}", self.cause.code().replace('_', " ").to_uppercase())
+            }
+            (Cause::Drained, [_, ..]) => format!("{who} DRAINED"),
             (Cause::NoQuorum, [_, ..]) => format!("NO QUORUM without {who}"),
             (Cause::ColdStart | Cause::SplitVote | Cause::ShortTimeouts, _) | (_, []) => {
                 self.cause.code().replace('_', " ").to_uppercase()

@@ -62,7 +62,11 @@ impl Scene<'_> {
         let hinders = |finding: &&Finding| {
             matches!(
                 finding.cause(),
-                Cause::Misconfigured | Cause::SlowDisk | Cause::FailedDisk | Cause::StarvedCpu
+                Cause::Misconfigured
+                    | Cause::CertificateExpired
+                    | Cause::SlowDisk
+                    | Cause::FailedDisk
+                    | Cause::StarvedCpu
             )
         };
         let slow = self.slow_writes();
@@ -85,8 +89,19 @@ impl Scene<'_> {
             }
             _ => None,
         })?;
-        let text = format!("{candidate} campaigned on request");
-        Some(Finding::new(Cause::Planned, &[&self.before?.leader], self.from, text))
+        let (before, text) = (self.before?, format!("{candidate} campaigned on request"));
+        // Failed work is handed over in the same way. Releases without signs of life resigned instead.
+        if before.end.is_none() && self.roster.interval().is_some() && self.has_resigned() {
+            let leader = &before.leader;
+            let text =
+                format!("{leader} handed leadership to {candidate}, and its records are missing");
+            let finding = Finding::new(Cause::Unknown, &[leader], self.from, text);
+            let candidates = [Cause::Planned, Cause::WorkFailed, Cause::WorkStalled];
+            return Some(
+                finding.one_of(&candidates, "to find out, add its journal or read its log"),
+            );
+        }
+        Some(Finding::new(Cause::Planned, &[&before.leader], self.from, text))
     }
 
     fn cold_start(&self) -> Option<Finding> {
@@ -185,8 +200,9 @@ impl Scene<'_> {
         let (began, lost) = self.time_lost();
         let is_prolonged = self.incident.until.is_none()
             || lost * 2 >= whole && (failed > 0 || lost >= self.timeout);
-        let misconfigured =
-            is_prolonged.then(|| take(found, |f| f.cause() == Cause::Misconfigured));
+        let misconfigured = is_prolonged.then(|| {
+            take(found, |f| matches!(f.cause(), Cause::Misconfigured | Cause::CertificateExpired))
+        });
         if let Some(finding) = misconfigured.flatten().or(no_quorum) {
             return Some(finding);
         }

@@ -1,14 +1,16 @@
 //! Who led in each term, from when to when, and why it ended.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::history::{Event, History};
-use super::moment::Moment;
-use super::roster::Roster;
-use super::{Fact, Name, Role, SignOfLife};
+use super::moment::{Moment, spoken};
+use super::roster::{Life, Roster};
+use super::runs::{End, Run, Runs};
+use super::{Ballot, Fact, Name, Role, SignOfLife};
+use crate::trace::printable;
 pub(super) use crate::trace::render::plain as words;
 
 /// A term with a leader.
@@ -39,8 +41,14 @@ pub struct Era {
     pub is_told: bool,
     /// The reason for its handover: `drain`. Releases up to b7a8ccd record none.
     pub(super) handover: Option<Name>,
-    /// How its work failed.
-    pub(super) failure: Option<Box<str>>,
+    /// The runs of its work.
+    pub(super) runs: Runs,
+    /// How long its work may have gone on after the last evidence of it.
+    pub(super) may_work_until: Moment,
+    /// How long it led, by its own record.
+    lasted: Option<Duration>,
+    /// Its election is in the evidence.
+    has_beginning: bool,
     /// Why it gave up before the end: `transferring`.
     pub(super) revoked: Option<(Moment, Name)>,
     /// When its work was dropped, why, and the drain limit.
@@ -51,8 +59,6 @@ pub struct Era {
     pub(super) missing: Box<[Name]>,
     /// Whether a follower found its process gone.
     pub(super) is_gone: bool,
-    /// For how long work ran under it.
-    pub(super) worked: Duration,
     led_until: Moment,
 }
 
@@ -71,13 +77,15 @@ impl Era {
             last_contact: None,
             is_told: false,
             handover: None,
-            failure: None,
+            runs: Runs::default(),
+            may_work_until: since,
+            lasted: None,
+            has_beginning: false,
             revoked: None,
             dropped: None,
             transfer: None,
             missing: Box::default(),
             is_gone: false,
-            worked: Duration::ZERO,
             led_until: since,
         }
     }
@@ -94,6 +102,29 @@ impl Era {
         self.led_until
     }
 
+    /// How long it led: `at least 4.00 s` if the evidence begins later.
+    #[must_use]
+    pub fn tenure(&self) -> String {
+        let seen = spoken(self.until.unwrap_or(self.led_until).since(self.since));
+        match self.lasted.filter(|_| !self.has_beginning) {
+            Some(lasted) => spoken(lasted),
+            None if self.has_beginning => seen,
+            None => format!("at least {seen}"),
+        }
+    }
+
+    /// How long it led, if its beginning and its end are known.
+    pub(super) fn lasted(&self) -> Option<Duration> {
+        self.until
+            .filter(|_| self.has_beginning)
+            .map(|until| until.since(self.since))
+            .or(self.lasted)
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.runs.all.last().is_some_and(Run::has_failed)
+    }
+
     /// Whether the leader gave up in order, and for no fault of its own.
     pub(super) fn is_given_up(&self) -> bool {
         const FAULTS: [&str; 2] = ["storage_stalled", "lease_lapsed"];
@@ -103,11 +134,50 @@ impl Era {
             && !FAULTS.map(Some).contains(&revoked)
     }
 
+    /// `own`: the leader's newest record. `stopped`: when its process or its lease had surely ended.
+    fn finish_work(&mut self, life: Option<&Life>, own: Moment, stopped: Moment) {
+        // A batch of spans is lost with its process, and may have held the start of the work.
+        let is_complete = life.is_some_and(|life| {
+            !life.is_overdue(self.led_until)
+                && (life.is_journal
+                    || self.runs.is_open()
+                    || self.end.is_some()
+                    || self.until.is_none())
+        });
+        self.runs.finish(
+            self.since,
+            if is_complete { self.led_until } else { own },
+            self.led_until,
+        );
+        let is_unasked = self.handover.is_none()
+            && self.revoked.as_ref().is_some_and(|(_, cause)| *cause == "work_ended")
+            && life.is_some_and(|life| {
+                !life.is_stopped || life.last.since(self.led_until).as_secs() > 1
+            });
+        if let Some(run) =
+            self.runs.all.last_mut().filter(|run| is_unasked && run.end == End::Stopped)
+        {
+            run.end = End::Returned;
+        }
+        let is_open = self.runs.is_open();
+        if self.until.is_some() && (is_open || self.end.is_none() && !is_complete) {
+            self.may_work_until = stopped;
+        }
+        self.work_began = self.runs.all.first().map(|run| run.from);
+        self.work_ended =
+            self.runs.all.last().map(|run| run.until).filter(|_| !is_open || self.until.is_some());
+    }
+
     /// Why it ended, in words.
     #[must_use]
     pub fn ending(&self) -> String {
         match (&self.end, self.until) {
-            (Some(end), _) => words(end),
+            (Some(end), _) => match (self.runs.all.last().map(|run| &run.end), &self.handover) {
+                (Some(End::Failed(how)), _) => format!("work failed: {}", printable(how)),
+                (Some(End::Stalled), _) => "work stalled".to_owned(),
+                (_, Some(reason)) if reason != end => format!("{} ({})", words(end), words(reason)),
+                _ => words(end),
+            },
             (None, Some(_)) if self.is_gone => "process exited".to_owned(),
             (None, Some(_)) => "stopped responding".to_owned(),
             (None, None) => "still leader at the end of the evidence".to_owned(),
@@ -129,6 +199,7 @@ impl Era {
             "to": at(self.until),
             "led_until": iso(self.led_until),
             "end": self.end.as_deref(),
+            "handover": self.handover.as_deref(),
         })
     }
 }
@@ -152,7 +223,6 @@ struct Draft<'h> {
     heard: BTreeMap<&'h Name, Moment>,
     /// The followers that lost it and did not find it again: when, and whether it refused them.
     lost: BTreeMap<&'h Name, (Moment, bool)>,
-    working_since: Option<Moment>,
 }
 
 struct Drafts<'h> {
@@ -162,17 +232,22 @@ struct Drafts<'h> {
     present: BTreeMap<&'h Name, (u64, Moment)>,
     /// The newest term that each member led. Spans record some events without their term.
     led: BTreeMap<&'h Name, u64>,
+    /// The terms in which a vote is recorded.
+    voted: BTreeSet<u64>,
 }
 
 pub(super) fn reconstruct(events: &[Event], roster: &Roster) -> Vec<Era> {
-    let (by_term, present, led) = Default::default();
-    let mut drafts = Drafts { roster, by_term, present, led };
+    let (by_term, present, led, voted) = Default::default();
+    let mut drafts = Drafts { roster, by_term, present, led, voted };
     events.iter().for_each(|event| drafts.take(event));
     let end = events.last().map(|event| event.at).unwrap_or_default();
     let mut eras: Vec<Era> = Vec::new();
     let mut successor = None;
     for draft in drafts.by_term.into_values().rev() {
-        let era = draft.finish(!eras.is_empty(), successor, end, roster);
+        let mut era = draft.finish(!eras.is_empty(), successor, end, roster);
+        era.has_beginning |= drafts.voted.contains(&era.term);
+        let next = eras.last().and_then(|next| next.exclusive);
+        era.may_work_until = era.may_work_until.min(next.unwrap_or(end));
         successor = era.is_established().then_some(era.since).or(successor);
         eras.push(era);
     }
@@ -207,6 +282,12 @@ impl<'h> Drafts<'h> {
                 None
             }
             Fact::Elected { .. } => Some(me),
+            // The evidence may begin with the end of a leadership.
+            Fact::GuardRevoked { .. } | Fact::Handover { .. } | Fact::LeadershipEnded { .. }
+                if self.by_term.is_empty() =>
+            {
+                Some(me)
+            }
             Fact::LeaderKnown { leader } => Some(leader),
             Fact::Alive(sign) if sign.role == Role::Leader => Some(me),
             Fact::Alive(sign) => sign.leader.as_ref(),
@@ -215,8 +296,9 @@ impl<'h> Drafts<'h> {
         if let (Some(leader), Some(term)) = (leader, event.record.term) {
             // What a process reports as it wakes from a stall held when the stall began.
             let stalls = self.roster.stalls(me, at.before(self.roster.timeout(at)), at).iter();
-            let stall =
-                stalls.filter(|_| matches!(fact, Fact::Alive(_))).find(|stall| stall.is_exact);
+            let stall = stalls
+                .filter(|_| !matches!(fact, Fact::Elected { .. } | Fact::LeaderKnown { .. }))
+                .find(|stall| stall.is_exact);
             self.draft(term, leader, stall.map_or(at, |stall| stall.from)).lost.remove(me);
             self.present.insert(me, (term, life));
             self.led.extend((leader == me).then_some((me, term)));
@@ -236,12 +318,37 @@ impl<'h> Drafts<'h> {
             Fact::LeadershipEnded { term, .. }
             | Fact::WorkEnded { term }
             | Fact::WorkOutcome { term, .. }
+            | Fact::WorkStalled { term, .. }
             | Fact::WorkDropped { term, .. } => Some(*term),
             _ => event.record.term.or(self.led.get(me).copied()),
         };
         let own = term.and_then(|term| self.by_term.get_mut(&term));
         if let Some(draft) = own.filter(|draft| draft.era.leader == *me) {
             draft.take_own(at, fact);
+        }
+        self.take_beginning_or_status(event);
+    }
+
+    fn take_beginning_or_status(&mut self, event: &Event) {
+        match &event.record.fact {
+            Fact::VoteCast { ballot: Ballot::Vote, granted: true, term, .. } => {
+                self.voted.insert(*term);
+            }
+            Fact::CollectiveState { status: Some(status), .. } => {
+                let Some((term, failure)) = Runs::failure_in_status(status) else { return };
+                if let Some(draft) = self
+                    .by_term
+                    .get_mut(&term)
+                    .filter(|it| it.era.leader == *event.node() && !it.era.runs.all.is_empty())
+                {
+                    draft.era.runs.take_outcome(
+                        event.at,
+                        Duration::MAX,
+                        End::Failed(failure.into()),
+                    );
+                }
+            }
+            _ => {}
         }
     }
 
@@ -251,7 +358,6 @@ impl<'h> Drafts<'h> {
             own: since,
             heard: BTreeMap::new(),
             lost: BTreeMap::new(),
-            working_since: None,
         })
     }
 
@@ -288,28 +394,23 @@ impl Draft<'_> {
     /// What a leader records of its own term.
     fn take_own(&mut self, at: Moment, fact: &Fact) {
         let era = &mut self.era;
+        era.runs.take(era.since, at, fact);
         match fact {
-            Fact::Elected { .. } => (era.since, era.is_told) = (at, true),
+            Fact::Elected { .. } => (era.since, era.is_told, era.has_beginning) = (at, true, true),
             Fact::Established { .. } => era.established = era.established.or(Some(at)),
             Fact::Exclusive { .. } => era.exclusive = era.exclusive.or(Some(at)),
-            Fact::WorkStarted => self.begin_work(at),
-            Fact::WorkEnded { .. } => {
-                let until = era.until.unwrap_or(at);
-                era.worked += self.working_since.take().map_or(Duration::ZERO, |w| until.since(w));
-                era.work_ended = Some(at);
-            }
+            Fact::CollectiveState { status: Some(status), .. } => era.runs.take_status(at, status),
             Fact::WorkDropped { cause, drain_limit, .. } => {
                 era.dropped = Some((at, cause.clone(), *drain_limit));
             }
-            Fact::WorkOutcome { failure: Some(failure), .. } => era.failure = Some(failure.clone()),
             Fact::Handover { reason } => era.handover = Some(reason.clone()),
             Fact::Alive(sign) if sign.role == Role::Leader => self.take_sign(at, sign),
             Fact::GuardRevoked { cause, .. } if era.revoked.is_none() => {
                 era.revoked = Some((at, cause.clone()));
             }
             Fact::TransferStarted { to, cause } => era.transfer = Some((to.clone(), cause.clone())),
-            Fact::LeadershipEnded { cause, missing, .. } => {
-                (era.until, era.end) = (Some(at), Some(cause.clone()));
+            Fact::LeadershipEnded { cause, missing, lasted, .. } => {
+                (era.until, era.end, era.lasted) = (Some(at), Some(cause.clone()), Some(*lasted));
                 era.missing.clone_from(missing);
             }
             _ => {}
@@ -323,14 +424,6 @@ impl Draft<'_> {
             self.era.exclusive = self.era.exclusive.or(Some(at));
             self.era.is_told = true;
         }
-        if sign.is_working {
-            self.begin_work(at);
-        }
-    }
-
-    fn begin_work(&mut self, at: Moment) {
-        self.working_since = self.working_since.or(Some(at));
-        (self.era.work_began, self.era.work_ended) = (self.era.work_began.or(Some(at)), None);
     }
 
     fn finish(
@@ -340,7 +433,7 @@ impl Draft<'_> {
         end: Moment,
         roster: &Roster,
     ) -> Era {
-        let Draft { mut era, own, heard, lost, working_since } = self;
+        let Draft { mut era, own, heard, lost } = self;
         let last_heard = heard.values().copied().max().unwrap_or_default();
         let seen = own.max(last_heard).max(era.since);
         let timeout = roster.timeout(seen);
@@ -366,9 +459,8 @@ impl Draft<'_> {
             // Its timers are late only from the next heartbeat on.
             let began = stall.into_iter().chain(era.last_contact).min().filter(|_| is_stalled);
             let led = began.map_or(until, |from| from.min(until).max(era.since));
-            if led < until && era.work_ended.is_some_and(|ended| ended > led) {
-                era.worked = era.worked.saturating_sub(until.since(led));
-                era.work_ended = Some(led);
+            if led < until {
+                era.runs.cut(led);
             }
             era.until = Some(led);
         } else if is_over {
@@ -376,10 +468,10 @@ impl Draft<'_> {
         }
         let until = era.until.unwrap_or(seen);
         era.led_until = successor.map_or(until, |next| next.min(until)).max(era.since);
-        if let Some(since) = working_since {
-            era.worked += era.led_until.since(since);
-            era.work_ended = era.until.map(|until| until.max(since));
-        }
+        let gone = lost.values().filter(|(_, refused)| *refused && era.is_gone).map(|(at, _)| *at);
+        let gone =
+            gone.chain(life.and_then(|life| life.refused_at)).chain(next_life.map(|it| it.first));
+        era.finish_work(life, own, gone.chain([era.led_until.after(timeout)]).min().unwrap_or(own));
         era
     }
 }

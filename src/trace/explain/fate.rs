@@ -8,8 +8,8 @@ use super::eras::words;
 use super::moment::spoken;
 use super::roster::{CLOCK_ERROR, Life};
 use super::scene::{REFUSED, Scene};
+use super::work_causes::failed;
 use super::{Fact, Name};
-use crate::trace::printable;
 
 /// So many crashes are a loop, and so many stalls are starvation.
 pub(super) const REPEATED: usize = 3;
@@ -49,26 +49,33 @@ impl<'h> Scene<'h> {
 
     fn gave_up(&self, node: &Name) -> Option<Finding> {
         let era = self.before.filter(|era| era.leader == *node && era.is_given_up())?;
-        let revoked = era.revoked.as_ref().map(|(_, cause)| cause);
-        let (to, cause) = era.transfer.as_ref().map(|(to, cause)| (to, cause.as_ref())).unzip();
-        let reason = era.handover.as_ref().or(cause.flatten());
-        let how = match (to, reason) {
-            (Some(to), Some(reason)) => format!("to {to} ({})", words(reason)),
-            (Some(to), None) => format!("to {to}"),
-            (None, _) => format!("({})", words(reason.or(revoked).or(era.end.as_ref())?)),
+        if let Some(run) = era.runs.all.last().filter(|run| run.has_failed()) {
+            return failed(&[(node, run)]);
+        }
+        let revoked = era.revoked.as_ref().map(|(_, cause)| &**cause);
+        let (to, cause) = era.transfer.as_ref().map(|(to, cause)| (to, cause.as_deref())).unzip();
+        // Releases up to b7a8ccd record a drain as a transfer on request.
+        let standby = self.roster.standby(node, era.led_until());
+        let reason = era.handover.as_deref().or(standby).or(cause.flatten()).or(revoked);
+        let reason = reason.or(era.end.as_deref())?;
+        let why = match reason {
+            "drain" | "drained" => "it was drained".to_owned(),
+            "witness" => "it is a witness".to_owned(),
+            "failback" => "failback to a higher priority".to_owned(),
+            "removal" => "it was being removed".to_owned(),
+            "shutdown" => "it shut down".to_owned(),
+            "request" | "resigning" => "on request".to_owned(),
+            "api" => "a transfer".to_owned(),
+            "finished" => "its work finished".to_owned(),
+            "work_ended" => "its work ended".to_owned(),
+            "idle" => "it had no work".to_owned(),
+            other => words(other),
         };
-        let mut finding = Finding::new(
-            Cause::Planned,
-            &[node],
-            self.from,
-            format!("{node} gave up leadership {how}"),
-        );
-        let is_unfit =
-            era.transfer.as_ref().is_some_and(|(_, why)| why.as_deref() == Some("unfit"));
-        if let Some(failure) = &era.failure {
-            finding.advice =
-                format!("read the work's log on {node}: it failed ({}).", printable(failure));
-        } else if is_unfit || revoked.is_some_and(|cause| *cause == "work_stalled") {
+        let to = to.map(|to| format!(" to {to}")).unwrap_or_default();
+        let text = format!("{node} gave up leadership{to} ({why})");
+        let mut finding = Finding::new(Cause::Planned, &[node], self.from, text);
+        if matches!(reason, "unfit" | "failure" | "work_stalled") || revoked == Some("work_stalled")
+        {
             finding.advice = format!(
                 "read the application's log on {node}: its work stalled, or it reported itself unfit."
             );
@@ -145,7 +152,7 @@ impl<'h> Scene<'h> {
     }
 
     /// Whether the followers were released by their leader, which a crash does not do.
-    fn has_resigned(&self) -> bool {
+    pub(super) fn has_resigned(&self) -> bool {
         self.events.iter().any(|event| match &event.record.fact {
             Fact::LeaderLost { cause, .. } => *cause == "resigned",
             Fact::ElectionStarted { trigger, .. } => {
@@ -246,13 +253,31 @@ impl<'h> Scene<'h> {
             None => format!("{node} does not answer, and there are no records from it"),
         };
         let decides = "to find out, check the process and its host, or add a current journal";
+        // A paused process still accepts connections, and a leader that stops in order resigns.
+        let is_lost = self.is_lost_leader(node) && !self.has_resigned();
         let candidates: &[Cause] = match life {
+            _ if is_lost && self.is_refusing(node) => &[Cause::Crash, Cause::Cut],
+            _ if is_lost => &[Cause::Crash, Cause::Paused, Cause::Cut],
+            None if self.is_refusing(node) && self.was_reached(node) => {
+                &[Cause::Crash, Cause::Planned, Cause::Cut]
+            }
             Some(life) if !life.is_incomplete => &[Cause::Crash, Cause::Paused, Cause::Cut],
             _ => &[Cause::Crash, Cause::Planned, Cause::Paused, Cause::Cut, Cause::Misconfigured],
         };
-        is_silent.then(|| {
-            Finding::new(Cause::Unknown, &[node], self.from, text).one_of(candidates, decides)
-        })
+        let mut finding = Finding::new(Cause::Unknown, &[node], self.from, text);
+        if self.is_refusing(node) && candidates.len() <= 3 {
+            finding.advice = format!(
+                "nothing listened at the address of {node}: check on its host why its process ended. \
+                 If it still runs, look for a firewall or proxy that refuses connections."
+            );
+        }
+        is_silent.then(|| finding.one_of(candidates, decides))
+    }
+
+    /// Whether another member has been in contact with it.
+    fn was_reached(&self, node: &Name) -> bool {
+        let lives = self.voters().iter().filter_map(|other| self.roster.life(other, self.from).0);
+        lives.into_iter().any(|life| life.reached.contains(node))
     }
 
     /// Who raised which alarm or condition, and about whom.

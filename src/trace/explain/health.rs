@@ -7,11 +7,12 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::cause::list;
-use super::eras::{iso, words};
+use super::eras::{Era, iso, words};
 use super::history::History;
 use super::intervals::IntervalKind;
 use super::moment::{Moment, spoken};
 use super::roster::SILENCE_MAX;
+use super::work::WorkNow;
 use super::{Event, Fact, Name};
 
 /// Conditions under which a group with a leader tolerates fewer failures than it should.
@@ -23,6 +24,10 @@ const FAULTS: [&str; 6] = [
     "disk_not_admitted",
     "work_stalled",
 ];
+
+const EXPIRING: &str = "certificate_expiring";
+/// Conditions that the state of the work covers.
+const OF_WORK: [&str; 3] = ["leads_without_work", "work_failing", "work_stalled"];
 
 /// The state of a group at the end of the evidence. Its `Display` is one sentence.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +46,9 @@ pub struct Health {
     /// For how long signs of life are overdue: see [`Review::observed_until`](super::Review::observed_until).
     pub silent_for: Option<Duration>,
     pub(super) interval: Option<Duration>,
+    pub(super) work: WorkNow,
+    /// The voters that are drained.
+    drained: Vec<Name>,
 }
 
 /// The state of a group in one word.
@@ -49,7 +57,7 @@ pub struct Health {
 pub enum Status {
     /// It has a leader, and every voter is in contact.
     Healthy,
-    /// It has a leader, and a voter is missing or faulty.
+    /// It has a leader, and a voter is missing or faulty, or the work keeps failing or does not run.
     Degraded,
     /// It has no leader.
     Leaderless,
@@ -80,16 +88,6 @@ impl History {
         let (at, interval) = (self.span().1, self.roster.interval());
         let era = self.eras().last().filter(|era| era.until.is_none() && era.is_established());
         let recent = self.during(at.before(interval.map_or(SILENCE_MAX, |i| 2 * i)), at);
-        let (mut signs, mut ended) = (BTreeMap::new(), BTreeMap::new());
-        for event in recent {
-            match &event.record.fact {
-                Fact::Alive(sign) => drop(signs.insert(event.node(), (event.at, sign))),
-                Fact::Condition { condition, holds: false, .. } => {
-                    ended.insert((event.node(), condition), event.at);
-                }
-                _ => {}
-            }
-        }
         let voters = self.roster.voters(at);
         let missing: BTreeSet<&Name> = match era {
             Some(era) => self
@@ -100,47 +98,50 @@ impl History {
                 .collect(),
             None => voters.iter().filter(|node| self.is_down(node, recent)).collect(),
         };
-        let (mut conditions, mut in_contact) =
-            (BTreeMap::<Name, Vec<Name>>::new(), BTreeSet::new());
-        for (node, (when, sign)) in
-            signs.iter().filter(|(node, _)| era.is_none() || !missing.contains(*node))
-        {
-            if era.is_some_and(|era| era.since > *when) {
-                continue;
-            }
-            // A member measures long round trips also on a link that has just healed.
-            let holds = |code: &&Name| {
-                ended.get(&(*node, *code)).is_none_or(|ended| ended < when)
-                    && (era.is_none() || **code != "too_far")
-            };
-            sign.conditions
-                .iter()
-                .filter(holds)
-                .for_each(|code| conditions.entry(code.clone()).or_default().push((*node).clone()));
-            let peers = sign.peers.iter().filter(|peer| peer.in_contact == Some(true));
-            in_contact
-                .extend(peers.map(|peer| &peer.node).chain(sign.leader.as_ref().map(|_| *node)));
-        }
-        let outage =
-            self.intervals().iter().rev().take_while(|interval| interval.kind != IntervalKind::Led);
-        let is_leaderless = outage
-            .take_while(|i| at.since(i.until) <= interval.unwrap_or(SILENCE_MAX))
-            .any(|i| i.kind == IntervalKind::Leaderless);
+        let (conditions, in_contact) = reported(recent, era, &missing);
+        let work = WorkNow::of(self);
         let status = match era {
             _ if self.is_stopped() && self.silent().is_empty() => Status::Stopped,
             Some(_)
                 if !missing.is_empty()
+                    || self.lacks_work(&work)
                     || FAULTS.iter().any(|code| conditions.contains_key(*code)) =>
             {
                 Status::Degraded
             }
             Some(_) if voters.iter().all(|node| in_contact.contains(node)) => Status::Healthy,
-            None if is_leaderless => Status::Leaderless,
+            None if self.ends_leaderless() => Status::Leaderless,
             _ => Status::Unknown,
         };
         let leader = era.map(|era| (era.leader.clone(), era.term));
         let missing = missing.into_iter().cloned().collect();
-        Health { at, status, leader, missing, conditions, silent_for: None, interval }
+        let is_drained = |node: &&Name| self.roster.standby(node, at) == Some("drained");
+        let drained = voters.iter().filter(is_drained).cloned().collect();
+        Health {
+            at,
+            status,
+            leader,
+            missing,
+            conditions,
+            silent_for: None,
+            interval,
+            work,
+            drained,
+        }
+    }
+
+    fn ends_leaderless(&self) -> bool {
+        let (at, recent) = (self.span().1, self.roster.interval().unwrap_or(SILENCE_MAX));
+        let outage = self.intervals().iter().rev().take_while(|one| one.kind != IntervalKind::Led);
+        outage
+            .take_while(|one| at.since(one.until) <= recent)
+            .any(|one| one.kind == IntervalKind::Leaderless)
+    }
+
+    /// Whether the work is down for a reason that does not pass by itself.
+    fn lacks_work(&self, work: &WorkNow) -> bool {
+        let open = self.gaps.last().filter(|gap| gap.after.is_none());
+        work.state == "failing" || open.and_then(|gap| self.work_finding(gap)).is_some()
     }
 
     /// Whether a member had stopped, was found gone, or is silent while others miss it.
@@ -155,13 +156,56 @@ impl History {
     }
 }
 
+/// The conditions in the newest signs of life, each with its members, and the members in contact.
+fn reported<'h>(
+    recent: &'h [Event],
+    era: Option<&'h Era>,
+    missing: &BTreeSet<&Name>,
+) -> (BTreeMap<Name, Vec<Name>>, BTreeSet<&'h Name>) {
+    let (mut signs, mut ended, mut in_contact) =
+        (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+    for event in recent {
+        match &event.record.fact {
+            Fact::Alive(sign) => drop(signs.insert(event.node(), (event.at, sign))),
+            // The first signs of life come a second after an election.
+            Fact::LeaderKnown { leader }
+                if era.is_some_and(|era| event.record.term == Some(era.term)) =>
+            {
+                in_contact.extend([event.node(), leader]);
+            }
+            Fact::Condition { condition, holds: false, .. } => {
+                ended.insert((event.node(), condition), event.at);
+            }
+            _ => {}
+        }
+    }
+    let mut conditions = BTreeMap::<Name, Vec<Name>>::new();
+    for (node, (when, sign)) in signs {
+        if era.is_some_and(|era| era.since > when || missing.contains(node)) {
+            continue;
+        }
+        // A member measures long round trips also on a link that has just healed.
+        let holds = |code: &&Name| {
+            ended.get(&(node, *code)).is_none_or(|ended| *ended < when)
+                && (era.is_none() || **code != "too_far")
+        };
+        for code in sign.conditions.iter().filter(holds) {
+            conditions.entry(code.clone()).or_default().push(node.clone());
+        }
+        let peers = sign.peers.iter().filter(|peer| peer.in_contact == Some(true));
+        in_contact.extend(peers.map(|peer| &peer.node).chain(sign.leader.as_ref().map(|_| node)));
+    }
+    (conditions, in_contact)
+}
+
 impl Health {
     /// What the state itself calls for, apart from the cause of an incident.
     pub(super) fn advice(&self) -> Option<String> {
         if self.status == Status::Stopped {
             return Some("start the members when the service is needed again.".to_owned());
         }
-        let conditions: Vec<&Name> = self.conditions.keys().collect();
+        let conditions: Vec<&Name> =
+            self.conditions.keys().filter(|code| !OF_WORK.contains(&&***code)).collect();
         Some(match (self.silent_for, self.status) {
             _ if self.conditions.contains_key("disk_admission_impossible") => return None,
             (_, Status::Degraded) if !self.missing.is_empty() => format!("bring {} back: until then the group tolerates fewer failures.", list(&self.missing)),
@@ -169,6 +213,7 @@ impl Health {
             (Some(_), _) => "run `hustings status`: if this evidence is current, every member is down or has stopped recording.".to_owned(),
             (_, Status::Unknown) => "run `hustings status`: the evidence does not show whether all members run.".to_owned(),
             _ if conditions.is_empty() => return None,
+            _ if self.conditions.contains_key(EXPIRING) => format!("renew the certificates of {}.", list(&self.conditions[EXPIRING])),
             _ => format!("read the members' logs about {}.", list(&conditions)),
         })
     }
@@ -185,13 +230,15 @@ impl Health {
             "leader": self.leader.as_ref().map(|(leader, _)| &**leader),
             "term": self.leader.as_ref().map(|(_, term)| term),
             "missing": names(&self.missing),
+            "drained": names(&self.drained),
+            "work": self.work.to_json(),
             "conditions": conditions.collect::<Value>(),
             "silent_for_s": self.silent_for.map(|silent| silent.as_secs_f64()),
         })
     }
 }
 
-/// `DEGRADED: a leads T2; missing: c.`
+/// `DEGRADED: work is running on a, since 08:18:37.648 (2 min 4 s); a leads T2; missing: c.`
 impl fmt::Display for Health {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some((silent, interval)) = self.silent_for.zip(self.interval) {
@@ -202,8 +249,11 @@ impl fmt::Display for Health {
             )?;
         }
         write!(f, "{}: ", self.status.code().to_uppercase())?;
+        if self.status == Status::Stopped {
+            return f.write_str("every member shut down cleanly.");
+        }
+        write!(f, "{}; ", self.work)?;
         match (&self.leader, self.status) {
-            (_, Status::Stopped) => return f.write_str("every member shut down cleanly."),
             (Some((leader, term)), Status::Healthy) => {
                 write!(f, "{leader} leads T{term}, and all voters are in contact")?;
             }
@@ -218,8 +268,13 @@ impl fmt::Display for Health {
         if !self.missing.is_empty() {
             write!(f, "; missing: {}", list(&self.missing))?;
         }
-        for (code, nodes) in self.conditions.iter().filter(|(code, _)| **code != "no_leader") {
-            write!(f, "; {} on {}", words(code), list(nodes))?;
+        if !self.drained.is_empty() {
+            write!(f, "; drained: {}", list(&self.drained))?;
+        }
+        let is_said = |code: &Name| **code == *"no_leader" || OF_WORK.contains(&&**code);
+        for (code, nodes) in self.conditions.iter().filter(|(code, _)| !is_said(code)) {
+            let or_worse = if *code == EXPIRING { " or expired" } else { "" };
+            write!(f, "; {}{or_worse} on {}", words(code), list(nodes))?;
         }
 
         f.write_str(".")

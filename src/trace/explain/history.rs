@@ -11,6 +11,7 @@ use super::incident::{self, Incident};
 use super::intervals::{self, Interval};
 use super::moment::Moment;
 use super::roster::{Life, Roster};
+use super::work::{self, Gap, Stretch};
 use super::{Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, Source};
 
 /// How many records of a group are kept: the newest. A thousand elections of five members have
@@ -69,6 +70,8 @@ pub struct History {
     eras: Vec<Era>,
     intervals: Vec<Interval>,
     incidents: Vec<Incident>,
+    pub(in crate::trace) work: Vec<Stretch>,
+    pub(super) gaps: Vec<Gap>,
     /// The voters that are down or out of contact at the end, each since when.
     pub(super) absent: Vec<(Name, Moment)>,
 }
@@ -122,7 +125,7 @@ impl Histories {
     pub fn lean() -> Histories {
         Histories::without(|fact| match fact {
             Fact::RoleChanged { to, .. } => *to != Role::Stopped,
-            Fact::TermAdvanced { .. } | Fact::WillingnessChanged { .. } => true,
+            Fact::TermAdvanced { .. } => true,
             _ => matches!(fact, Fact::Other { .. } | Fact::PersistStarted { .. }),
         })
     }
@@ -238,7 +241,7 @@ impl History {
         events.dedup_by(|a, b| order(a) == order(b) && a.record.fact == b.record.fact);
         let roster = Roster::of(&events);
         let eras = eras::reconstruct(&events, &roster);
-        let (intervals, incidents, absent) = Default::default();
+        let (intervals, incidents, absent, work, gaps) = Default::default();
         let mut history = History {
             cluster,
             group,
@@ -250,10 +253,14 @@ impl History {
             eras,
             intervals,
             incidents,
+            work,
+            gaps,
             absent,
         };
         (history.incidents, history.absent) = incident::find(&history);
         history.intervals = intervals::divide(&history);
+        history.work = work::timeline(&history);
+        history.gaps = work::gaps(&history);
         history
     }
 

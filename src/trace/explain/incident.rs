@@ -11,7 +11,7 @@ use super::roster::CLOCK_ERROR;
 use super::{Fact, Name, Role};
 
 /// What matters more is preferred to what came later by less than this.
-const RECENT: Duration = Duration::from_secs(600);
+pub(super) const RECENT: Duration = Duration::from_secs(600);
 
 /// Incidents within this time of each other belong together.
 pub(super) const NEAR: Duration = Duration::from_secs(60);
@@ -45,13 +45,15 @@ pub enum IncidentKind {
 
 impl Incident {
     /// How much it matters: an ordinary start least, and what was ordered little.
-    fn weight(&self, history: &History) -> u8 {
+    pub(super) fn weight(&self, history: &History) -> u8 {
         let era = |at: &usize| &history.eras()[*at];
         match &self.kind {
             IncidentKind::Change { after: None, .. } if !history.is_stopped() => 4,
             IncidentKind::Change { before: None, .. } => 0,
             IncidentKind::Change { before: Some(before), .. }
-                if era(before).is_given_up() && era(before).dropped.is_none() =>
+                if era(before).is_given_up()
+                    && era(before).dropped.is_none()
+                    && !era(before).has_failed() =>
             {
                 1
             }

@@ -55,6 +55,9 @@ impl<'h> Scene<'h> {
                 _ => false,
             };
         }
+        if let Some(expired) = self.expired().filter(|_| evidence.keys().any(|it| it.0 == "tls")) {
+            return Some(expired);
+        }
         let mut lines =
             evidence.iter().map(|((what, by), peers)| match list(&Vec::from_iter(peers)) {
                 peers if peers.is_empty() => format!("{by} reports: {}", words(what)),
@@ -71,6 +74,18 @@ impl<'h> Scene<'h> {
             _ => None,
         });
         Some(lines.take(3).fold(finding, Finding::and).and(text))
+    }
+
+    /// The members that report an expired certificate of their own.
+    fn expired(&self) -> Option<Finding> {
+        let has_expired = |node: &&Name| {
+            self.roster.has_expired(node, self.from, self.until.after(2 * self.timeout))
+        };
+        let expired: Vec<&Name> = self.roster.nodes().filter(has_expired).collect();
+        let text =
+            format!("a certificate of {} has expired, and TLS connections fail", list(&expired));
+        (!expired.is_empty())
+            .then(|| Finding::new(Cause::CertificateExpired, &expired, self.from, text))
     }
 
     /// Every request took so long that acknowledgements come too late for a lease.
@@ -170,6 +185,14 @@ impl<'h> Scene<'h> {
         }
         let finding = |cause| Finding::new(cause, &side, self.from, text.clone());
         let (from, to) = match self.directions(&links, one, first.at, last.at) {
+            (true, true) if !self.had_quick_round_trip(&links) => {
+                let finding = finding(Cause::Unknown)
+                    .and("some messages arrived in each direction".to_owned());
+                let candidates = [Cause::FlappingLink, Cause::ShortTimeouts];
+                return Some(
+                    finding.one_of(&candidates, "to find out, measure the round trip between them"),
+                );
+            }
             (true, true) => {
                 return Some(
                     finding(Cause::FlappingLink)
@@ -187,6 +210,21 @@ impl<'h> Scene<'h> {
         finding.diagnosis.about = [from, to].map(|side| Name::from(&*list(side))).into();
         finding.advice = finding.diagnosis.advice();
         Some(finding)
+    }
+
+    /// Whether these links were fast at some time. A constant delay also lets late messages through.
+    fn had_quick_round_trip(&self, links: &BTreeSet<Link<'h>>) -> bool {
+        let (mut sent, mut was_quick) = (BTreeMap::new(), false);
+        for event in
+            self.history.during(self.from.after(self.timeout), self.until.after(2 * self.timeout))
+        {
+            let me = event.node();
+            event.round_trips(&mut sent, |peer, took| {
+                was_quick |=
+                    took < self.timeout / 4 && links.contains(&(me.min(peer), me.max(peer)));
+            });
+        }
+        was_quick || self.roster.interval().is_some()
     }
 
     /// The members that are cut off. Of a single link both ends, unless one of them also fails to

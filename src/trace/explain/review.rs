@@ -1,5 +1,6 @@
 //! The answer to "what happened, and what now": the state, an incident, and the faults around it.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
@@ -10,13 +11,16 @@ use super::account::{Explanation, Wanted};
 use super::cause::{Cause, Finding, list};
 use super::diagnose::Findings;
 use super::dropped::DroppedWork;
+use super::eras::iso;
 use super::fate::REPEATED;
 use super::health::{Health, Status};
 use super::history::History;
-use super::incident::{self, Incident, NEAR};
+use super::incident::{self, NEAR};
 use super::intervals::Outage;
 use super::moment::{Moment, spoken};
 use super::scene::Scene;
+use super::subject::Subject;
+use super::work::Gap;
 
 /// So many incidents on each side of the one that is explained are mentioned beside it.
 const NEAR_MAX: usize = 8;
@@ -44,6 +48,10 @@ pub struct Review {
     causes: Vec<Finding>,
     /// Work that was dropped in it, or within a minute of it.
     dropped: Vec<DroppedWork>,
+    /// The time without work in it.
+    gap: Option<Gap>,
+    /// Drains and changes of the voters in it, or within a minute of it.
+    maintenance: Vec<(Moment, String)>,
     is_newest: bool,
 }
 
@@ -66,10 +74,7 @@ pub fn review(history: &History, wanted: Wanted) -> Result<Review, String> {
             Some(history.eras()[era.map_err(|_| absent(format!("no leader of T{term}")))?].since)
         }
     };
-    let chosen = match moment {
-        Some(moment) => incident::nearest(history, moment),
-        None => incident::newest(history).map(|at| (at, Duration::ZERO)),
-    };
+    let subject = moment.map_or_else(|| Subject::newest(history), |at| Subject::at(history, at));
     let mut review = Review {
         cluster,
         group,
@@ -79,27 +84,13 @@ pub fn review(history: &History, wanted: Wanted) -> Result<Review, String> {
         also: Vec::new(),
         causes: Vec::new(),
         dropped: Vec::new(),
+        gap: subject.gap.cloned(),
+        maintenance: Vec::new(),
         is_newest: wanted == Wanted::Newest,
     };
-    let Some((at, distance)) = chosen else { return Ok(review) };
-    let scene = Scene::new(history, &history.incidents()[at]);
-    let Findings { cause, trigger, others } = scene.diagnose();
-    review.causes = [cause].into_iter().chain(trigger).collect();
-    review.also = others;
-    review.dropped.extend(DroppedWork::of(history, scene.incident));
-    for other in neighbours(history, at, review.is_newest) {
-        review.dropped.extend(DroppedWork::of(history, other));
-        let Findings { cause, trigger, others } = Scene::new(history, other).diagnose();
-        review.also.extend([cause].into_iter().chain(trigger).chain(others));
-    }
-    review.consolidate();
-    if scene.after.is_none()
-        && scene.alarms().any(|(_, alarm, _)| alarm == "disk_admission_impossible")
-    {
-        RECOVERY.clone_into(&mut review.causes[0].advice);
-    }
-    let diagnosis = |at: usize| review.causes.get(at).map(|finding| finding.diagnosis.clone());
-    let mut explanation = scene.explanation(review.causes[0].diagnosis.clone(), diagnosis(1));
+    let distance = subject.distance;
+    review.explain(history, subject);
+    let Some(explanation) = &mut review.explanation else { return Ok(review) };
     if let Some(moment) = moment.filter(|_| distance > NEAR && matches!(wanted, Wanted::At(_))) {
         let note = format!(
             "there is no incident at {moment} UTC; this is the nearest, {} away",
@@ -107,25 +98,121 @@ pub fn review(history: &History, wanted: Wanted) -> Result<Review, String> {
         );
         explanation.notes.insert(0, note);
     }
-    (review.outage, review.explanation) = (history.outage(scene.incident), Some(explanation));
     Ok(review)
 }
 
-/// The incidents near one of them, and those whose victims are still absent.
-fn neighbours(history: &History, at: usize, with_open: bool) -> impl Iterator<Item = &Incident> {
+/// The incidents near a time, and those whose victims are still absent.
+fn neighbours(history: &History, from: Moment, until: Moment, with_open: bool) -> BTreeSet<usize> {
     let all = history.incidents();
-    let is_near = move |other: &usize| {
-        let (one, other) = (&all[at.min(*other)], &all[at.max(*other)]);
-        other.from.since(one.until.unwrap_or(one.from)) <= NEAR
+    let is_near = |at: &usize| {
+        let (began, ended) = (all[*at].from, all[*at].until.unwrap_or(all[*at].from));
+        began.since(until).max(from.since(ended)) <= NEAR
     };
-    let near = (at.saturating_sub(NEAR_MAX)..all.len().min(at + NEAR_MAX + 1)).filter(is_near);
+    let around = |moment: Moment| {
+        let at = all.partition_point(|incident| incident.from < moment);
+        at.saturating_sub(NEAR_MAX)..all.len().min(at + NEAR_MAX + 1)
+    };
     let absent = history.absent.iter().filter(|_| with_open);
     let open = absent.filter_map(|(_, since)| incident::nearest(history, *since));
-    let places: std::collections::BTreeSet<usize> = near.chain(open.map(|(at, _)| at)).collect();
-    places.into_iter().filter(move |other| *other != at).map(|at| &all[at])
+    around(from).chain(around(until)).filter(is_near).chain(open.map(|(at, _)| at)).collect()
 }
 
 impl Review {
+    fn explain(&mut self, history: &History, Subject { incident, gap, finding, .. }: Subject<'_>) {
+        let scene = incident.map(|at| Scene::new(history, &history.incidents()[at]));
+        let of_work = gap.filter(|_| finding.is_some());
+        let (from, until) = match (of_work, &scene) {
+            (Some(gap), _) => (gap.from, gap.until),
+            (None, Some(Scene { incident, .. })) => {
+                (incident.from, incident.until.unwrap_or(incident.from))
+            }
+            (None, None) => return,
+        };
+        if let Some(scene) = &scene {
+            let Findings { cause, trigger, others } = scene.diagnose();
+            (self.causes, self.also) = ([cause].into_iter().chain(trigger).collect(), others);
+            self.dropped.extend(DroppedWork::of(history, scene.incident));
+            self.outage = history.outage(scene.incident);
+        }
+        // Failures may have preceded the idleness that is the gap's cause.
+        let failures = gap.and_then(|gap| history.failure_finding(gap));
+        failures
+            .filter(|it| Some(it) != finding.as_ref())
+            .into_iter()
+            .chain(finding)
+            .for_each(|it| self.put_first(it));
+        for other in neighbours(history, from, until, self.is_newest) {
+            if Some(other) != incident {
+                let other = &history.incidents()[other];
+                self.dropped.extend(DroppedWork::of(history, other));
+                let Findings { cause, trigger, others } = Scene::new(history, other).diagnose();
+                self.also.extend([cause].into_iter().chain(trigger).chain(others));
+            }
+        }
+        let near = history.gaps_during(from.before(NEAR), until.after(NEAR)).iter();
+        let others = near.filter(|other| gap.is_none_or(|gap| gap.from != other.from));
+        self.also
+            .splice(..0, others.filter_map(|other| history.work_finding(other)).take(NEAR_MAX));
+        self.consolidate();
+        let end = if self.is_newest { history.span().1 } else { until.after(NEAR) };
+        self.maintenance = history.roster.maintenance(from.before(NEAR), end);
+        self.maintenance.drain(..self.maintenance.len().saturating_sub(NEAR_MAX));
+        self.settle_advice(history, scene.as_ref());
+        let (cause, trigger) = (self.causes[0].diagnosis.clone(), self.causes.get(1));
+        let mut explanation = Explanation::of(history, scene.as_ref(), cause);
+        explanation.trigger = trigger.map(|finding| finding.diagnosis.clone());
+        explanation.workless = gap.and_then(Gap::workless);
+        if let Some(gap) = of_work {
+            (explanation.from, explanation.until) = (from, gap.after.map(|_| until));
+        }
+        self.explanation = Some(explanation);
+    }
+
+    /// The cause of the gap precedes that of its election, unless an obstacle to the election
+    /// followed a single failure.
+    fn put_first(&mut self, finding: Finding) {
+        let is_single = self.gap.as_ref().is_some_and(|gap| gap.failures.len() == 1);
+        if is_single && self.causes.get(1).is_some_and(|first| first.cause() == finding.cause()) {
+            return;
+        }
+        let is_said = |other: &Finding| {
+            matches!(other.cause(), Cause::ColdStart | Cause::Planned)
+                || other.cause() == finding.cause()
+        };
+        self.causes.retain(|other| !is_said(other));
+        self.causes.insert(0, finding);
+        self.also.extend(self.causes.drain(self.causes.len().min(2)..));
+    }
+
+    /// Replaces advice that the rest of the evidence has outdated.
+    fn settle_advice(&mut self, history: &History, scene: Option<&Scene<'_>>) {
+        let voters = history.roster.voters(history.span().1);
+        let is_open = self.gap.as_ref().is_some_and(|gap| gap.after.is_none());
+        for (at, finding) in self.causes.iter_mut().chain(&mut self.also).enumerate() {
+            let is_removed = !finding.members.is_empty()
+                && finding.members.iter().all(|node| !voters.contains(node));
+            if finding.cause() == Cause::Unknown && is_removed {
+                finding.advice = format!(
+                    "{} has been removed since: only its host can show why it went.",
+                    list(&finding.members)
+                );
+            } else if matches!(
+                finding.cause(),
+                Cause::Drained | Cause::NoWorker | Cause::WorkFinished
+            ) && !(at == 0 && is_open)
+            {
+                finding.advice.insert_str(0, "the work has resumed. Next time, ");
+            }
+        }
+        let is_lost = |scene: &Scene<'_>| {
+            scene.after.is_none()
+                && scene.alarms().any(|(_, alarm, _)| alarm == "disk_admission_impossible")
+        };
+        if scene.is_some_and(is_lost) {
+            RECOVERY.clone_into(&mut self.causes[0].advice);
+        }
+    }
+
     /// Joins repeated cuts into one flapping link, and drops what is said twice.
     fn consolidate(&mut self) {
         let is_cut = |finding: &Finding| {
@@ -207,7 +294,7 @@ impl Review {
             trace: None,
         });
         let advice = self.state.advice().unwrap_or_default();
-        (self.causes, self.outage) = (vec![Finding { advice, ..finding }], None);
+        (self.causes, self.outage, self.gap) = (vec![Finding { advice, ..finding }], None, None);
     }
 
     /// Whether the group is whole and healthy, and nothing that happened needs attention.
@@ -230,8 +317,7 @@ impl Review {
             self.explanation.as_ref().is_some_and(|explanation| explanation.until.is_some());
         let is_due = |finding: &&Finding| match finding.cause() {
             Cause::NoQuorum => !is_over,
-            Cause::ColdStart | Cause::Planned => finding.advice != finding.diagnosis.advice(),
-            _ => true,
+            _ => !finding.is_routine(),
         };
         let mut actions: Vec<String> = self
             .causes
@@ -258,16 +344,24 @@ impl Review {
     /// How long the incident lasted, as a sentence; a range where time is unobserved.
     #[must_use]
     pub fn duration(&self) -> Option<String> {
-        Some(self.explanation.as_ref()?.duration(self.outage))
+        let explanation = self.explanation.as_ref()?;
+        let election = (!explanation.story.is_empty()).then(|| explanation.duration(self.outage));
+        Some(Vec::from_iter(self.gap_line().into_iter().chain(election)).join(" "))
     }
 
-    /// A few lines: the state, what happened, the cause, the time, what to do.
+    /// A first start has no gap.
+    fn gap_line(&self) -> Option<String> {
+        let is_start = self.causes.first().is_some_and(|first| first.cause() == Cause::ColdStart);
+        self.gap.as_ref().filter(|_| !is_start).map(|gap| format!("Gap: {}.", gap.length()))
+    }
+
+    /// A few lines: the state, the time without work, its cause, what to do, and then the election.
     #[must_use]
     pub fn brief(&self) -> String {
-        self.text(Explanation::summary)
+        self.text(false)
     }
 
-    fn text(&self, body: fn(&Explanation, Option<Outage>) -> String) -> String {
+    fn text(&self, in_full: bool) -> String {
         let head = format!(
             "{}/{} at the end of the evidence, {} UTC\n{}\n",
             self.cluster, self.group, self.state.at, self.state
@@ -278,17 +372,26 @@ impl Review {
                 self.advice()
             );
         };
-        let also = self
-            .also
-            .iter()
-            .map(|other| format!("Also at {}: {}.\n", other.at.clock(), other.diagnosis.summary()));
-        let also = self.dropped.iter().map(|work| format!("{work}\n")).chain(also);
-        let (body, closing) = (body(explanation, self.outage), explanation.closing(&self.advice()));
-        format!(
-            "{head}\nIncident at {} UTC\n{body}{}{closing}",
-            explanation.from,
-            also.collect::<String>()
-        )
+        let is_routine = self.causes.iter().chain(&self.also).all(Finding::is_routine)
+            && self.dropped.is_empty();
+        let title = match explanation.cause.cause {
+            Cause::ColdStart if is_routine => "No incident since the start",
+            _ if is_routine => "No incident. Planned change",
+            _ => "Incident",
+        };
+        let mut lines = vec![format!("{head}\n{title} at {} UTC", explanation.from)];
+        lines.extend(self.gap_line());
+        lines.push(explanation.causes(in_full));
+        lines.extend(self.dropped.iter().map(DroppedWork::to_string));
+        let also = self.also.iter().map(|other| (other.at, other.diagnosis.summary()));
+        let mut also: Vec<_> = also.chain(self.maintenance.iter().cloned()).collect();
+        also.sort_by_key(|(at, _)| *at);
+        lines.extend(also.iter().map(|(at, what)| format!("Also at {}: {what}.", at.clock())));
+        lines.push(explanation.closing(&self.advice()));
+        if !explanation.story.is_empty() {
+            lines.push(format!("\n{}", explanation.election(in_full, self.outage)));
+        }
+        lines.join("\n")
     }
 
     /// For programs: the fields of [`Explanation::to_json`], and more.
@@ -308,6 +411,10 @@ impl Review {
         }
         json["also"] = self.also.iter().map(Finding::to_json).collect();
         json["dropped_work"] = self.dropped.iter().map(DroppedWork::to_json).collect();
+        json["gap"] = self.gap.as_ref().map(Gap::to_json).into();
+        let maintenance =
+            self.maintenance.iter().map(|(at, what)| json!({ "at": iso(*at), "what": what }));
+        json["maintenance"] = maintenance.collect();
         json["state"] = self.state.to_json();
         json["advice"] = self.advice().into();
         json["nothing_to_do"] = self.is_nothing_to_do().into();
@@ -317,6 +424,6 @@ impl Review {
 
 impl fmt::Display for Review {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text(Explanation::details))
+        f.write_str(&self.text(true))
     }
 }

@@ -7,6 +7,7 @@ use super::history::Event;
 use super::moment::Moment;
 use super::scene::REFUSED;
 use super::{Fact, Name, Role, SignOfLife};
+use crate::trace::LogId;
 
 /// The smallest election timeout, where the evidence shows none.
 const TIMEOUT_DEFAULT: Duration = Duration::from_millis(150);
@@ -59,9 +60,15 @@ pub(super) struct Roster {
     lives: BTreeMap<Name, Vec<Life>>,
     stalls: BTreeMap<Name, Vec<Stall>>,
     voters: Vec<(Moment, BTreeSet<Name>)>,
+    /// When a certificate of each member expired, and when it was replaced.
+    expired: BTreeMap<Name, Vec<(Moment, bool)>>,
+    /// The newest log entry that has changed the voters.
+    entry: Option<LogId>,
     /// Who records something, or takes part in an election.
     named: BTreeSet<Name>,
     timeouts: Vec<(Moment, Duration)>,
+    /// When each member became `drained`, a `witness`, or neither.
+    standby: BTreeMap<Name, Vec<(Moment, Option<&'static str>)>>,
 }
 
 impl Roster {
@@ -155,11 +162,26 @@ impl Roster {
         let (me, at) = (event.node(), event.at);
         match &event.record.fact {
             Fact::Alive(sign) => self.take_sign(me, at, sign),
+            Fact::Condition { condition, holds, text, .. }
+                if *condition == "certificate_expiring" =>
+            {
+                let has_expired = *holds && text.contains("has expired");
+                change(self.expired.entry(me.clone()).or_default(), at, has_expired);
+            }
+            Fact::WillingnessChanged { willingness, why } => {
+                // Release b7a8ccd records `idle`, with the reason as text.
+                let said = why.as_ref().filter(|_| *willingness == "idle").unwrap_or(willingness);
+                self.take_standby(me, at, said);
+            }
             Fact::Paused { lag } => {
                 let stall = Stall { from: at.before(*lag), until: at, lag: *lag, is_exact: true };
                 self.stalls.entry(me.clone()).or_default().push(stall);
             }
-            Fact::MembersChanged { voters, .. } => {
+            // Each member records each change, and one that returns records old ones late.
+            Fact::MembersChanged { voters, entry, .. }
+                if entry.is_none() || *entry > self.entry =>
+            {
+                self.entry = *entry;
                 change(&mut self.voters, at, voters.iter().cloned().collect());
             }
             Fact::ElectionStarted { timeout: Some(timeout), .. } => {
@@ -176,7 +198,13 @@ impl Roster {
         }
     }
 
+    fn take_standby(&mut self, me: &Name, at: Moment, said: &str) {
+        let standby = ["drained", "witness"].into_iter().find(|code| *code == said);
+        change(self.standby.entry(me.clone()).or_default(), at, standby);
+    }
+
     fn take_sign(&mut self, me: &Name, at: Moment, sign: &SignOfLife) {
+        sign.idle.iter().for_each(|idle| self.take_standby(me, at, idle));
         change(&mut self.timeouts, at, sign.election_timeout);
         if sign.role == Role::Leader || self.voters.is_empty() && !sign.peers.is_empty() {
             let others = sign.peers.iter().filter(|peer| peer.votes).map(|peer| &peer.node);
@@ -222,6 +250,40 @@ impl Roster {
 
     pub(super) fn voters(&self, at: Moment) -> &BTreeSet<Name> {
         in_force(&self.voters, at).unwrap_or(&self.named)
+    }
+
+    /// `drained` or `witness`, if the member had recorded that by then.
+    pub(super) fn standby(&self, node: &Name, at: Moment) -> Option<&'static str> {
+        let changes = self.standby.get(node)?;
+        changes[..changes.partition_point(|(since, _)| *since <= at)].last()?.1
+    }
+
+    /// Whether a certificate of the member was expired at some moment of that time.
+    pub(super) fn has_expired(&self, node: &Name, from: Moment, until: Moment) -> bool {
+        let changes = self.expired.get(node).map_or(&[][..], Vec::as_slice);
+        let first = changes.partition_point(|(since, _)| *since <= from).saturating_sub(1);
+        changes[first..].iter().any(|(since, has_expired)| *has_expired && *since <= until)
+    }
+
+    /// The changes of the voters, and the drains, in that time.
+    pub(super) fn maintenance(&self, from: Moment, until: Moment) -> Vec<(Moment, String)> {
+        let mut found = Vec::new();
+        for ((_, old), (at, new)) in self.voters.iter().zip(self.voters.iter().skip(1)) {
+            found.extend(new.difference(old).map(|node| (*at, format!("{node} became a voter"))));
+            found.extend(old.difference(new).map(|node| (*at, format!("{node} was removed"))));
+        }
+        for (node, changes) in &self.standby {
+            for ((_, old), (at, new)) in changes.iter().zip(changes.iter().skip(1)) {
+                let what = if *new == Some("drained") { "drained" } else { "undrained" };
+                let is_start =
+                    self.life(node, *at).0.is_some_and(|it| at.since(it.first).as_secs() < 1);
+                let is_drain = [*old, *new].contains(&Some("drained")) && !is_start;
+                found.extend(is_drain.then(|| (*at, format!("{node} was {what}"))));
+            }
+        }
+        found.retain(|(at, _)| (from..=until).contains(at));
+        found.sort();
+        found
     }
 
     /// Whether the other voters are too few for a quorum.

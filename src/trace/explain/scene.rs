@@ -7,7 +7,7 @@ use super::eras::Era;
 use super::history::{Event, History};
 use super::incident::{Incident, IncidentKind};
 use super::moment::Moment;
-use super::roster::Roster;
+use super::roster::{CLOCK_ERROR, Roster};
 use super::{Ballot, Fact, Name};
 
 /// How long after an incident its traces may come in.
@@ -131,6 +131,15 @@ impl<'h> Scene<'h> {
         misses.retain(|miss| {
             let stalls = roster.stalls(miss.by, miss.at.before(timeout), miss.at);
             miss.cause == REFUSED || !stalls.iter().any(|stall| stall.is_exact)
+        });
+        // A process that ends after the incident is another incident, as in a rolling restart.
+        misses.retain(|miss| {
+            roster.life(miss.peer, until).0.is_none_or(|life| {
+                let has_ended = life.is_stopped || life.refused_at.is_some();
+                !has_ended
+                    || life.last <= until.after(CLOCK_ERROR)
+                    || miss.at.after(CLOCK_ERROR) < life.last
+            })
         });
         let events = history.during(from, until.after(MARGIN));
         Scene { history, roster, incident, before, after, from, until, events, timeout, misses }

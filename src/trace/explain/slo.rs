@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use toml::de::{DeTable, DeValue};
 
 use super::moment::{duration, spoken};
-use super::spread::Spread;
+use super::spread::{Doubt, Spread};
 use super::stats::Stats;
 use crate::trace::agents::TaskStats;
 use crate::trace::printable;
@@ -26,7 +26,7 @@ enum Measure {
     /// Each of these takes so long at most.
     Each(fn(&Stats) -> &Spread, Duration),
     /// So much of the time.
-    Time(fn(&Stats) -> Duration),
+    Time(Available),
     /// Tasks that end so.
     Outcome(String),
     /// Nobody works on a task for this share of its time at most.
@@ -35,6 +35,13 @@ enum Measure {
     Tokens(u64),
     /// A task costs so much at most, in this currency.
     Cost(f64, String),
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Available {
+    Leader,
+    Exclusive,
+    Work,
 }
 
 /// Whether an objective was met.
@@ -203,9 +210,9 @@ impl Measure {
             "task_duration" => each(|stats| &stats.tasks.duration)?,
             "time_to_resume" => each(|stats| &stats.tasks.time_to_resume)?,
             "availability" => Measure::Time(match quoted {
-                "leader" => |stats| stats.led,
-                "exclusive" => |stats| stats.exclusive,
-                "work" => |stats| stats.worked,
+                "leader" => Available::Leader,
+                "exclusive" => Available::Exclusive,
+                "work" => Available::Work,
                 _ => return Err("\"leader\", \"exclusive\" or \"work\""),
             }),
             "outcome" if quoted.is_empty() => return Err("a task outcome such as \"done\""),
@@ -226,7 +233,7 @@ impl Measure {
         match self {
             Measure::Each(of, limit) if of(stats).1.is_some() => outages(of(stats), *limit),
             Measure::Each(of, limit) => within(of(stats), *limit, &spoken(*limit)),
-            Measure::Time(of) => available(stats, of(stats)),
+            Measure::Time(of) => available(stats, *of),
             Measure::Outcome(wanted) => ended(tasks, wanted),
             Measure::Overhead(limit) => {
                 within(&tasks.overhead, *limit, &format!("{:.0} % overhead", limit * 100.0))
@@ -265,22 +272,35 @@ fn outages(spread: &Spread, limit: Duration) -> Result<Share, String> {
     Ok(Share { least, most, is_final: doubt.ongoing.is_none(), told })
 }
 
-fn available(stats: &Stats, good: Duration) -> Result<Share, String> {
+fn available(stats: &Stats, of: Available) -> Result<Share, String> {
     let doubt = stats.leaderless.1.as_deref().filter(|doubt| !doubt.is_start_only);
     let doubt = doubt.ok_or("the evidence ends right after the first election")?;
-    let (least, unobserved) = (stats.share(good), stats.share(doubt.unobserved));
+    let Doubt { unobserved, perhaps_led, unrecorded, opening, ongoing, .. } = *doubt;
+    let (good, unobserved, perhaps, opening, ongoing) = match of {
+        Available::Leader => (stats.led, unobserved, perhaps_led, Duration::ZERO, ongoing),
+        Available::Exclusive => {
+            (stats.exclusive, unobserved + unrecorded, perhaps_led + unrecorded, opening, ongoing)
+        }
+        Available::Work => (
+            stats.worked,
+            doubt.work_unobserved,
+            doubt.perhaps_worked,
+            opening,
+            ongoing.or(doubt.workless),
+        ),
+    };
+    // The objective is judged from the leader's first sign of life on.
+    let total = stats.until.since(stats.from).saturating_sub(opening).max(Duration::from_nanos(1));
+    let share = |part: Duration| part.div_duration_f64(total).min(1.0);
+    let (least, unobserved) = (share(good), share(unobserved.saturating_sub(opening)));
     let mut told = format!("{:.3} % of the time", least * 100.0);
     told.extend(
         (unobserved >= 0.000_005)
             .then(|| format!(", and {:.3} % is unobserved", unobserved * 100.0)),
     );
-    told.extend(doubt.ongoing.map(|_| ", and an outage is ongoing"));
-    Ok(Share {
-        least,
-        most: stats.share(good + doubt.perhaps_led),
-        is_final: doubt.ongoing.is_none(),
-        told,
-    })
+    told.extend(ongoing.map(|_| ", and an outage is ongoing"));
+    let most = share(good + perhaps.saturating_sub(opening));
+    Ok(Share { least, most, is_final: ongoing.is_none(), told })
 }
 
 /// `37 of 40 tasks done, 2 cancelled, 1 stuck; 3 more with no recorded end`

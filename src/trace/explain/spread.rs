@@ -19,6 +19,15 @@ pub(super) struct Doubt {
     pub(super) unobserved: Duration,
     /// The part of the unobserved time in which somebody may have led.
     pub(super) perhaps_led: Duration,
+    /// The time in which it is unknown whether work ran, and the part of that in which it may have.
+    pub(super) work_unobserved: Duration,
+    pub(super) perhaps_worked: Duration,
+    /// The time under leaders whose own records are missing.
+    pub(super) unrecorded: Duration,
+    /// The time at the beginning before the first sign of life of the leader.
+    pub(super) opening: Duration,
+    /// For how long no work had run at the end.
+    pub(super) workless: Option<Duration>,
     /// The evidence ends right after the first election.
     pub(super) is_start_only: bool,
 }

@@ -9,6 +9,7 @@ use super::eras::iso;
 use super::history::{Event, History};
 use super::moment::Moment;
 
+use super::runs::End;
 use super::{Ballot, Fact, Name, Role};
 
 /// What a member was at a moment, as far as it is told.
@@ -84,6 +85,10 @@ impl MemberState {
         let leads = era.is_some_and(|era| at <= era.led_until());
         let is_deposed = self.role == Some(Role::Leader)
             && era.and_then(|era| era.until).is_some_and(|until| until < at);
+        // A command of release b7a8ccd keeps its `Leadership` after it has finished.
+        self.is_working &= era.is_none_or(|era| {
+            era.runs.all.last().is_none_or(|run| run.end != End::Finished || at < run.until)
+        });
         if self.role == Some(Role::Stopped) {
             return;
         }

@@ -13,6 +13,7 @@ use super::intervals::{Interval, IntervalKind};
 use super::moment::{Moment, spoken};
 use super::scene::Sent;
 use super::spread::{Doubt, Spread};
+use super::work::{Stretch, Work};
 use super::{Ballot, Fact, Name};
 use crate::trace::agents::TaskStats;
 
@@ -144,8 +145,7 @@ impl Stats {
 
     fn take_era(&mut self, era: &Era) {
         self.exclusive += era.exclusive.map_or(Duration::ZERO, |at| era.led_until().since(at));
-        self.worked += era.worked;
-        era.until.into_iter().for_each(|until| self.tenure.add(until.since(era.since)));
+        era.lasted().into_iter().for_each(|lasted| self.tenure.add(lasted));
     }
 
     fn take_changes(&mut self, history: &History) {
@@ -190,7 +190,36 @@ impl Stats {
         self.led = of(IntervalKind::Led).sum();
         doubt.is_start_only =
             doubt.at_least.is_empty() && self.led < START && !history.is_stopped();
+        self.take_work(history, &mut doubt);
         self.leaderless.1 = Some(Box::new(doubt));
+    }
+
+    fn take_work(&mut self, history: &History, doubt: &mut Doubt) {
+        let of =
+            |work| history.work.iter().filter(|one| one.work == work).map(Stretch::lasted).sum();
+        (self.worked, doubt.unrecorded) = (of(Work::Running), of(Work::Unrecorded));
+        doubt.work_unobserved = doubt.unrecorded + of(Work::Unobserved);
+        let tails = history.eras().iter().map(|era| era.may_work_until.since(era.led_until()));
+        doubt.perhaps_worked = doubt
+            .work_unobserved
+            .min(doubt.unrecorded + doubt.perhaps_led + tails.sum::<Duration>());
+        let opening = history
+            .work
+            .iter()
+            .take_while(|one| matches!(one.work, Work::Unrecorded | Work::Unobserved));
+        let opening: Duration = opening.map(Stretch::lasted).sum();
+        if history.roster.interval().is_some_and(|interval| opening <= interval) {
+            doubt.opening = opening;
+        }
+        let open = history.gaps.last().filter(|gap| gap.after.is_none() && !history.is_stopped());
+        doubt.workless = open.map(|gap| gap.at_most);
+    }
+
+    /// For how long the evidence does not show whether work ran. A leader whose own records are
+    /// missing counts here.
+    #[must_use]
+    pub fn work_unobserved(&self) -> Duration {
+        self.leaderless.1.as_ref().map_or(Duration::ZERO, |doubt| doubt.work_unobserved)
     }
 
     fn sort(&mut self) {
@@ -311,7 +340,8 @@ impl Stats {
                 "leader": self.share(self.led),
                 "exclusive": self.share(self.exclusive),
                 "work": self.share(self.worked),
-                "unobserved": self.share(self.unobserved()),
+                "unobserved": self.share(self.work_unobserved().max(self.unobserved())),
+                "leader_unobserved": self.share(self.unobserved()),
             },
             "ongoing_outage_s": self.ongoing_outage().map(|lasted| lasted.as_secs_f64()),
             "advice": self.advice(),

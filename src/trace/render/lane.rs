@@ -41,6 +41,14 @@ pub(super) const DETAILS: [Mark; 6] = [
     Mark("pause", "paused", -23.0, 46.0),
 ];
 
+/// The lane of the group's work.
+pub(super) const WORK: [Mark; 4] = [
+    Mark("work", "work runs", -5.0, 10.0),
+    Mark("workless", "no work", -1.5, 3.0),
+    Mark("unobserved", "unobserved", -5.0, 10.0),
+    Mark("failure", "work failed", -7.0, 14.0),
+];
+
 /// These lie across all lanes.
 pub(super) const OUTAGES: [Mark; 2] =
     [Mark("leaderless", "no leader", 0.0, 14.0), Mark("unobserved", "unobserved", 0.0, 14.0)];

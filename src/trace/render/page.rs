@@ -7,13 +7,15 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::election::Election;
-use super::lane::{DETAILS, Mark, OUTAGES, ROLES, joined};
+use super::lane::{DETAILS, Mark, OUTAGES, ROLES, WORK, joined};
 use super::message::{Message, messages};
 use super::moment::{Band, date, nanos};
 use super::picture::picture;
 use super::sketch::{MARKS, escape};
 use super::{Chart, Story, words};
-use crate::trace::explain::{Event, Finding, Moment, Round, Vote, Wanted, phases, review};
+use crate::trace::explain::{
+    Event, Finding, History, Moment, Round, Vote, Wanted, Work, phases, review,
+};
 use crate::trace::{Fact, printable};
 use tasks::TasksData;
 
@@ -29,7 +31,7 @@ const REVIEWS_MAX: usize = 50;
 
 pub(super) fn page(chart: &Chart) -> String {
     let groups: Vec<GroupData> = chart.stories.iter().map(GroupData::of).collect();
-    let data = Data { groups, remarks: &chart.remarks, marks: [&ROLES, &OUTAGES, &DETAILS] };
+    let data = Data { groups, remarks: &chart.remarks, marks: [&ROLES, &OUTAGES, &DETAILS, &WORK] };
     let data = serde_json::to_string(&data).unwrap_or_default();
     let title = chart.stories.first().map_or(String::new(), |story| {
         format!("{}: elections of {}", story.name, date(story.shown.from))
@@ -59,7 +61,7 @@ pub(super) fn page(chart: &Chart) -> String {
 struct Data<'c> {
     groups: Vec<GroupData>,
     remarks: &'c [String],
-    marks: [&'c [Mark]; 3],
+    marks: [&'c [Mark]; 4],
 }
 
 /// Times are microseconds since `start`; nodes, files and texts are numbers.
@@ -77,6 +79,8 @@ struct GroupData {
     leaders: Vec<(Option<usize>, u64, u64, u64)>,
     /// Without a leader, and unobserved.
     outages: [Vec<(u64, u64)>; 2],
+    /// When work ran, when none did, when that is unobserved, and when it failed.
+    work: [Vec<(u64, u64)>; 4],
     elections: Vec<Value>,
     tasks: TasksData,
     messages: Vec<MessageData>,
@@ -174,6 +178,7 @@ impl GroupData {
             lanes: story.lanes.iter().map(|lane| lane.iter().map(bands).collect()).collect(),
             leaders: leaders.collect(),
             outages: story.outages.each_ref().map(|bands| since.bands(bands.iter())),
+            work: work(history).map(|bands| since.bands(bands.iter())),
             elections,
             messages: arrows.into_iter().map(arrow).collect(),
             tasks: TasksData::of(story, since, &mut texts),
@@ -182,6 +187,15 @@ impl GroupData {
             files: without_folder(&files.all),
         }
     }
+}
+
+fn work(history: &History) -> [Vec<Band>; 4] {
+    let of = |kinds: &[Work]| {
+        let stretches = history.work.iter().filter(|stretch| kinds.contains(&stretch.work));
+        stretches.map(|stretch| Band::new(stretch.from.0, stretch.until.0)).collect()
+    };
+    let failures = history.failures().map(|at| Band::new(at.0, at.0)).collect();
+    [of(&[Work::Running]), of(&[Work::Idle]), of(&[Work::Unrecorded, Work::Unobserved]), failures]
 }
 
 /// Paths without what all of them begin with: nobody else has those folders.
@@ -210,6 +224,7 @@ fn is_rare(fact: &Fact) -> bool {
             | Fact::PeerRegained { .. }
             | Fact::WorkDropped { .. }
             | Fact::WorkOutcome { .. }
+            | Fact::WorkStalled { .. }
             | Fact::Handover { .. }
             | Fact::PersistStalled { .. }
             | Fact::LeadershipEnded { .. }

@@ -173,6 +173,12 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::WorkOutcome { term, failure: Some(failure), .. } => {
             format!("work of T{term} failed: {}", printable(failure))
         }
+        Fact::WorkStalled { term, holds: false, .. } => {
+            format!("work of T{term} shows progress again")
+        }
+        Fact::WorkStalled { term, silent_for, .. } => {
+            format!("work of T{term} has shown no progress for {}", length(nanos(*silent_for)))
+        }
         Fact::Handover { reason } => format!("gives up leadership: {}", plain(reason)),
         Fact::WorkDropped { term, cause, .. } => format!("drops work of T{term}: {}", plain(cause)),
         Fact::PeerRegained { peer } => format!("reaches {peer} again"),

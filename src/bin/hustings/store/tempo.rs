@@ -22,7 +22,7 @@ const RANGE_MAX: Duration = Duration::from_secs(168 * 3600 - 2);
 const CUTOFF: Duration = Duration::from_secs(30);
 
 /// The attributes of a sign of life that are read. A test compares them with the registry.
-pub(super) const SELECTED: [&str; 17] = [
+pub(super) const SELECTED: [&str; 18] = [
     "raft.cluster.id",
     "raft.cluster.hash",
     "raft.group.id",
@@ -36,6 +36,7 @@ pub(super) const SELECTED: [&str; 17] = [
     "raft.alive.interval",
     "raft.alive.exclusive",
     "raft.work.running",
+    "raft.work.idle",
     "raft.peers",
     "raft.timeout.min",
     "raft.driver.lag",

@@ -17,6 +17,7 @@ pub(super) const ALIVE: Span = span(
         "raft.alive.interval",
         "raft.alive.exclusive",
         "raft.work.running",
+        "raft.work.idle",
         "raft.peers",
         "raft.timeout.min",
         "raft.driver.lag",
@@ -114,6 +115,21 @@ pub(super) const WORK_FAILED: Span = span(
     ],
     &[],
 );
+
+const PROGRESS: &[&str] =
+    &["raft.election.id", "raft.role", "raft.leader.id", "raft.term.work", "raft.work.silence"];
+
+pub(super) const WORK_STALLED: Span = span(
+    "raft.work.stalled",
+    Internal,
+    "",
+    "work has shown no progress within the `work_timeout`",
+    PROGRESS,
+    &[],
+);
+
+pub(super) const WORK_RESUMED: Span =
+    span("raft.work.resumed", Internal, "", "stalled work shows progress again", PROGRESS, &[]);
 
 pub(super) const HANDOVER: Span = span(
     "raft.handover",

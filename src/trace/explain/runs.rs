@@ -1,0 +1,187 @@
+//! The runs of the work under one leader, from that leader's own records.
+
+use std::time::Duration;
+
+use super::moment::Moment;
+use super::{Fact, Role, SignOfLife};
+
+/// Records of one end of a run lie within this time of each other.
+const SAME_END: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Clone)]
+pub(super) struct Run {
+    pub(super) from: Moment,
+    /// Its end, or the last evidence of it.
+    pub(super) until: Moment,
+    /// If not, it began before `from`.
+    pub(super) has_start: bool,
+    pub(super) end: End,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum End {
+    /// No end is recorded.
+    Open,
+    /// It was asked to stop, or was killed.
+    Stopped,
+    Finished,
+    /// With its error, exit status or signal.
+    Failed(Box<str>),
+    /// The run ends with its last progress.
+    Stalled,
+    /// It ended by itself. Releases up to b7a8ccd do not record how.
+    Returned,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Runs {
+    pub(super) all: Vec<Run>,
+    /// The times for which the leader's records are missing.
+    pub(super) unrecorded: Vec<(Moment, Moment)>,
+    /// When the leader reported that no work runs or waits, and whether it had finished.
+    pub(super) idle: Vec<(Moment, bool)>,
+    /// When the state of the work was last recorded.
+    known: Option<Moment>,
+    /// Signs of life say that work runs, although it has stalled or finished.
+    is_masked: bool,
+}
+
+impl Run {
+    pub(super) fn has_failed(&self) -> bool {
+        matches!(self.end, End::Failed(_) | End::Stalled | End::Returned)
+    }
+
+    /// A start that fails within a second counts as no work.
+    pub(super) fn is_work(&self) -> bool {
+        let is_brief = self.has_start && self.until.since(self.from) < Duration::from_secs(1);
+        !(is_brief && matches!(self.end, End::Failed(_)))
+    }
+}
+
+impl Runs {
+    /// `since`: the first evidence of the leadership.
+    pub(super) fn take(&mut self, since: Moment, at: Moment, fact: &Fact) {
+        let known = self.known.unwrap_or(since);
+        match fact {
+            Fact::Elected { .. } => {}
+            Fact::WorkStarted => {
+                self.close(known, End::Stopped);
+                self.open(at, true);
+            }
+            Fact::WorkEnded { .. } => self.take_end(known, at),
+            Fact::WorkOutcome { ran, failure, .. } => {
+                self.take_outcome(at, *ran, failure.clone().map_or(End::Finished, End::Failed));
+            }
+            Fact::WorkStalled { silent_for, holds: true, .. } => self.stall(at.before(*silent_for)),
+            Fact::WorkStalled { silent_for, .. } if self.is_masked => {
+                self.open(at.before(*silent_for), true);
+            }
+            Fact::Condition { condition, holds: true, .. }
+                if *condition == "leads_without_work" =>
+            {
+                return self.idle.push((at, false));
+            }
+            Fact::Alive(sign) if sign.role == Role::Leader => self.take_sign(known, at, sign),
+            _ => return,
+        }
+        self.known = Some(at);
+    }
+
+    /// Reads the status text in which `hustings run` of b7a8ccd reported how its command ended.
+    /// Returns the term of a failure, and the failure.
+    pub(super) fn failure_in_status(status: &str) -> Option<(u64, String)> {
+        let rest = status.strip_prefix("the command failed (")?;
+        let (how, fence) = rest.rsplit_once(") at fence ")?;
+        Some((fence.parse().ok()?, how.replace(':', "")))
+    }
+
+    pub(super) fn take_status(&mut self, at: Moment, status: &str) {
+        if status == "the command exited with 0 and is not running" {
+            self.close(at, End::Finished);
+            self.is_masked = true;
+            self.idle.push((at, true));
+        }
+    }
+
+    pub(super) fn take_outcome(&mut self, at: Moment, ran: Duration, end: End) {
+        let began = at.before(ran);
+        match self.all.last_mut().filter(|run| run.end == End::Open || began <= run.until) {
+            Some(run) if run.end == End::Open => (run.until, run.end) = (at, end),
+            Some(run) if run.end == End::Stopped => run.end = end,
+            Some(_) => {}
+            None if self.is_masked => {}
+            None => self.all.push(Run { from: began, until: at, has_start: true, end }),
+        }
+    }
+
+    fn take_end(&mut self, known: Moment, at: Moment) {
+        let has_ended = self.all.last().is_some_and(|run| at.since(run.until) <= SAME_END);
+        if !(self.is_open() || has_ended || self.is_masked) {
+            self.unrecorded.push((known, at));
+            self.open(at, false);
+        }
+        self.close(at, End::Stopped);
+        self.is_masked = false;
+    }
+
+    fn take_sign(&mut self, known: Moment, at: Moment, sign: &SignOfLife) {
+        let holds = |code: &str| sign.conditions.iter().any(|condition| **condition == *code);
+        self.idle.extend(
+            holds("leads_without_work").then(|| (at, sign.idle.as_deref() == Some("finished"))),
+        );
+        let is_stalled = self.all.last().is_some_and(|run| run.end == End::Stalled);
+        self.is_masked &= !is_stalled || holds("work_stalled") || at.since(known) <= SAME_END;
+        let is_working = sign.is_working && !self.is_masked;
+        let has_just_ended = self.all.last().is_some_and(|run| at.since(run.until) <= SAME_END);
+        if self.known.is_none() || is_working != self.is_open() && !(is_working && has_just_ended) {
+            self.unrecorded.push((known, at));
+            self.close(known, End::Stopped);
+            if is_working {
+                self.open(at, false);
+            }
+        }
+        if holds("work_stalled") && self.is_open() {
+            self.stall(at);
+        }
+    }
+
+    fn stall(&mut self, last_progress: Moment) {
+        if self.all.is_empty() {
+            self.open(last_progress, false);
+        }
+        self.close(last_progress, End::Stalled);
+        self.is_masked = true;
+    }
+
+    /// Ends the evidence at `until`. The leader's records are complete up to `recorded`.
+    pub(super) fn finish(&mut self, since: Moment, recorded: Moment, until: Moment) {
+        let recorded = self.known.map_or(since, |known| known.max(recorded).min(until));
+        self.unrecorded.iter_mut().for_each(|(_, end)| *end = until.min(*end));
+        self.unrecorded.push((recorded, until));
+        if let Some(run) = self.all.last_mut().filter(|run| run.end == End::Open) {
+            run.until = recorded.max(run.from);
+        }
+    }
+
+    /// A leader that stalled past its lease records the end of its work only when it wakes.
+    pub(super) fn cut(&mut self, until: Moment) {
+        if let Some(run) = self.all.last_mut().filter(|run| run.until > until) {
+            (run.until, run.end) = (until.max(run.from), End::Open);
+        }
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.all.last().is_some_and(|run| run.end == End::Open)
+    }
+
+    fn open(&mut self, at: Moment, has_start: bool) {
+        self.all.push(Run { from: at, until: at, has_start, end: End::Open });
+        self.is_masked = false;
+    }
+
+    fn close(&mut self, at: Moment, end: End) {
+        if let Some(run) = self.all.last_mut().filter(|run| run.end == End::Open) {
+            (run.until, run.end) = (at.max(run.from), end);
+        }
+    }
+}

@@ -1,0 +1,285 @@
+//! The timeline of the work: when it ran, when it did not, and when the evidence does not say.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::Name;
+use super::eras::iso;
+use super::history::History;
+use super::intervals::IntervalKind;
+use super::moment::{Moment, spoken};
+use super::runs::{End, Run};
+
+/// Two failures belong together if the work ran no longer than this between them.
+const PAIR_WITHIN: Duration = Duration::from_secs(15);
+/// The same for three or more.
+const STREAK_WITHIN: Duration = Duration::from_secs(600);
+
+/// What the evidence shows of the work. Where several apply, the first one counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::trace) enum Work {
+    Running,
+    /// Somebody led, and that leader's records are missing.
+    Unrecorded,
+    /// Work may have outlasted its leader's last sign, or too few members recorded anything.
+    Unobserved,
+    Idle,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(in crate::trace) struct Stretch {
+    pub(in crate::trace) from: Moment,
+    pub(in crate::trace) until: Moment,
+    pub(in crate::trace) work: Work,
+}
+
+/// A time without work. A run of failures is one gap, with the runs between them.
+#[derive(Debug, Clone)]
+pub(super) struct Gap {
+    pub(super) from: Moment,
+    pub(super) until: Moment,
+    /// The stretches before and after it; `None` at an end of the evidence.
+    pub(super) before: Option<Work>,
+    pub(super) after: Option<Work>,
+    /// The time without work, at least and at most.
+    pub(super) at_least: Duration,
+    pub(super) at_most: Duration,
+    /// The runs that failed, each with the position of its era.
+    pub(super) failures: Vec<(usize, Run)>,
+}
+
+pub(super) fn timeline(history: &History) -> Vec<Stretch> {
+    const KINDS: [Work; 3] = [Work::Running, Work::Unrecorded, Work::Unobserved];
+    let (first, last) = history.span();
+    let mut edges = vec![(last, 0, 0)];
+    let mut add = |work: Work, from: Moment, until: Moment| {
+        let (from, until) = (from.max(first), until.min(last));
+        edges.extend(
+            (from < until)
+                .then_some([(from, work as usize, 1), (until, work as usize, -1)])
+                .into_iter()
+                .flatten(),
+        );
+    };
+    for era in history.eras().iter().filter(|era| era.is_established()) {
+        let runs = era.runs.all.iter().filter(|run| run.is_work());
+        runs.for_each(|run| add(Work::Running, run.from, run.until));
+        era.runs.unrecorded.iter().for_each(|(from, until)| add(Work::Unrecorded, *from, *until));
+        add(Work::Unobserved, era.led_until(), era.may_work_until);
+    }
+    let blind = history.intervals().iter().filter(|one| one.kind == IntervalKind::Unobserved);
+    blind.for_each(|interval| add(Work::Unobserved, interval.from, interval.until));
+    edges.sort_unstable();
+    let (mut stretches, mut open, mut from) = (Vec::<Stretch>::new(), [0; 3], first);
+    for (until, kind, step) in edges {
+        let work = open.iter().position(|count| *count > 0).map_or(Work::Idle, |at| KINDS[at]);
+        match stretches.last_mut() {
+            _ if until == from => {}
+            Some(last) if last.work == work => last.until = until,
+            _ => stretches.push(Stretch { from, until, work }),
+        }
+        (open[kind], from) = (open[kind] + step, until);
+    }
+    stretches
+}
+
+pub(super) fn gaps(history: &History) -> Vec<Gap> {
+    let eras = history.eras().iter().enumerate();
+    let runs = eras.flat_map(|(at, era)| era.runs.all.iter().map(move |run| (at, run.clone())));
+    let mut failures = runs.filter(|(_, run)| run.has_failed()).peekable();
+    let (all, mut gaps, mut at) = (&history.work, Vec::new(), 0);
+    let is_gap = |one: &Stretch| matches!(one.work, Work::Idle | Work::Unobserved);
+    for part in all.chunk_by(|one, next| is_gap(one) == is_gap(next)) {
+        let (before, after) = (all[..at].last(), all.get(at + part.len()));
+        at += part.len();
+        if !is_gap(&part[0]) {
+            continue;
+        }
+        let (from, until) = (part[0].from, part[part.len() - 1].until);
+        gaps.push(Gap {
+            from,
+            until,
+            before: before.map(|one| one.work),
+            after: after.map(|one| one.work),
+            at_least: part.iter().filter(|one| one.work == Work::Idle).map(Stretch::lasted).sum(),
+            at_most: until.since(from),
+            failures: std::iter::from_fn(|| failures.next_if(|(_, run)| run.until <= until))
+                .collect(),
+        });
+    }
+    // The records of the members never begin and end at the same moment.
+    gaps.retain(|gap| {
+        gap.before.and(gap.after).is_some() || !gap.at_least.is_zero() || !gap.failures.is_empty()
+    });
+    let follows = |within| {
+        move |one: &Gap, next: &Gap| {
+            !one.failures.is_empty()
+                && next.failures.first().is_some_and(|(_, run)| run.until <= next.from)
+                && next.from.since(one.until) <= within
+        }
+    };
+    let streaks = gaps.chunk_by(follows(STREAK_WITHIN)).flat_map(|streak| {
+        let count: usize = streak.iter().map(|gap| gap.failures.len()).sum();
+        streak.chunk_by(follows(if count > 2 { STREAK_WITHIN } else { PAIR_WITHIN }))
+    });
+    streaks.flat_map(|streak| streak.iter().cloned().reduce(Gap::join)).collect()
+}
+
+impl Stretch {
+    pub(super) fn lasted(&self) -> Duration {
+        self.until.since(self.from)
+    }
+
+    pub(super) fn to_json(self) -> Value {
+        let kind = match self.work {
+            Work::Running => "running",
+            Work::Idle => "none",
+            Work::Unrecorded | Work::Unobserved => "unobserved",
+        };
+        json!({ "from": iso(self.from), "to": iso(self.until), "kind": kind })
+    }
+}
+
+/// The state of the work at the end of the evidence. Its `Display` is a clause.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct WorkNow {
+    /// `running`, `failing`, `none` or `unknown`.
+    pub(super) state: &'static str,
+    /// Where it runs.
+    node: Option<Name>,
+    since: Option<Moment>,
+    /// If not, the state began before `since`.
+    has_beginning: bool,
+    lasted: Duration,
+    failures: usize,
+    /// `failed`, or `ended` if the records do not say how.
+    verb: &'static str,
+}
+
+impl WorkNow {
+    pub(super) fn of(history: &History) -> WorkNow {
+        let (end, gap) = (history.span().1, history.gaps.last());
+        let era = history.eras().last().filter(|era| era.until.is_none() && era.runs.is_open());
+        let run =
+            era.and_then(|era| era.runs.all.last().filter(|run| run.until >= era.led_until()));
+        let node = era.filter(|_| run.is_some()).map(|era| era.leader.clone());
+        let (state, began) = match (gap, run) {
+            (Some(gap), _) if history.is_failing(gap) => ("failing", Some((gap.from, true))),
+            (_, Some(run)) => ("running", Some((run.from, run.has_start))),
+            (Some(gap), None) if gap.after.is_none() => {
+                ("none", Some((gap.from, gap.before == Some(Work::Running))))
+            }
+            _ => ("unknown", None),
+        };
+        WorkNow {
+            state,
+            node,
+            since: began.map(|(since, _)| since),
+            has_beginning: began.is_some_and(|(_, has_beginning)| has_beginning),
+            lasted: began.map_or(Duration::ZERO, |(since, _)| end.since(since)),
+            failures: gap.filter(|_| state == "failing").map_or(0, |gap| gap.failures.len()),
+            verb: if gap
+                .is_some_and(|gap| gap.failures.iter().all(|(_, run)| run.end == End::Returned))
+            {
+                "ended"
+            } else {
+                "failed"
+            },
+        }
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        json!({ "state": self.state, "node": self.node.as_deref(), "since": self.since.map(iso) })
+    }
+}
+
+impl fmt::Display for WorkNow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Some(since) = self.since else { return f.write_str("whether work runs is unknown") };
+        match (self.state, &self.node) {
+            ("failing", _) => write!(f, "the work has {} {} times", self.verb, self.failures)?,
+            (_, Some(node)) => write!(f, "work is running on {node},")?,
+            _ => f.write_str("no work is running,")?,
+        }
+        let bound = if self.has_beginning { "" } else { " at least" };
+        write!(f, "{bound} since {} ({})", since.clock(), spoken(self.lasted))?;
+        match self.node.as_ref().filter(|_| self.state == "failing") {
+            Some(node) => write!(f, ", and has started again on {node}"),
+            None => Ok(()),
+        }
+    }
+}
+
+impl History {
+    /// When work ran, when none did, and when that is unobserved, for programs.
+    #[must_use]
+    pub fn work_to_json(&self) -> Value {
+        self.work.iter().map(|stretch| stretch.to_json()).collect()
+    }
+
+    /// When the work failed or stalled.
+    pub(in crate::trace) fn failures(&self) -> impl Iterator<Item = Moment> {
+        self.gaps.iter().flat_map(|gap| &gap.failures).map(|(_, run)| run.until)
+    }
+
+    /// The gaps that touch a time.
+    pub(super) fn gaps_during(&self, from: Moment, until: Moment) -> &[Gap] {
+        let gaps = &self.gaps[self.gaps.partition_point(|gap| gap.until < from)..];
+        &gaps[..gaps.partition_point(|gap| gap.from <= until)]
+    }
+}
+
+impl Gap {
+    fn join(mut self, next: Gap) -> Gap {
+        (self.until, self.after) = (next.until, next.after);
+        self.at_least += next.at_least;
+        self.at_most += next.at_most;
+        self.failures.extend(next.failures);
+        self
+    }
+
+    /// The time without work, if work is recorded after it or it lasts to the end.
+    pub(super) fn workless(&self) -> Option<Duration> {
+        (self.before.is_some() && self.after != Some(Work::Unrecorded)).then_some(self.at_most)
+    }
+
+    /// `no work for up to 2.65 s`, with what the evidence lacks on either side.
+    pub(super) fn length(&self) -> String {
+        let (least, most) = (spoken(self.at_least), spoken(self.at_most));
+        let mut text = match self.after {
+            after if after == Some(Work::Unrecorded) || self.before.is_none() => {
+                format!("no work for at least {least}")
+            }
+            _ if least == most => format!("no work for {most}"),
+            _ if self.at_least.as_secs() == 0 => format!("no work for up to {most}"),
+            _ => format!("no work for up to {most} (at least {least})"),
+        };
+        let whole = self.until.since(self.from);
+        if whole > self.at_most {
+            text += &format!(" in total, within {}", spoken(whole));
+        }
+        text += match self.before {
+            None => " from the beginning of the evidence",
+            Some(Work::Unrecorded) => " after the former leader, whose work is unobserved",
+            Some(_) => "",
+        };
+        text + match self.after {
+            None => ", to the end of the evidence",
+            Some(Work::Unrecorded) => "; the next leader's work is unobserved",
+            Some(_) => "",
+        }
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        json!({
+            "from": iso(self.from),
+            "to": self.after.map(|_| iso(self.until)),
+            "length_s": self.until.since(self.from).as_secs_f64(),
+            "min_s": self.at_least.as_secs_f64(),
+            "max_s": self.workless().filter(|_| self.before == Some(Work::Running)).map(|it| it.as_secs_f64()),
+            "failures": self.failures.len(),
+        })
+    }
+}

@@ -1,0 +1,140 @@
+//! Why no work ran although somebody led: it failed, stalled or finished, or nobody would run it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::Name;
+use super::cause::{Cause, Finding, list};
+use super::eras::Era;
+use super::history::History;
+use super::moment::{Moment, spoken};
+use super::runs::{End, Run};
+use super::work::Gap;
+use crate::trace::printable;
+
+/// A leader on standby that hands over within this time was only passed through.
+const PASSING: Duration = Duration::from_secs(2);
+/// The longest wait before failed work starts again.
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// How many different failures are quoted.
+const QUOTED_MAX: usize = 3;
+
+impl History {
+    /// The cause of a gap, if it lies with the work.
+    pub(super) fn work_finding(&self, gap: &Gap) -> Option<Finding> {
+        let since = gap.failures.last().map_or(gap.from, |(_, run)| run.until);
+        self.idleness(gap, since).or_else(|| self.failure_finding(gap))
+    }
+
+    pub(super) fn failure_finding(&self, gap: &Gap) -> Option<Finding> {
+        let failures = gap.failures.iter().map(|(era, run)| (&self.eras()[*era].leader, run));
+        failed(&failures.collect::<Vec<_>>())
+    }
+
+    /// The cause that the last idle leader of the gap shows.
+    fn idleness(&self, gap: &Gap, since: Moment) -> Option<Finding> {
+        let eras = &self.eras()[..self.eras().partition_point(|era| era.since < gap.until)];
+        let mut within = eras.iter().rev().take_while(|era| era.led_until() >= since);
+        let idle_until = |era: &Era| era.led_until().min(gap.until);
+        let reports = |era: &Era, needs_finished: bool| {
+            let mut reports =
+                era.runs.idle.iter().filter(|(at, _)| (since..=gap.until).contains(at));
+            reports.any(|(_, has_finished)| *has_finished || !needs_finished)
+        };
+        let era = within.find(|era| {
+            let is_standby = self.roster.standby(&era.leader, idle_until(era)).is_some();
+            let lasts = idle_until(era).since(era.since.max(since)) >= PASSING;
+            reports(era, false) || is_standby && (lasts || era.until.is_none())
+        })?;
+        let (leader, at) = (&era.leader, idle_until(era));
+        // The drain that lets the work resume is recorded a moment before that.
+        let at = if gap.after.is_some() { at.before(PASSING / 2).max(era.since) } else { at };
+        let ran = eras
+            .iter()
+            .rev()
+            .find_map(|era| Some((era, era.runs.all.iter().rfind(|run| run.until <= at)?)));
+        let finished = ran.filter(|(_, run)| run.end == End::Finished);
+        let standby = self.roster.standby(leader, at);
+        if standby.is_none() && (reports(era, true) || finished.is_some()) {
+            let (by, when) = finished.map_or((leader, String::new()), |(era, run)| {
+                (&era.leader, format!(" at {}", run.until.clock()))
+            });
+            let text = format!(
+                "the work on {by} ended without an error (a command exits with 0){when}; {leader} \
+                 leads, and does not start it again"
+            );
+            return Some(Finding::new(Cause::WorkFinished, &[by], gap.from, text));
+        }
+        if standby.is_none() && !gap.failures.is_empty() {
+            return None;
+        }
+        let is_drained = |node: &&Name| self.roster.standby(node, at) == Some("drained");
+        let drained: Vec<&Name> = self.roster.voters(at).iter().filter(is_drained).collect();
+        let leads = match standby {
+            Some("drained") => format!("{leader} leads but is drained"),
+            Some(_) => format!("{leader} leads but is a witness"),
+            None => format!("{leader} leads, and no work runs or waits there"),
+        };
+        if drained.is_empty() {
+            // An application may use the election without any work.
+            let has_work =
+                standby.is_some() || self.eras().iter().any(|era| !era.runs.all.is_empty());
+            return has_work.then(|| Finding::new(Cause::NoWorker, &[], gap.from, leads));
+        }
+        let text = format!("{leads}, and no other member took over");
+        Some(Finding::new(Cause::Drained, &drained, gap.from, text))
+    }
+
+    /// Whether the failures of a gap go on: the next start is due, or the newest run is not much
+    /// longer than those that failed.
+    pub(super) fn is_failing(&self, gap: &Gap) -> bool {
+        let between = gap.failures.iter().skip(1).map(|(_, run)| run.until.since(run.from)).max();
+        let lasted = self.span().1.since(gap.until);
+        let goes_on = |longest: Duration| match gap.failures.last().filter(|_| gap.after.is_none())
+        {
+            Some((_, run)) => self.span().1.since(run.until) <= BACKOFF_MAX + PASSING,
+            None => lasted <= longest.saturating_mul(2) + PASSING,
+        };
+        between.is_some_and(goes_on) && !self.is_stopped()
+    }
+}
+
+/// One finding for these runs, each of which has failed or stalled.
+pub(super) fn failed(failures: &[(&Name, &Run)]) -> Option<Finding> {
+    let ((_, first), (_, last)) = (failures.first()?, failures.last()?);
+    let nodes = Vec::from_iter(failures.iter().map(|(node, _)| *node).collect::<BTreeSet<_>>());
+    let mut how: Vec<&str> = Vec::new();
+    for (_, run) in failures.iter().rev() {
+        if let End::Failed(text) = &run.end
+            && how.len() < QUOTED_MAX
+            && !how.contains(&&**text)
+        {
+            how.push(text);
+        }
+    }
+    let has_stalled = failures.iter().any(|(_, run)| run.end == End::Stalled);
+    let (cause, what) = match (how.is_empty(), has_stalled) {
+        (true, true) => (Cause::WorkStalled, "stopped showing progress".to_owned()),
+        (true, false) => (Cause::Unknown, "ended by itself".to_owned()),
+        (false, _) => {
+            how.extend(has_stalled.then_some("stalled"));
+            (Cause::WorkFailed, format!("failed ({})", printable(&how.join("; "))))
+        }
+    };
+    let mut text = format!("the work on {} {what}", list(&nodes));
+    text += &match failures.len() {
+        1 => format!(" at {}", first.until.clock()),
+        count => format!(" {count} times from {} to {}", first.until.clock(), last.until.clock()),
+    };
+    if last.has_start {
+        let run = if failures.len() == 1 { "it" } else { "the last run" };
+        text += &format!("; {run} had run for {}", spoken(last.until.since(last.from)));
+    }
+    let mut finding = Finding::new(cause, &nodes, first.until, text);
+    if cause == Cause::Unknown {
+        finding.advice = format!("read the work's log on {}.", list(&nodes));
+        let candidates = [Cause::WorkFailed, Cause::WorkFinished];
+        finding = finding.one_of(&candidates, "this release does not record which");
+    }
+    Some(finding)
+}

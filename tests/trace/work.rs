@@ -1,0 +1,97 @@
+//! What `why` and `stats` say about the work. The recordings are of `hustings run` at release b7a8ccd,
+//! and the right answers are what the commands wrote meanwhile.
+
+use std::time::Duration;
+
+use hustings::trace::explain::{
+    Objective, ObjectiveVerdict, Status, Wanted, review, states, stats,
+};
+use hustings::trace::{Fact, Record};
+
+use super::incidents::{findings, history, records, whole};
+
+#[test]
+fn each_gap_has_its_cause_its_length_and_its_remedy() {
+    use Status::{Degraded, Healthy, Leaderless};
+    for (sample, cause, status, seconds, remedy) in [
+        ("bad_deploy.spans", "work_failed m1 m2 m3", Degraded, 22.1, "roll it back"),
+        ("child_exits_0.spans", "work_finished m1", Degraded, 24.6, "`--restart always`"),
+        ("all_drained.journal", "drained m1 m2 m3", Degraded, 16.0, "`hustings undrain`"),
+        ("certificates_expire.journal", "certificate_expired m1 m2 m3", Leaderless, 11.2, "renew"),
+        ("rolling_restart.journal", "planned m1", Healthy, 0.1, "nothing."),
+        ("survivors_process_dead.journal", "unknown m3", Degraded, 2.6, "why its process ended"),
+    ] {
+        let (_, review) = whole(sample);
+        assert_eq!((&*findings(&review)[0], review.state.status), (cause, status), "{review}");
+        let workless = review.to_json()["workless_s"].as_f64().expect("a gap");
+        assert!((workless - seconds).abs() < 0.1, "{review}");
+        assert!(review.advice().contains(remedy), "{review}");
+        assert_eq!(review.is_nothing_to_do(), status == Healthy, "{review}");
+    }
+}
+
+#[test]
+fn a_run_of_failures_is_one_incident_at_any_moment_of_it() {
+    let (history, newest) = whole("bad_deploy.spans");
+    let brief = newest.brief();
+    assert!(brief.contains("DEGRADED: the work has failed 29 times since 15:22:14.571"), "{brief}");
+    assert!(brief.contains("failed (exit status 3) 29 times"), "{brief}");
+    let from = newest.explanation.expect("an incident").from;
+    for seconds in 0..22 {
+        let then = review(&history, Wanted::At(from.after(Duration::from_secs(seconds))));
+        assert_eq!(then.expect("a review").explanation.expect("an incident").from, from);
+    }
+}
+
+#[test]
+fn a_journal_that_does_not_say_how_the_work_ended_gives_no_all_clear() {
+    let json = whole("bad_deploy.journal").1.to_json();
+    assert_eq!(json["cause"]["candidates"], serde_json::json!(["work_failed", "work_finished"]));
+    assert_eq!((&json["gap"]["failures"], &json["nothing_to_do"]), (&29.into(), &false.into()));
+}
+
+#[test]
+fn a_finished_command_is_no_work_in_any_command() {
+    let (history, _) = whole("child_exits_0.spans");
+    let stats = stats(&history);
+    assert!((stats.share(stats.worked) - 0.30).abs() < 0.01);
+    assert!(states(&history, history.span().1).iter().all(|state| !state.is_working));
+    assert!(history.eras()[0].work_ended.is_some());
+}
+
+#[test]
+fn the_gap_after_a_frozen_member_is_a_bound() {
+    let (_, review) = whole("supervisor_frozen.journal");
+    let gap = &review.to_json()["gap"];
+    assert!(gap["min_s"].as_f64() < Some(0.4) && Some(0.4) < gap["max_s"].as_f64(), "{gap}");
+    let brief = review.brief();
+    assert!(brief.contains("Gap: no work for up to 2.65 s.\n"), "{brief}");
+    assert!(brief.contains("No leader for up to 2.65 s (detection up to 2.64 s"), "{brief}");
+}
+
+/// The commands ran for 78 % of the time.
+#[test]
+fn the_term_of_a_leader_without_records_decides_no_objective() {
+    use ObjectiveVerdict::{Fail, Pass, Undecided};
+    let (history, review) = whole("survivors_process_dead.journal");
+    assert_eq!(review.to_json()["cause"]["candidates"], serde_json::json!(["crash", "cut"]));
+    for of in ["work", "exclusive"] {
+        let verdicts = [0.3, 0.75, 0.9].map(|share| {
+            let objective =
+                Objective::parse(&format!("[a]\navailability = '{of}'\nshare = {share}"));
+            objective.expect("an objective")[0].judge(&stats(&history)).verdict()
+        });
+        assert_eq!(verdicts, [Pass, Undecided, Fail], "{of}");
+    }
+}
+
+#[test]
+fn a_leadership_whose_beginning_was_removed_keeps_its_length() {
+    let all = records("rolling_restart.journal");
+    let is_end = |record: &&Record| matches!(record.fact, Fact::GuardRevoked { .. });
+    let end = all.iter().find(is_end).expect("a handover").wall;
+    let history =
+        history(all.iter().filter(|record| record.wall >= end).cloned()).expect("a group");
+    let brief = review(&history, Wanted::Term(2)).expect("a review").brief();
+    assert!(brief.contains("of T1 (led for 18.13 s)"), "{brief}");
+}
