@@ -76,8 +76,8 @@ def start_jaeger(assets, folder, started):
     page, query, grpc, http = free_ports(4)
     env = dict(os.environ, JAEGER_PAGE=page, JAEGER_QUERY_GRPC=query, JAEGER_OTLP_GRPC=grpc, JAEGER_OTLP_HTTP=http)
     env |= {"JAEGER_UI_ASSETS": assets, "JAEGER_UI_CONFIG": str(HERE / "jaeger-ui.json")}
-    log = open(f"{folder}/jaeger.log", "wb")
-    started.append(subprocess.Popen(["jaeger", "--config", HERE / "jaeger.yaml"], env=env, stdout=log, stderr=log))
+    with open(f"{folder}/jaeger.log", "wb") as log:
+        started.append(subprocess.Popen(["jaeger", "--config", HERE / "jaeger.yaml"], env=env, stdout=log, stderr=log))
     wait_for("Jaeger", lambda: get(page, "/api/services"))
     return page, f"http://{grpc}"
 

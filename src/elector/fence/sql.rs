@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::Fence;
+use super::{FENCE_JUMP_MAX, Fence};
 
 macro_rules! fence_table {
     () => {
@@ -26,13 +26,16 @@ impl Fence {
     pub const GROUP_TABLE_SQL: &str = group_table!();
 
     /// Creates both tables in PostgreSQL, and keeps those that exist. All members may run it at once.
+    /// If both exist, it needs no privilege to create tables.
     pub const POSTGRES_TABLES_SQL: &str = concat!(
+        "DO $$ BEGIN IF (SELECT count(*) FROM pg_tables WHERE schemaname = current_schema() \
+         AND tablename IN ('raft_fence', 'raft_fence_group')) < 2 THEN ",
         // The key of the lock is "hustings" in ASCII.
-        "DO $$ BEGIN PERFORM pg_advisory_xact_lock(7527049296041895795); ",
+        "PERFORM pg_advisory_xact_lock(7527049296041895795); ",
         fence_table!(),
         "; ",
         group_table!(),
-        "; END $$"
+        "; END IF; END $$"
     );
 
     /// Binds a resource to the first group that writes to it. Run it just before
@@ -46,14 +49,18 @@ impl Fence {
     /// Keeps outdated leaders out of SQLite or PostgreSQL. Run it in the transaction of each write,
     /// before the write. Its parameters are a name for the resource, and [`as_i64`](Fence::as_i64).
     ///
+    /// Also commit it once before the work's first read. Until then the former leader can still write,
+    /// and so complete a job that you have just read as open.
+    ///
     /// If it changes no row, roll back and stop the work: a newer leader has written, or the fence is
     /// more than [`FENCE_JUMP_MAX`](crate::elector::FENCE_JUMP_MAX) above the stored one.
     ///
     /// It compares numbers only. Without [`BIND_SQL`](Fence::BIND_SQL), two groups that use one
     /// resource name outdate each other. It also locks the resource until the transaction ends, so
-    /// in PostgreSQL begin with [`postgres_limits_sql`](Fence::postgres_limits_sql), or a frozen
-    /// leader blocks its successor indefinitely. [The guide](crate::guide::guarantees) has the whole
-    /// recipe, the errors to retry, and how to reset a wrong fence.
+    /// in PostgreSQL begin with [`postgres_limits_sql`](Fence::postgres_limits_sql) and
+    /// [`postgres_lock_sql`](Fence::postgres_lock_sql), or a frozen leader blocks its successor
+    /// indefinitely. [The guide](crate::guide::guarantees) has the whole recipe, the errors to retry,
+    /// and how to reset a wrong fence.
     ///
     /// ```ignore
     /// database.busy_timeout(FENCE_WAIT_MAX)?;
@@ -81,6 +88,10 @@ impl Fence {
     /// (25P03). Either rolls the transaction back, and it can be retried. The limits apply to a
     /// healthy leader too, so do slow work before the transaction.
     ///
+    /// Neither limit ends a session whose client froze in the middle of an exchange, such as a `COPY`
+    /// or asyncpg's preparation of a statement. So run
+    /// [`postgres_lock_sql`](Fence::postgres_lock_sql) next.
+    ///
     /// ```
     /// use hustings::elector::{FENCE_WAIT_MAX, Fence};
     ///
@@ -92,12 +103,50 @@ impl Fence {
     /// ```
     #[must_use]
     pub fn postgres_limits_sql(wait_max: Duration) -> String {
-        // PostgreSQL takes 0 for "no limit", and refuses more than 31 bits.
-        let statement_ms = wait_max.as_millis().clamp(2, (1 << 31) - 1);
+        let statement_ms = timeout_ms(wait_max);
         let idle_ms = statement_ms / 2;
         format!(
             "SELECT set_config('statement_timeout', '{statement_ms}ms', true), \
              set_config('idle_in_transaction_session_timeout', '{idle_ms}ms', true)"
+        )
+    }
+
+    /// The second statement of a fenced transaction in PostgreSQL. It locks the resource, and ends the
+    /// session of a former leader that holds it. Pass the same `wait_max` as to
+    /// [`postgres_limits_sql`](Fence::postgres_limits_sql). The statement's parameters are the
+    /// resource name, [`group_key`](Fence::group_key) and [`as_i64`](Fence::as_i64).
+    ///
+    /// It ends a session only if that session locked the same resource with this statement, under a
+    /// lower token of the same group, in a transaction older than half of `wait_max`. Otherwise it
+    /// waits for the lock. If that times out (SQLSTATE 57014), retry the transaction. Leaders that
+    /// connect as one role need no further privilege.
+    ///
+    /// On PostgreSQL 17 and later, it also limits this transaction to twice `wait_max` (25P04).
+    /// [The guide](crate::guide::guarantees#fence-a-postgresql-write) has the whole recipe.
+    #[must_use]
+    pub fn postgres_lock_sql(wait_max: Duration) -> String {
+        let grace_ms = timeout_ms(wait_max) / 2;
+        // PostgreSQL ignores a statement timeout that is not below the transaction's.
+        let transaction_ms = timeout_ms(wait_max.saturating_mul(2));
+        // An uncommitted row is invisible, but `pg_locks` is not. So the holder of the lock `key`
+        // publishes its token as a second lock, `key XOR token`. Both end with the transaction, so
+        // they never mark a pooled session that has moved on. The grace period leaves a running
+        // client alone, whose transaction could end between the check and the signal. The table's
+        // OID separates schemas.
+        format!(
+            "SELECT CASE WHEN current_setting('transaction_timeout', true) IS NOT NULL \
+               THEN set_config('transaction_timeout', '{transaction_ms}ms', true) END, \
+             CASE WHEN NOT pg_try_advisory_xact_lock(key) THEN ( \
+               SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid), \
+               LATERAL (SELECT (classid::bigint << 32 | objid::bigint) # key AS held) AS decoded \
+               WHERE locktype = 'advisory' AND objsubid = 1 AND granted \
+               AND datname = current_database() AND xact_start < now() - interval '{grace_ms}ms' \
+               GROUP BY pid HAVING bool_or(held = 0) \
+               AND bool_or(held BETWEEN greatest(1, token - {FENCE_JUMP_MAX}) AND token - 1) \
+             ) END, \
+             pg_advisory_xact_lock(key), pg_advisory_xact_lock(key # token) \
+             FROM (SELECT hashtextextended($1::text, $2::bigint # 'raft_fence'::regclass::bigint) AS key, \
+               $3::bigint AS token) AS given"
         )
     }
 
@@ -107,4 +156,9 @@ impl Fence {
     pub fn as_i64(self) -> i64 {
         i64::try_from(self.get()).unwrap_or(i64::MAX)
     }
+}
+
+/// PostgreSQL takes 0 for "no limit", and refuses more than 31 bits.
+fn timeout_ms(timeout: Duration) -> u128 {
+    timeout.as_millis().clamp(2, (1 << 31) - 1)
 }

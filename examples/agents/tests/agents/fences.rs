@@ -7,6 +7,8 @@ mod sqlite;
 use hustings::config::FENCE_FLOOR_MAX;
 use hustings::elector::{FENCE_JUMP_MAX, FENCE_WAIT_MAX, Fence};
 
+const GUIDE: &str = include_str!("../../../../docs/guarantees.md");
+
 const RESET_FENCE: &str = "UPDATE raft_fence SET newest = 7 WHERE resource = 'orders'";
 const RESET_GROUP: &str = "DELETE FROM raft_fence_group WHERE resource = 'orders'";
 
@@ -64,12 +66,13 @@ fn wrong_fences_lock_nobody_out(mut write: impl FnMut(Fence) -> bool, run: impl 
 #[test]
 fn the_guide_shows_the_statements_that_are_tested() {
     let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let guide = words(include_str!("../../../../docs/guarantees.md"));
+    let guide = words(GUIDE);
     let mut rest = &*guide;
     for statement in [
         Fence::POSTGRES_TABLES_SQL,
         "BEGIN ISOLATION LEVEL READ COMMITTED",
         &Fence::postgres_limits_sql(FENCE_WAIT_MAX),
+        &Fence::postgres_lock_sql(FENCE_WAIT_MAX),
         Fence::BIND_SQL,
         Fence::ENTER_SQL,
         RESET_FENCE,
@@ -77,5 +80,15 @@ fn the_guide_shows_the_statements_that_are_tested() {
     ] {
         let found = rest.split_once(&format!("{};", words(statement)));
         rest = found.unwrap_or_else(|| panic!("missing or out of order: {statement}")).1;
+    }
+    for (name, statement) in [
+        ("LIMITS", &*Fence::postgres_limits_sql(FENCE_WAIT_MAX)),
+        ("LOCK", &Fence::postgres_lock_sql(FENCE_WAIT_MAX)),
+        ("ENTER", Fence::ENTER_SQL),
+    ] {
+        let in_python = format!(r#"{name} = """ {} """"#, words(statement));
+        assert!(guide.contains(&in_python), "missing: {in_python}");
+        let parameters: String = statement.split('$').skip(1).map(|rest| &rest[..1]).collect();
+        assert!("123".starts_with(&parameters), "%s cannot replace the parameters of {name}");
     }
 }

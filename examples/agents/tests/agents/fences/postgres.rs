@@ -1,6 +1,8 @@
 //! The guide's recipe in a real PostgreSQL.
 
+mod drivers;
 mod server;
+mod termination;
 
 use std::time::{Duration, Instant};
 
@@ -17,8 +19,8 @@ const REFUSED: &str = "00000 0";
 const TIMED_OUT: &str = "57014 0";
 
 /// How many steps of a write it takes to be past `ENTER_SQL`, and to have committed.
-const ENTERED: usize = 4;
-const COMMITTED: usize = 6;
+const ENTERED: usize = 5;
+const COMMITTED: usize = 7;
 
 /// The recipe as a script for `psql`.
 fn steps(fence: Fence, wait_max: Duration) -> [String; COMMITTED] {
@@ -27,12 +29,20 @@ fn steps(fence: Fence, wait_max: Duration) -> [String; COMMITTED] {
     [
         "BEGIN ISOLATION LEVEL READ COMMITTED;".to_owned(),
         format!("{};", Fence::postgres_limits_sql(wait_max)),
-        format!("EXECUTE bind ('orders', {group_key});"),
+        format!("{};", lock(fence, wait_max)),
+        if_changed(format!("EXECUTE bind ('orders', {group_key})")),
         if_changed(format!("EXECUTE enter ('orders', {number})")),
         if_changed(format!("INSERT INTO orders (fence) VALUES ({number})")),
         "\\set outcome :SQLSTATE ' ' :ROW_COUNT\n\\if :ROW_COUNT\nCOMMIT;\n\\else\nROLLBACK;\n\\endif"
             .to_owned(),
     ]
+}
+
+fn lock(fence: Fence, wait_max: Duration) -> String {
+    Fence::postgres_lock_sql(wait_max)
+        .replace("$1", "'orders'")
+        .replace("$2", &format!("'{}'", fence.group_key()))
+        .replace("$3", &fence.as_i64().to_string())
 }
 
 fn script(steps: &[String]) -> String {
@@ -47,12 +57,21 @@ fn server_after(before: &str) -> Server {
     let server = Server::start();
     server.query(&format!("{before}; CREATE TABLE orders (id SERIAL, fence BIGINT)"));
     server.query(Fence::POSTGRES_TABLES_SQL);
+    server.query(
+        "CREATE ROLE app LOGIN; REVOKE CREATE ON SCHEMA public FROM PUBLIC; \
+         GRANT SELECT, INSERT, UPDATE ON ALL TABLES IN SCHEMA public TO PUBLIC; \
+         GRANT USAGE ON ALL SEQUENCES IN SCHEMA public TO PUBLIC",
+    );
     server
 }
 
-/// The parameters have no declared types, as with most drivers.
+/// Connects as an ordinary role, which may not create tables.
 fn connect(server: &Server) -> Session {
-    let mut session = server.session();
+    prepared(server.session("app", "postgres"))
+}
+
+/// The parameters have no declared types, as with most drivers.
+fn prepared(mut session: Session) -> Session {
     for (name, statement) in [("bind", Fence::BIND_SQL), ("enter", Fence::ENTER_SQL)] {
         assert_eq!(
             session.ask(&format!("PREPARE {name} AS {statement};\n\\echo :SQLSTATE")),
@@ -143,31 +162,23 @@ fn a_long_statement_and_queued_connections_cost_the_successor_at_most_one_retry(
 
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn behind_a_session_that_no_limit_ends_the_successor_times_out_until_it_is_terminated() {
+fn behind_a_session_that_ignores_the_recipe_the_successor_times_out_until_it_is_terminated() {
     let server = server_after("");
-    let mut new = connect(&server);
-    let without_limits = "BEGIN; EXECUTE enter ('orders', 1);\n\\echo here".to_owned();
-    let entered = steps(fence(1), FENCE_WAIT_MAX)[..ENTERED].join("\n");
-    let in_copy = format!("{entered}\n\\echo here\nCOPY orders (fence) FROM STDIN;");
-    for stalls in [without_limits, in_copy] {
-        server.query("TRUNCATE orders, raft_fence, raft_fence_group");
-        let mut old = connect(&server);
-        assert_eq!(old.ask(&stalls), "here");
-        let longer = FENCE_WAIT_MAX + Duration::from_millis(500);
-        assert_eq!(new.ask(&script(&steps(fence(2), longer))), TIMED_OUT, "{stalls}");
-        new.say(&script(&steps(fence(2), PATIENCE)));
-        wait_for_session(&server, "cardinality(pg_blocking_pids(pid)) > 0");
-        server.query(
-            "SELECT pg_terminate_backend(unnest(pg_blocking_pids(pid))) FROM pg_stat_activity",
-        );
-        assert_eq!(new.hear(), WRITTEN, "{stalls}");
-    }
+    let (mut old, mut new) = (connect(&server), connect(&server));
+    assert_eq!(old.ask("BEGIN; EXECUTE enter ('orders', 1);\n\\echo here"), "here");
+    assert_eq!(write(&mut new, fence(2)), TIMED_OUT);
+    new.say(&script(&steps(fence(2), PATIENCE)));
+    wait_for_session(&server, "cardinality(pg_blocking_pids(pid)) > 0");
+    server
+        .query("SELECT pg_terminate_backend(unnest(pg_blocking_pids(pid))) FROM pg_stat_activity");
+    assert_eq!(new.hear(), WRITTEN);
 }
 
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn concurrent_writes_of_one_leader_queue_whatever_the_default_isolation() {
-    let server = server_after("ALTER ROLE test SET default_transaction_isolation = 'serializable'");
+    let server =
+        server_after("ALTER DATABASE postgres SET default_transaction_isolation = 'serializable'");
     let mut pool = [(); 8].map(|()| connect(&server));
     let writes = vec![script(&steps(fence(1), PATIENCE)); 25];
     pool.iter_mut().for_each(|session| session.say(&writes.join("\n")));
@@ -182,7 +193,7 @@ fn concurrent_writes_of_one_leader_queue_whatever_the_default_isolation() {
 #[ignore = "needs PostgreSQL"]
 fn members_can_create_the_tables_at_the_same_time() {
     let server = Server::start();
-    let (mut first, mut second) = (server.session(), server.session());
+    let [mut first, mut second] = [(); 2].map(|()| server.session("test", "postgres"));
     let create = format!("{};\n\\echo :SQLSTATE", Fence::POSTGRES_TABLES_SQL);
     first.say("BEGIN;");
     assert_eq!(first.ask(&create), "00000");
@@ -190,6 +201,21 @@ fn members_can_create_the_tables_at_the_same_time() {
     wait_for_session(&server, "wait_event_type = 'Lock'");
     first.say("COMMIT;");
     assert_eq!(second.hear(), "00000");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn only_missing_tables_need_the_privilege_to_create() {
+    let server = server_after("");
+    let mut member = connect(&server);
+    let create = format!("{};\n\\echo :SQLSTATE", Fence::POSTGRES_TABLES_SQL);
+    assert_eq!(member.ask(&create), "00000");
+    server.query("CREATE SCHEMA app AUTHORIZATION app");
+    assert_eq!(member.ask(&create), "00000");
+    let own = server.query("SELECT count(*) FROM pg_tables WHERE schemaname = 'app'");
+    assert_eq!(own, "2", "tables later in the search path do not count");
+    server.query("DROP SCHEMA app CASCADE; DROP TABLE raft_fence_group");
+    assert_eq!(member.ask(&create), "42501");
 }
 
 #[test]

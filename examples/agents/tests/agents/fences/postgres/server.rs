@@ -1,4 +1,4 @@
-//! A PostgreSQL server, and `psql` processes as its clients.
+//! A PostgreSQL server, PgBouncer, and `psql` processes as its clients.
 
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::chown;
@@ -12,9 +12,14 @@ use crate::support::waiting::wait_for;
 /// PostgreSQL refuses to run as root. This one is `nobody`.
 const NOBODY: u32 = 65534;
 
+/// The ports of the server and of the pooler. They only name Unix sockets in the server's folder.
+pub(super) const DIRECT: &str = "5432";
+pub(super) const POOLED: &str = "6432";
+
 pub(super) struct Server {
     programs: PathBuf,
     process: Child,
+    pooler: Option<Child>,
     folder: tempfile::TempDir,
 }
 
@@ -24,7 +29,10 @@ impl Server {
         let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
         let debian =
             versions.map(|version| version.path().join("bin/initdb")).filter(|file| file.is_file());
-        let programs = debian.max().unwrap_or_else(|| find("initdb")).with_file_name("");
+        let programs = std::env::var_os("HUSTINGS_POSTGRES_BIN").map_or_else(
+            || debian.max().unwrap_or_else(|| find("initdb")).with_file_name(""),
+            PathBuf::from,
+        );
         let folder = tempfile::tempdir().unwrap();
         let is_root = rustix::process::geteuid().is_root();
         if is_root {
@@ -45,42 +53,70 @@ impl Server {
             .status();
         assert!(made.unwrap().success());
         let mut server = run("postgres");
+        server.args(["-p", DIRECT]);
         server.arg("-D").arg(&data).args(["-c", "listen_addresses=", "-c", "fsync=off", "-k"]);
         let process = server.arg(folder.path()).spawn().unwrap();
-        let server = Server { programs, process, folder };
-        wait_for("it answers", || {
-            let ask =
-                server.psql().args(["-c", "SELECT 1"]).stderr(Stdio::null()).output().unwrap();
-            ask.status.success()
-        });
+        let server = Server { programs, process, pooler: None, folder };
+        server.wait_until_it_answers("test", DIRECT);
         server
     }
 
-    fn psql(&self) -> Command {
+    /// Starts PgBouncer in transaction mode at [`POOLED`], for the role `app`.
+    pub(super) fn start_pooler(&mut self) {
+        let (folder, file) = (self.sockets().display(), self.sockets().join("pgbouncer.ini"));
+        let settings = format!(
+            "[databases]\npostgres = host={folder} port={DIRECT} user=app\n[pgbouncer]\n\
+             unix_socket_dir = {folder}\nlisten_port = {POOLED}\n\
+             auth_type = any\npool_mode = transaction\n"
+        );
+        std::fs::write(&file, settings).unwrap();
+        let mut pooler = Command::new(find("pgbouncer"));
+        if rustix::process::geteuid().is_root() {
+            pooler.args(["--user", "nobody"]);
+        }
+        self.pooler = Some(pooler.arg(file).stderr(Stdio::null()).spawn().unwrap());
+        self.wait_until_it_answers("app", POOLED);
+    }
+
+    /// The directory of the Unix sockets, which clients take as the host.
+    pub(super) fn sockets(&self) -> &Path {
+        self.folder.path()
+    }
+
+    fn wait_until_it_answers(&self, role: &str, port: &str) {
+        wait_for("it answers", || {
+            let ask = self.psql(role, "postgres", port).args(["-c", "SELECT 1"]).output();
+            ask.unwrap().status.success()
+        });
+    }
+
+    fn psql(&self, role: &str, database: &str, port: &str) -> Command {
         let mut psql = Command::new(self.programs.join("psql"));
-        psql.args(["-X", "-A", "-t", "-U", "test", "-d", "postgres", "-h"])
-            .arg::<&Path>(self.folder.path());
+        psql.args(["-X", "-A", "-t", "-q", "-U", role, "-d", database, "-p", port, "-h"]);
+        psql.arg(self.sockets());
         psql
     }
 
     /// Runs statements that must succeed, and returns the rows.
     pub(super) fn query(&self, statements: &str) -> String {
-        let output = self.psql().args(["-q", "-c", statements]).output().unwrap();
+        let output =
+            self.psql("test", "postgres", DIRECT).args(["-c", statements]).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap().trim().to_owned()
     }
 
-    pub(super) fn session(&self) -> Session {
-        let mut psql = self.psql();
-        psql.args(["-q", "-o", "/dev/null"]).stderr(Stdio::null());
-        let mut process = psql.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let output = BufReader::new(process.stdout.take().unwrap());
-        Session { process, output }
+    pub(super) fn session(&self, role: &str, database: &str) -> Session {
+        let mut psql = self.psql(role, database, DIRECT);
+        psql.args(["-o", "/dev/null"]).stderr(Stdio::null());
+        Session::start(&mut psql)
     }
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
+        if let Some(pooler) = &mut self.pooler {
+            let _ = (pooler.kill(), pooler.wait());
+        }
         // An immediate shutdown, which also ends the server's children.
         super::signal(&self.process, rustix::process::Signal::QUIT);
         let _ = self.process.wait();
@@ -93,6 +129,12 @@ pub(super) struct Session {
 }
 
 impl Session {
+    pub(super) fn start(client: &mut Command) -> Session {
+        let mut process = client.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let output = BufReader::new(process.stdout.take().unwrap());
+        Session { process, output }
+    }
+
     pub(super) fn say(&mut self, script: &str) {
         let input = self.process.stdin.as_mut().unwrap();
         input.write_all(format!("{script}\n").as_bytes()).unwrap();

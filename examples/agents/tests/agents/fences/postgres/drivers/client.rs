@@ -1,0 +1,91 @@
+//! A leader on tokio-postgres.
+
+use std::env;
+
+use hustings::BoxError;
+use hustings::elector::{FENCE_WAIT_MAX, Fence};
+use tokio::net::UnixStream;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::ToSql;
+use tokio_postgres::{Client, Config, IsolationLevel, NoTls, Transaction};
+
+use super::{INSERT, NEXT};
+use crate::fences::fence;
+
+#[tokio::main(flavor = "current_thread")]
+pub(super) async fn lead() -> Result<(), BoxError> {
+    let (resource, fence) = (env::var("RESOURCE")?, fence(env::var("HUSTINGS_FENCE")?.parse()?));
+    let run = async |db: &mut Client, statement: &str, parameters: &[&(dyn ToSql + Sync)]| {
+        let transaction = enter(db, &resource, fence).await?;
+        let job: i64 = transaction.query_one(statement, parameters).await?.get(0);
+        transaction.commit().await?;
+        Ok::<_, BoxError>(job)
+    };
+    let retrying = async |db: &mut Client, statement: &str, parameters: &[&(dyn ToSql + Sync)]| {
+        for _ in 0..2 {
+            match run(db, statement, parameters).await {
+                Err(error) if is_timeout(&error) => {}
+                outcome => return outcome,
+            }
+        }
+        run(db, statement, parameters).await
+    };
+    let mut db = connect().await?;
+    db.batch_execute(Fence::POSTGRES_TABLES_SQL).await?;
+    if ask("ready")? == "stall" {
+        let _open = enter(&mut db, &resource, fence).await?;
+        return ask("stalled").map(drop);
+    }
+    let job = retrying(&mut db, NEXT, &[&resource]).await?;
+    ask("read")?;
+    retrying(&mut db, INSERT, &[&resource, &job, &fence.as_i64()]).await?;
+    println!("wrote");
+    loop {
+        let next_job = async {
+            let job = retrying(&mut db, NEXT, &[&resource]).await?;
+            retrying(&mut db, INSERT, &[&resource, &job, &fence.as_i64()]).await
+        };
+        match next_job.await {
+            Ok(_) => {}
+            Err(error) if error.is::<tokio_postgres::Error>() => db = connect().await?,
+            Err(_refused) => return Ok(()),
+        }
+    }
+}
+
+async fn enter<'a>(
+    db: &'a mut Client,
+    resource: &str,
+    fence: Fence,
+) -> Result<Transaction<'a>, BoxError> {
+    let (group_key, token) = (fence.group_key(), fence.as_i64());
+    let write =
+        db.build_transaction().isolation_level(IsolationLevel::ReadCommitted).start().await?;
+    write.execute(&Fence::postgres_limits_sql(FENCE_WAIT_MAX), &[]).await?;
+    let lock = Fence::postgres_lock_sql(FENCE_WAIT_MAX);
+    write.execute(&lock, &[&resource, &group_key, &token]).await?;
+    if write.execute(Fence::BIND_SQL, &[&resource, &group_key]).await? == 0
+        || write.execute(Fence::ENTER_SQL, &[&resource, &token]).await? == 0
+    {
+        return Err("refused".into());
+    }
+    Ok(write)
+}
+
+fn is_timeout(error: &BoxError) -> bool {
+    error.downcast_ref().and_then(tokio_postgres::Error::code) == Some(&SqlState::QUERY_CANCELED)
+}
+
+async fn connect() -> Result<Client, BoxError> {
+    let socket = format!("{}/.s.PGSQL.{}", env::var("PGHOST")?, env::var("PGPORT")?);
+    let stream = UnixStream::connect(socket).await?;
+    let (client, connection) =
+        Config::new().user("app").dbname("postgres").connect_raw(stream, NoTls).await?;
+    tokio::spawn(connection);
+    Ok(client)
+}
+
+fn ask(state: &str) -> Result<String, BoxError> {
+    println!("{state}");
+    Ok(std::io::stdin().lines().next().ok_or("the test has ended")??)
+}
