@@ -20,7 +20,7 @@ use std::time::Duration;
 use hustings::agent::{Step, Task};
 use hustings::elector::Fence;
 use hustings::{BoxError, Elector, Leadership, telemetry};
-use rusqlite::{Connection, OptionalExtension};
+use rusqlite::{Connection, OptionalExtension, Transaction};
 use tokio::signal;
 
 const STEPS: [&str; 3] = ["research", "write", "review"];
@@ -29,13 +29,13 @@ const TABLES: &str = "CREATE TABLE IF NOT EXISTS tasks (id PRIMARY KEY, task);
 const NEXT: &str = "SELECT task, (SELECT count(*) FROM answers WHERE id = tasks.id) AS done
     FROM tasks WHERE done < 3";
 
-fn submit(db: &Connection, id: &str) -> Result<(), BoxError> {
+fn submit(db: &Connection, id: &str) -> Result<usize, BoxError> {
     let task = serde_json::to_string(&Task::announce(id))?;
-    db.execute("INSERT OR IGNORE INTO tasks VALUES (?, ?)", (id, task))?;
-    Ok(())
+    Ok(db.execute("INSERT OR IGNORE INTO tasks VALUES (?, ?)", (id, task))?)
 }
 
 async fn work(lead: Leadership, db: &Connection) -> Result<(), BoxError> {
+    enter(db, lead.fence())?.commit()?; // before the first read: no former leader writes after this
     let mut ticker = lead.ticker(Duration::from_millis(100));
     while ticker.tick().await.is_ok() {
         let next = db.query_row(NEXT, (), |row| <(String, u8)>::try_from(row));
@@ -52,14 +52,16 @@ async fn work(lead: Leadership, db: &Connection) -> Result<(), BoxError> {
 }
 
 fn commit(db: &Connection, id: &str, step: &Step, answer: &str) -> Result<(), BoxError> {
-    let write = db.unchecked_transaction()?;
-    let bound = write.execute(Fence::BIND_SQL, ("tasks", step.fence().group_key()))?;
-    let entered = write.execute(Fence::ENTER_SQL, ("tasks", step.fence().as_i64()))?;
-    if bound == 0 || entered == 0 {
-        return Err("fenced out: a newer leader or another cluster has written".into());
-    }
+    let write = enter(db, step.fence())?;
     write.execute("INSERT OR IGNORE INTO answers VALUES (?, ?, ?)", (step.key(), id, answer))?;
     Ok(write.commit()?)
+}
+
+fn enter(db: &Connection, fence: Fence) -> Result<Transaction<'_>, BoxError> {
+    let write = db.unchecked_transaction()?;
+    let entered = write.execute(Fence::BIND_SQL, ("tasks", fence.group_key()))? == 1
+        && write.execute(Fence::ENTER_SQL, ("tasks", fence.as_i64()))? == 1;
+    entered.then_some(write).ok_or("fenced out by a newer leader or another cluster".into())
 }
 
 /// Stands for a paid call, which would send `step.headers()`.
@@ -95,7 +97,9 @@ pub(crate) async fn serve(
 
     let db = Connection::open("data/tasks.db")?;
     db.execute_batch(&[TABLES, Fence::TABLE_SQL, Fence::GROUP_TABLE_SQL].join(";"))?;
-    new_tasks.into_iter().try_for_each(|id| submit(&db, &id))?;
+    for id in new_tasks {
+        submit(&db, &id)?;
+    }
 
     #[cfg(unix)]
     let mut shutdown = signal::unix::signal(signal::unix::SignalKind::terminate())?;

@@ -14,7 +14,9 @@ import os
 import signal
 import sqlite3
 import sys
-from contextlib import closing, suppress
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
+from itertools import count
 from queue import Empty, SimpleQueue
 
 from opentelemetry import propagate, trace
@@ -40,16 +42,20 @@ class OutdatedFence(Exception):
     """A newer leader has written, so this worker must stop."""
 
 
-def write_report(database: sqlite3.Connection, node: str, fence: int) -> None:
-    """Checks the fence and writes in one transaction, so that no newer leader comes between."""
-    trace_id = trace.format_trace_id(trace.get_current_span().get_span_context().trace_id)
+@contextmanager
+def fenced(database: sqlite3.Connection, fence: int) -> Iterator[None]:
+    """Checks the fence in the block's transaction, so that no newer leader comes between."""
     with database:
         database.execute("BEGIN IMMEDIATE")
         if database.execute(ENTER, (fence,)).rowcount == 0:
             raise OutdatedFence(f"fence {fence} was refused: a newer leader has written")
-        database.execute(
-            "INSERT INTO reports (node, fence, trace) VALUES (?, ?, ?)", (node, fence, trace_id)
-        )
+        yield
+
+
+def write_report(database: sqlite3.Connection, number: int, node: str, fence: int) -> None:
+    trace_id = trace.format_trace_id(trace.get_current_span().get_span_context().trace_id)
+    with fenced(database, fence):
+        database.execute("INSERT INTO reports VALUES (?, ?, ?, ?)", (number, node, fence, trace_id))
 
 
 def election_links() -> list[trace.Link]:
@@ -65,13 +71,16 @@ def work(database: sqlite3.Connection, tracer: trace.Tracer, node: str, fence: i
     signals: SimpleQueue[int] = SimpleQueue()
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda received, _: signals.put(received))
-    while True:
+    # Enter the fence before the first read, or the former leader could still write the next report.
+    with fenced(database, fence):
+        (last,) = database.execute("SELECT coalesce(max(id), 0) FROM reports").fetchone()
+    for report in count(last + 1):
         # The link is on the step, because Jaeger calls a trace incomplete if its root has one.
         with (
             tracer.start_as_current_span("report"),
             tracer.start_as_current_span("report.write", links=links, attributes=attributes),
         ):
-            write_report(database, node, fence)
+            write_report(database, report, node, fence)
         with suppress(Empty):
             signals.get(timeout=INTERVAL_SECONDS)
             return

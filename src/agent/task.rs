@@ -31,7 +31,7 @@ use crate::telemetry;
 /// // Whoever takes the request:
 /// let stored = serde_json::to_string(&Task::announce("trip-44"))?;
 ///
-/// // Whoever leads, perhaps much later:
+/// // The leader, perhaps much later. It enters its fence in the store before it reads the task:
 /// let task: Task = serde_json::from_str(&stored)?;
 /// task.take_over(&lead);
 /// task.run(&lead, "book", async |step| {

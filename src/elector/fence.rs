@@ -23,7 +23,8 @@ pub const FENCE_JUMP_MAX: u64 = 1 << 38;
 ///
 /// Send it with every write. A resource that stores the highest token it has seen, and refuses
 /// smaller ones, accepts no write of an old leader after one of a newer, however long the old one's
-/// process was suspended.
+/// process was suspended. Make one such write before the work's first read, because until then an old
+/// leader can still change what you read.
 ///
 /// `==`, `<` and `Hash` use the number alone. The order of fences from different groups means
 /// nothing: [`Fence::group_key`] tells them apart.

@@ -67,9 +67,14 @@ fn run(signal: &str) -> Option<Run> {
     let leader: usize = begun.text("raft.node.id").unwrap()["tasks-".len()..].parse().unwrap();
     let middle = UNIX_EPOCH + Duration::from_nanos(begun.start) + Duration::from_millis(1500);
     std::thread::sleep(middle.duration_since(SystemTime::now()).unwrap_or_default());
+    let db = rusqlite::Connection::open(folder.path().join("data/tasks.db")).unwrap();
+    let fence = || db.query_row("SELECT newest FROM raft_fence", (), |row| row.get::<_, i64>(0));
+    let old_fence = fence().unwrap();
     let signalled = UNIX_EPOCH.elapsed().unwrap().as_nanos().try_into().unwrap();
     let kill = format!("kill -{signal} {}", replicas.0[leader].id());
     assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
+    wait_for("a successor", || collector.spans().iter().any(|span| span.name == "task.resume"));
+    assert!(fence().unwrap() > old_fence, "it enters the fence before it reads the task");
     wait_for("the task is done", || find("agent.task.outcome", "done"));
 
     let mut spans = collector.spans();
@@ -79,7 +84,6 @@ fn run(signal: &str) -> Option<Run> {
         spans.iter().all(|span| span.trace_id == begun.trace_id && !span.is_error),
         "{spans:#?}"
     );
-    let db = rusqlite::Connection::open(folder.path().join("data/tasks.db")).unwrap();
     let mut answers = db.prepare("SELECT answer FROM answers ORDER BY rowid").unwrap();
     let answers = answers.query_map((), |row| row.get(0)).unwrap().map(Result::unwrap).collect();
     let run = Run { spans, signalled, answers };
