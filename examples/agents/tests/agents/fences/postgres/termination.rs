@@ -75,9 +75,11 @@ fn the_successor_ends_no_session_but_the_holder() {
     assert_eq!(resource.ask(&begin.replace("'orders'", "'invoices'")), "00000");
     // As behind a pooler: the session of a former leader's write now serves another client.
     assert_eq!(write(&mut moved_on, fence(1)), WRITTEN);
-    assert_eq!(moved_on.ask("BEGIN; SELECT pg_advisory_xact_lock(1);\n\\echo :SQLSTATE"), "00000");
     hold(&mut holder, fence(2));
-    queued.say(&script(&steps(fence(1), PATIENCE)));
+    // That client's own advisory lock happens to have the key that stands for a lower token.
+    let own_lock = begin.replace("pg_advisory_xact_lock(key),", "");
+    assert_eq!(moved_on.ask(&own_lock), "00000");
+    queued.say(&script(&steps(fence(2), PATIENCE)));
     wait_for_session(&server, "wait_event_type = 'Lock'");
     wait_out_the_grace_period(&server);
 
