@@ -154,7 +154,7 @@ impl<'a> Leaders<'a> {
             python
         };
         // The Python drivers send other messages once they have cached a statement.
-        let prepares = self.port == DIRECT && token % 3 == 0;
+        let prepares = self.port == DIRECT && token.is_multiple_of(3);
         client.env("PGHOST", self.server.sockets()).envs([
             ("PGPORT", self.port),
             ("PGUSER", "app"),
