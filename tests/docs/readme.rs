@@ -55,6 +55,13 @@ fn the_defaults_are_the_codes() {
 }
 
 #[test]
+fn the_haproxy_configuration_is_the_tested_file() {
+    let block = format!("```text\n{}```\n", include_str!("../../examples/haproxy.cfg"));
+    let page = include_str!("../../docs/http.md");
+    assert!(page.contains(&block), "docs/http.md should show all of examples/haproxy.cfg");
+}
+
+#[test]
 fn every_default_feature_is_listed_as_one() {
     let features = MANIFEST
         .split("[features]")
