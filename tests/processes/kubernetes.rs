@@ -3,6 +3,7 @@
 
 mod container;
 mod control_plane;
+mod guard;
 mod kubelet;
 
 use std::path::Path;
@@ -82,6 +83,14 @@ impl Kubelet {
         self.api.must(&format!("set image statefulset/planner planner=planner:{version}"));
     }
 
+    /// Whether the guard would keep the controller from deleting this pod.
+    fn guard_holds(&self, pod: &str) -> bool {
+        let controller = "system:serviceaccount:kube-system:statefulset-controller";
+        let delete = format!("delete pod {pod} --dry-run=server --as={controller}");
+        let answer = self.api.kubectl(&delete, "");
+        answer.inspect_err(|error| assert!(error.contains("cost the quorum"), "{error}")).is_err()
+    }
+
     /// Whether the eviction is granted, once the budget has counted the pods that are ready.
     fn evict(&mut self, pod: &str) -> bool {
         self.until("the budget to be up to date", |node| {
@@ -126,11 +135,7 @@ mod long {
 
         node.api.apply(GUARD);
         node.crash("planner-0");
-        node.until("the guard to be in force", |node| {
-            let controller = "system:serviceaccount:kube-system:statefulset-controller";
-            let delete = format!("delete pod planner-2 --dry-run=server --as={controller}");
-            node.api.kubectl(&delete, "").is_err_and(|error| error.contains("cost the quorum"))
-        });
+        node.until("the guard to be in force", |node| node.guard_holds("planner-2"));
         node.begin_rollout(3);
         node.until("the guard to refuse", |node| {
             node.api.must("get events").contains("cost the quorum") || !node.stopped.is_empty()
@@ -234,5 +239,11 @@ mod long {
         let table = node.check("planner-9").1;
         assert!(table.contains("planner-12.planner.team.svc.cluster.local:7300"), "{table}");
         node.assert_work();
+
+        node.api.apply(&GUARD.replace(r#"first, expression: "0""#, r#"first, expression: "9""#));
+        node.await_policies();
+        assert!(!node.guard_holds("planner-12"));
+        node.crash("planner-9");
+        node.until("the guard to hold", |node| node.guard_holds("planner-12"));
     }
 }

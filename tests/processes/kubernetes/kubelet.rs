@@ -19,6 +19,8 @@ pub(super) struct Kubelet {
     pub(super) fewest_ready: usize,
     /// The pods that were told to stop, in order.
     pub(super) stopped: Vec<String>,
+    /// A pod that is not started, as if no node had room for it.
+    pub(super) unschedulable: Option<&'static str>,
 }
 
 struct Pod {
@@ -33,7 +35,8 @@ struct Pod {
 impl Kubelet {
     pub(super) fn start(ipv6: bool) -> Kubelet {
         let (api, runtime) = (ControlPlane::start(ipv6), Runtime::new(ipv6));
-        Kubelet { api, runtime, pods: BTreeMap::new(), fewest_ready: 0, stopped: Vec::new() }
+        let (pods, stopped) = (BTreeMap::new(), Vec::new());
+        Kubelet { api, runtime, pods, fewest_ready: 0, stopped, unschedulable: None }
     }
 
     pub(super) fn until(&mut self, what: &str, mut holds: impl FnMut(&Kubelet) -> bool) {
@@ -71,6 +74,9 @@ impl Kubelet {
         for object in objects {
             let name = text(&object["metadata"]["name"]).to_owned();
             if !self.pods.contains_key(&name) {
+                if self.unschedulable == Some(&name) {
+                    continue;
+                }
                 let binding =
                     json!({"apiVersion": "v1", "kind": "Binding", "target": {"name": "node"}});
                 self.api.post(&name, "binding", binding).expect("the pod is bound");

@@ -1,0 +1,95 @@
+//! The rollout guard through deletion and an upgrade.
+
+use serde_json::json;
+
+use super::kubelet::Kubelet;
+use super::{GUARD, started};
+
+/// The guard of b7a8ccd, which read the `StatefulSet`'s status.
+const RELEASED: &str = include_str!("released-guard.yaml");
+
+impl Kubelet {
+    /// Waits until the API server acts on all changes of policies so far. It loads them in order, so
+    /// this adds one more that forbids a marker, and waits for the refusal.
+    pub(super) fn await_policies(&mut self) {
+        let api = "admissionregistration.k8s.io/v1";
+        let markers = self.api.must("get validatingadmissionpolicies -o name");
+        let name = format!("marker-{}", markers.matches("/marker-").count());
+        let rule = json!({
+            "apiGroups": [""], "apiVersions": ["v1"], "resources": ["configmaps"],
+            "operations": ["CREATE"], "resourceNames": [name],
+        });
+        let policy = json!({
+            "matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": "false"}],
+        });
+        let binding = json!({"policyName": name, "validationActions": ["Deny"]});
+        for (kind, spec) in [("Policy", policy), ("PolicyBinding", binding)] {
+            let kind = format!("ValidatingAdmission{kind}");
+            let object =
+                json!({"apiVersion": api, "kind": kind, "metadata": {"name": name}, "spec": spec});
+            self.api.apply(&object.to_string());
+        }
+        let create = format!("create configmap {name} --dry-run=server");
+        self.until("the policies to be loaded", |node| node.api.kubectl(&create, "").is_err());
+    }
+
+    fn delete_and_apply(&mut self, guard: &str) {
+        // Standard input has a namespace and the guard has none, of which kubectl warns.
+        self.api.kubectl("delete --warnings-as-errors=false -f -", guard).expect("it is deleted");
+        self.await_policies();
+        assert!(!self.guard_holds("planner-2"), "a deleted guard holds nothing");
+        self.api.apply(guard);
+        self.await_policies();
+    }
+
+    fn crash_and_expect_a_hold(&mut self) {
+        self.crash("planner-0");
+        self.until("the guard to hold with 2 of 3 ready", |node| node.guard_holds("planner-2"));
+    }
+
+    fn restart_and_expect_no_hold(&mut self) {
+        self.restart("planner-0");
+        self.await_pods(3);
+        self.until("the guard to allow with 3 of 3 ready", |node| !node.guard_holds("planner-2"));
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs root, etcd, kube-apiserver, kube-controller-manager and kubectl"]
+    fn the_guard_works_after_it_was_deleted_and_applied_again() {
+        let Some(mut node) = started() else { return };
+        node.api.apply(GUARD);
+        node.crash_and_expect_a_hold();
+        node.delete_and_apply(GUARD);
+        assert!(node.guard_holds("planner-2"));
+        node.restart_and_expect_no_hold();
+
+        node.delete_and_apply(GUARD);
+        assert!(!node.guard_holds("planner-2"));
+        node.crash_and_expect_a_hold();
+    }
+
+    #[test]
+    #[ignore = "needs root, etcd, kube-apiserver, kube-controller-manager and kubectl"]
+    fn the_guard_replaces_a_broken_released_one_and_notices_a_pod_without_an_address() {
+        let Some(mut node) = started() else { return };
+        node.api.apply(RELEASED);
+        node.crash_and_expect_a_hold();
+        node.delete_and_apply(RELEASED);
+        node.api.apply(GUARD);
+        node.await_policies();
+        assert!(node.guard_holds("planner-2"));
+        node.restart_and_expect_no_hold();
+
+        node.unschedulable = Some("planner-0");
+        node.api.must("delete pod planner-0 --wait=false");
+        node.until("planner-0 to have no endpoint", |node| {
+            let slices = node.api.list("apis/discovery.k8s.io/v1", "endpointslices");
+            !json!(slices).to_string().contains("planner-0")
+        });
+        node.until("the guard to hold", |node| node.guard_holds("planner-2"));
+    }
+}
