@@ -5,6 +5,7 @@ mod container;
 mod control_plane;
 mod guard;
 mod kubelet;
+mod scratch;
 
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};

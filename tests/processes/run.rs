@@ -7,6 +7,7 @@ mod failures;
 mod logs;
 mod orphans;
 mod parent;
+mod scratch;
 mod start;
 mod stops;
 mod upgrade;

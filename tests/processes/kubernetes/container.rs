@@ -124,6 +124,12 @@ impl Runtime {
             own(&disk, group, if group.is_some() { 0o2775 } else { 0o755 });
             return disk;
         }
+        if volume["emptyDir"].is_object() {
+            let disk = self.folder.path().join(text(&pod["metadata"]["uid"]));
+            fs::create_dir_all(&disk).expect("a directory");
+            own(&disk, None, 0o777);
+            return disk;
+        }
         let attribute =
             |key| &volume["csi"]["volumeAttributes"][format!("csi.cert-manager.io/{key}")];
         let group = attribute("fs-group").as_str().map(|id| id.parse().expect("a group"));
