@@ -39,6 +39,10 @@ fn application(address: &str, id: &'static str) {
     });
 }
 
+fn leads(cluster: &Cluster, id: &str) -> bool {
+    get(cluster.address(id), "/leader").is_some()
+}
+
 struct Proxy {
     front: String,
     dns: Dns,
@@ -86,9 +90,9 @@ impl Proxy {
         (0..10).all(|_| get(&self.front, "/").is_some_and(|body| body == id.as_bytes()))
     }
 
-    fn await_leader(&self, cluster: &Cluster, but: &[&str]) -> String {
+    fn await_leader(&self, cluster: &Cluster) -> &'static str {
         wait_for("all requests to reach the leader", || {
-            cluster.leader(but).filter(|leader| self.reaches_only(leader))
+            IDS.into_iter().find(|id| leads(cluster, id) && self.reaches_only(id))
         })
     }
 
@@ -110,15 +114,15 @@ impl Proxy {
 #[ignore = "needs haproxy"]
 fn haproxy_follows_the_leader_through_a_kill_and_cuts_no_request() {
     let (proxy, mut cluster) = Proxy::with_cluster();
-    let first = proxy.await_leader(&cluster, &[]);
+    let first = proxy.await_leader(&cluster);
     let finish = proxy.begin_request();
-    cluster.kill(&first);
-    let second = proxy.await_leader(&cluster, &[&first]);
+    cluster.kill(first);
+    let second = proxy.await_leader(&cluster);
     // A pause of the host or the network fails the check just as this kill did.
     assert_eq!(finish(), first, "a failed check cut a request");
 
     // The last member has no quorum.
-    cluster.kill(&second);
+    cluster.kill(second);
     let is_refused = |_| get(&proxy.front, "/").is_none();
     wait_for("no server to be up", || (0..10).all(is_refused).then_some(()));
 }
@@ -129,18 +133,23 @@ fn haproxy_serves_every_request_during_a_tolerated_pause() {
     const PAUSE: Duration = Duration::from_secs(2);
     let (proxy, cluster) = Proxy::with_cluster();
     wait_for("a pause that a busy machine did not prolong", || {
-        let leader = proxy.await_leader(&cluster, &[]);
-        let (finish, began, mut served) = (proxy.begin_request(), Instant::now(), true);
-        cluster.suspend(&leader);
-        while began.elapsed() < PAUSE {
-            served &= proxy.reaches_only(&leader);
-            std::thread::park_timeout(PAUSE / 50);
-        }
-        cluster.resume(&leader);
-        let leads = get(cluster.address(&leader), "/leader").is_some();
-        (leads && began.elapsed() < PAUSE + PAUSE / 5).then(|| {
+        let leader = proxy.await_leader(&cluster);
+        let (finish, began) = (proxy.begin_request(), Instant::now());
+        let (served, took) = std::thread::scope(|scope| {
+            let pause = scope.spawn(|| {
+                cluster.pause(&[leader], PAUSE);
+                leads(&cluster, leader).then(|| began.elapsed())
+            });
+            let mut served = true;
+            while !pause.is_finished() {
+                served &= proxy.reaches_only(leader);
+                std::thread::park_timeout(PAUSE / 50);
+            }
+            (served, pause.join().expect("no panic"))
+        });
+        (took? < PAUSE + PAUSE / 10).then(|| {
             assert_eq!(finish(), leader, "the request in flight was cut");
-            assert!(served && proxy.reaches_only(&leader), "a new request was refused");
+            assert!(served && proxy.reaches_only(leader), "a new request was refused");
         })
     });
 }

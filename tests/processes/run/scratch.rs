@@ -13,8 +13,8 @@ const NODES: [&str; 3] = ["a", "b", "c"];
 const EXAMPLE: [u64; 2] = [4711, 1_004_711];
 
 /// In a crash loop it fails before it has stored its fence in the resource.
-const JOB: &str = r#"if [ -e crash ]; then note start; exit 1; fi
-    echo "$HUSTINGS_FENCE" >>resource; work"#;
+const JOB: &str = r#"[ -e crash ] || echo "$HUSTINGS_FENCE" >>resource
+    note start; await crash; exit 1"#;
 
 /// The text between two marks in the manual's procedure, with this floor in place of the example's.
 fn manual(from: &str, to: &str, floor: u64) -> String {
@@ -95,9 +95,8 @@ fn a_rollout_onto_empty_disks_keeps_the_work_going() {
 fn fences_rise_through_a_crash_loop_and_a_lost_majority() {
     let mut cluster = started();
     cluster.touch("crash");
-    let starts = fences(&cluster);
-    signal(cluster.note("start", starts.len() - 1).pid, Signal::KILL);
-    wait_for("a crash loop", || fences(&cluster).len() > starts.len() + 5);
+    let starts = fences(&cluster).len();
+    wait_for("a crash loop", || fences(&cluster).len() > starts + 5);
     replace(&mut cluster, &["a", "b"]);
     await_report(&cluster, "too few members with their disks");
     // The last disk goes too, so no term is left to read. The old record survives on the others.
