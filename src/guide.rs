@@ -33,6 +33,14 @@ pub mod configuration {}
 pub mod run {}
 
 #[doc = include_str!("guide/links.md")]
+#[doc = include_str!("../docs/python.md")]
+pub mod python {}
+
+#[doc = include_str!("guide/links.md")]
+#[doc = include_str!("../docs/socket.md")]
+pub mod socket {}
+
+#[doc = include_str!("guide/links.md")]
 #[doc = include_str!("../docs/http.md")]
 pub mod http {}
 

@@ -45,6 +45,9 @@ pub struct Status {
     pub leader: Option<NodeId>,
     /// For how many milliseconds it has known it.
     pub leader_ms: Option<u64>,
+    /// Whether this member leads, and the leases of all former leaders have ended. `None` if its
+    /// driver does not answer, and from releases up to b7a8ccd.
+    pub exclusive: Option<bool>,
     /// What that leader advertises: [`ElectorBuilder::advertise`](crate::ElectorBuilder::advertise).
     pub advertised: Option<String>,
     /// The interval between heartbeats that is in force, in milliseconds:

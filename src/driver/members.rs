@@ -333,6 +333,7 @@ impl Members {
             leader: node.leader().cloned(),
             heartbeat: node.timing().heartbeat,
             promise: node.timing().promise,
+            is_exclusive: node.lease().is_some_and(|lease| lease.is_exclusive(now)),
             record: newest,
             members: members(node)
                 .map(|(name, voter)| self.member(now, node, name, voter, newest))

@@ -41,6 +41,7 @@ impl Elector {
             node: handle.node.clone(),
             role: view.role.code().to_owned(),
             term: view.term.0,
+            exclusive: known.as_ref().map(|known| known.is_exclusive),
             leader: view.leader,
             leader_ms: view.leader_since.map(since),
             advertised: view.advertised.as_deref().map(str::to_owned),

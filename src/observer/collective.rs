@@ -29,6 +29,8 @@ pub struct CollectiveState {
     pub heartbeat: Duration,
     /// The promise that goes with it: the longest that work waits after a crash of the leader.
     pub promise: Duration,
+    /// Whether this node leads, and the leases of all former leaders have ended.
+    pub(crate) is_exclusive: bool,
     /// The newest record that this node holds in memory.
     pub record: Option<RecordId>,
     /// The members of that record, this node included if it is one; before the first record those

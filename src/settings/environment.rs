@@ -8,7 +8,7 @@ use super::{Key, Settings, SettingsError, Source};
 const PREFIX: &str = "HUSTINGS_";
 
 /// What `hustings run` gives its child, beside `NODE` and `CLUSTER`.
-const OF_RUN: &[&str] = &["ALIVE_FILE", "FENCE", "TERM"];
+const OF_RUN: &[&str] = &["ALIVE_FILE", "FENCE", "SOCKET", "TERM"];
 /// What steers this crate's own tests and benchmarks, beside `TEST_*` and `OPERATOR=1`.
 const OF_TESTS: &[&str] = &[
     "BIAS",
@@ -63,7 +63,7 @@ impl Settings {
         });
         let mut ours: BTreeMap<String, OsString> = ours.collect();
         ours.retain(|_, value| !cleaned(&value.to_string_lossy()).is_empty());
-        let is_child = ours.contains_key("FENCE");
+        let is_child = ours.contains_key("FENCE") || ours.contains_key("SOCKET");
         let mut set_by = BTreeMap::new();
         for (name, value) in &ours {
             let is_overruled = match name.as_str() {

@@ -8,6 +8,7 @@ mod logs;
 mod orphans;
 mod parent;
 mod scratch;
+mod socket;
 mod start;
 mod stops;
 mod upgrade;

@@ -4,6 +4,9 @@
 //! command and ends it before the lease does, even if the supervisor is stopped or killed. The
 //! supervisor does the same if the guard is.
 //!
+//! With `--standby` the command runs on every member, and as a sidecar there is none. Clients then
+//! ask for leadership on a Unix socket, and end their work themselves.
+//!
 //! The supervisor and the elector share one thread, so a supervisor that is stuck cannot keep
 //! leadership or answer a probe. Nothing on that thread writes to the log directly.
 
@@ -30,10 +33,15 @@ mod runtime_dir;
 #[cfg(unix)]
 mod signals;
 #[cfg(unix)]
+mod socket;
+#[cfg(unix)]
+mod standby;
+#[cfg(unix)]
 mod supervisor;
 
 use std::ffi::OsString;
 use std::io::Write;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use hustings::logging::{self, StderrLine};
@@ -49,7 +57,16 @@ pub(crate) struct Arguments {
     /// When to run the command again.
     #[arg(long, value_enum, value_name = "WHEN", default_value_t = Restart::OnFailure)]
     restart: Restart,
-    /// The program and its arguments, run without a shell; optional for a witness.
+    /// Run the command on every member; it asks for leadership on the socket $HUSTINGS_SOCKET.
+    #[arg(long)]
+    standby: bool,
+    /// Serve leadership on this Unix socket; without a command, as a sidecar [env: HUSTINGS_SOCKET]
+    #[arg(long, value_name = "PATH")]
+    socket: Option<PathBuf>,
+    /// The socket's permissions, such as 660 to admit its group [default: 600]
+    #[arg(long, value_name = "MODE", value_parser = mode)]
+    socket_mode: Option<u32>,
+    /// The program and its arguments, run without a shell; optional for a witness or a sidecar.
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<OsString>,
 }
@@ -60,6 +77,11 @@ enum Restart {
     OnFailure,
     /// After exit 0, keep leadership and run the command again, with backoff.
     Always,
+}
+
+fn mode(text: &str) -> Result<u32, &'static str> {
+    let mode = u32::from_str_radix(text, 8).ok().filter(|mode| *mode <= 0o777 && mode & 0o200 != 0);
+    mode.ok_or("expected octal permissions that let the owner write, such as 660")
 }
 
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {

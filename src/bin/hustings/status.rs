@@ -431,6 +431,7 @@ fn who_leads(group: &Group) -> Fact {
         "leader": leader.map(|(leader, _)| leader),
         "term": term,
         "fence": term,
+        "exclusive": leader.and_then(|(leader, _)| group.answers.get(leader)?.exclusive),
         "advertised": leader.and(witness).and_then(|status| status.advertised.as_deref()),
     });
     Fact { state, fields }

@@ -38,9 +38,10 @@ impl GroupMut<'_> {
     fn log_failure(&mut self, term: Term, ran: Millis, failure: WorkFailure) {
         let (group, node) = (self.group.id.clone(), self.group.node.config().node.clone());
         self.io.observers.log(move || {
+            let text = failure.to_string().escape_debug().to_string().replace("\\'", "'");
             tracing::warn!(
                 target: "hustings::election", %group, %node, term = term.0, failure = failure.code(),
-                "the work failed after {ran}: {}", failure.to_string().escape_debug()
+                "the work failed after {ran}: {text}"
             );
         });
     }

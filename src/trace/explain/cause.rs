@@ -154,8 +154,8 @@ impl Cause {
             }
             Cause::Drained => "run `hustings undrain` on a member that is up and drained: {}.",
             Cause::NoWorker => {
-                "start a member that runs the work: one that is no witness, and has a command or \
-                 calls `while_leader`."
+                "start a member that runs the work and is no witness, or read in the application's \
+                 log why it does not call `while_leader`."
             }
             Cause::CertificateExpired => {
                 "renew the certificates of {}. Members load new files without a restart."

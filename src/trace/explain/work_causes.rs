@@ -76,10 +76,7 @@ impl History {
             None => format!("{leader} leads, and no work runs or waits there"),
         };
         if drained.is_empty() {
-            // An application may use the election without any work.
-            let has_work =
-                standby.is_some() || self.eras().iter().any(|era| !era.runs.all.is_empty());
-            return has_work.then(|| Finding::new(Cause::NoWorker, &[], gap.from, leads));
+            return Some(Finding::new(Cause::NoWorker, &[], gap.from, leads));
         }
         let text = format!("{leads}, and no other member took over");
         Some(Finding::new(Cause::Drained, &drained, gap.from, text))

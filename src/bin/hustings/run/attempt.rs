@@ -18,7 +18,7 @@ use super::reaper::{Reaper, SWEEP_LIMIT};
 use super::signals::{STOPPING, Signals};
 
 /// How long after the drain limit the guard may take to report.
-const REPORT_LIMIT: Duration = Duration::from_secs(1);
+pub(super) const REPORT_LIMIT: Duration = Duration::from_secs(1);
 /// How often the alive file is read, at most.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(40);
 

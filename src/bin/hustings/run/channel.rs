@@ -4,6 +4,7 @@
 //! descriptor. So the guard connects to a named socket. Each side checks the other's user, and the
 //! guard repeats a secret from its environment: some sandboxes report a wrong process ID for a peer.
 
+use std::ffi::OsString;
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
@@ -36,7 +37,7 @@ pub(super) enum Order {
 /// What differs between starts of the command.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Launch {
-    pub(super) environment: Vec<(String, String)>,
+    pub(super) environment: Vec<(String, OsString)>,
     /// Resolve `$PWD` again, so that a symbolic link to the current release is followed.
     pub(super) enters_pwd: bool,
     /// Whether standard output, and standard error, are replaced by `/dev/null`.
@@ -50,6 +51,8 @@ pub(super) struct StopPolicy {
     /// The signal goes to the process group, and not only to the command's own process.
     pub(super) to_group: bool,
     pub(super) drain_limit: Duration,
+    /// How long a command without a lease deadline may outlive the supervisor.
+    pub(super) orphan_limit: Duration,
 }
 
 /// From the guard to the supervisor.

@@ -35,6 +35,9 @@ pub(super) fn spawn(command: &[OsString], launch: Launch, lapses: Moment) -> io:
     launcher.args([std::process::id().to_string(), lapses.0.to_string()]).args(command);
     // An inherited TRACESTATE belongs to another trace.
     launcher.env_remove("TRACESTATE").env_remove(SECRET).env_remove(super::runtime_dir::DATA);
+    if launch.environment.iter().any(|(name, _)| name == super::socket::VARIABLE) {
+        launcher.env_remove(super::alive_file::VARIABLE);
+    }
     launcher.envs(launch.environment).process_group(0);
     if let Some(pwd) = pwd().filter(|pwd| launch.enters_pwd && pwd.is_dir()) {
         launcher.current_dir(pwd);

@@ -7,7 +7,6 @@ use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
-use std::time::Duration;
 
 use rustix::process::{self, Pid, Signal};
 use tokio::net::UnixStream;
@@ -20,9 +19,6 @@ use super::{alive_file, command, runtime_dir};
 
 /// The first argument of the guard. The socket and the command follow.
 pub(super) const ROLE: &str = "__guard";
-
-/// How long a command outlives a single member, whose lease never ends.
-const SINGLE_GRACE: Duration = Duration::from_millis(250);
 
 pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
     let misused = || io::Error::other(format!("`{ROLE}` is internal: use `hustings run`"));
@@ -157,7 +153,7 @@ impl Guard {
                 Err(_) => {
                     self.is_orphan = true;
                     if child.deadline.kill == Moment::NEVER {
-                        child.deadline.kill = Moment::now().after(SINGLE_GRACE);
+                        child.deadline.kill = Moment::now().after(child.policy.orphan_limit);
                     }
                     if child.drain_until.is_none() {
                         child.stop(child.policy.signal);

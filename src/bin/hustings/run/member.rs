@@ -1,5 +1,7 @@
 //! Starts and ends the member: checks, log, telemetry, elector and exit code.
 
+use std::ffi::OsString;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -12,8 +14,9 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::{FilterExt, filter_fn};
 use tracing_subscriber::prelude::*;
 
+use super::socket::{self, Server};
 use super::supervisor::Supervisor;
-use super::{Arguments, command, fail, stderr};
+use super::{Arguments, Restart, command, fail, stderr};
 
 const ENDPOINTS: [&str; 3] = [
     "OTEL_EXPORTER_OTLP_ENDPOINT",
@@ -28,11 +31,21 @@ pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     let settings = arguments.settings.resolve()?;
     let mut of_elector = settings.clone();
     (of_elector.stop_signal, of_elector.stop_target) = (None, None);
+    let socket = socket_path(arguments);
+    let has_clients = arguments.standby || socket.is_some();
+    if has_clients && settings.work_timeout.is_none_or(|limit| limit.is_zero()) {
+        of_elector.work_timeout = Some(socket::SILENCE_MAX);
+    }
     let builder = of_elector.builder().map_err(|error| error.to_string())?.on_current_runtime();
-    check(&settings, arguments)?;
-    let command = if settings.witness { Vec::new() } else { arguments.command.clone() };
+    check(&settings, arguments, has_clients)?;
     let exporter = exporter()?;
-    let mut supervisor = Supervisor::new(command, arguments.restart, &settings)?;
+    let mut supervisor = Supervisor::new(arguments, &settings)?;
+    let bind = || {
+        let path = socket.or(supervisor.runtime_dir().map(|directory| directory.join("socket")));
+        let path = path.ok_or("--standby needs a writable TMPDIR, or a path in --socket")?;
+        Server::bind(&path, arguments.socket_mode)
+    };
+    let mut server = has_clients.then(bind).transpose()?;
     supervisor.wait_for_orphans().await;
     if supervisor.is_leaving() {
         return Ok(ExitCode::SUCCESS);
@@ -49,7 +62,10 @@ pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         removed(&elector).await;
         is_removed = true;
     };
-    supervisor.run(&elector, until_removed).await;
+    match &mut server {
+        Some(server) => serve(server, &mut supervisor, &elector, &settings, until_removed).await,
+        None => supervisor.run(&elector, until_removed).await,
+    }
     elector.shutdown().await;
     let code = match elector.view().cause {
         Cause::Stopped(StopCause::DuplicateNode) => fail(
@@ -70,7 +86,66 @@ pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     Ok(code)
 }
 
-fn check(settings: &Settings, arguments: &Arguments) -> Result<(), String> {
+/// Returns when the command has ended, the elector has stopped, and no client's lease runs.
+async fn serve(
+    server: &mut Server,
+    supervisor: &mut Supervisor,
+    elector: &Elector,
+    settings: &Settings,
+    removed: impl Future<Output = ()>,
+) {
+    let path = server.path().to_owned();
+    let until = async {
+        tokio::select! {
+            () = removed => {}
+            () = elector.stopped() => {}
+        }
+    };
+    tokio::select! {
+        () = server.serve(elector, settings) => {}
+        () = supervisor.stand_by(elector, &path, until) => {}
+    }
+    elector.shutdown().await;
+    server.close().await;
+}
+
+/// A command inherits the variable from whatever started it, so it counts only for a sidecar.
+fn socket_path(arguments: &Arguments) -> Option<PathBuf> {
+    let is_sidecar = |path: &OsString| arguments.command.is_empty() && !path.is_empty();
+    arguments
+        .socket
+        .clone()
+        .or(std::env::var_os(socket::VARIABLE).filter(is_sidecar).map(Into::into))
+}
+
+fn check_clients(
+    settings: &Settings,
+    arguments: &Arguments,
+    has_clients: bool,
+) -> Result<(), &'static str> {
+    let has_command = !arguments.command.is_empty();
+    Err(match (has_clients, arguments.standby) {
+        (false, _) if arguments.socket_mode.is_some() => {
+            "--socket-mode needs --standby or --socket"
+        }
+        (true, _) if settings.witness => {
+            "a witness never leads, so it serves no socket. Remove --standby, --socket or HUSTINGS_SOCKET"
+        }
+        (true, true) if !has_command => {
+            "--standby needs a command after `--`. For a sidecar, use --socket PATH alone"
+        }
+        (true, false) if has_command => {
+            "--socket with a command needs --standby, which runs the command on every member"
+        }
+        (true, false) if arguments.restart == Restart::Always || settings.stop_target.is_some() => {
+            "a sidecar runs no command. Remove --restart and stop_target"
+        }
+        _ => return Ok(()),
+    })
+}
+
+fn check(settings: &Settings, arguments: &Arguments, has_clients: bool) -> Result<(), String> {
+    check_clients(settings, arguments, has_clients)?;
     if settings.trust_connection_refused {
         return Err("trust_connection_refused is unsafe with `hustings run`: the command can \
                     outlive the member's port, and would overlap with its successor. Remove \
@@ -79,11 +154,11 @@ fn check(settings: &Settings, arguments: &Arguments) -> Result<(), String> {
             .to_owned());
     }
     match (arguments.command.first(), settings.witness) {
-        (None, true) => {}
+        (None, is_witness) if is_witness || has_clients => {}
         (Some(program), true) => warn!("this member is a witness: it never runs {program:?}"),
-        (None, false) => {
+        (None, _) => {
             return Err("no command to run. Put it after `--`, as in `hustings run --single -- \
-                        ./worker`, or use --witness for a member that only votes"
+                        ./worker`. Use --socket for a sidecar, or --witness for a member that only votes"
                 .to_owned());
         }
         (Some(program), false) => command::check(program)?,

@@ -4,16 +4,17 @@
 use std::ffi::OsString;
 use std::future::pending;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::pin;
+use std::time::Duration;
 
 use hustings::Settings;
 use hustings::elector::{DRAIN_LIMIT, Elector, Leadership, WorkEnd, WorkFailure};
 use hustings::types::TraceContext;
 use rustix::process::Signal;
+use tokio::time::{Instant, sleep};
 use tracing::{error, info, warn};
 
-use super::Restart;
 use super::alive_file::AliveFile;
 use super::attempt::Parent;
 use super::channel::{Ending, Launch, Report, StopPolicy};
@@ -21,6 +22,11 @@ use super::guard_handle::GuardHandle;
 use super::reaper::Reaper;
 use super::runtime_dir::{self, Prefix, RuntimeDir};
 use super::signals::{self, Signals};
+use super::standby::Exits;
+use super::{Arguments, Restart, socket};
+
+/// How long a command outlives a single member, whose lease never ends.
+const SINGLE_GRACE: Duration = Duration::from_millis(250);
 
 pub(super) struct Supervisor {
     /// Empty on a witness.
@@ -31,20 +37,19 @@ pub(super) struct Supervisor {
     prefix: Prefix,
     parent: Parent,
     /// Dropped after the guard.
-    _runtime_dir: Option<RuntimeDir>,
+    runtime_dir: Option<RuntimeDir>,
 }
 
 impl Supervisor {
-    pub(super) fn new(
-        command: Vec<OsString>,
-        restart: Restart,
-        settings: &Settings,
-    ) -> Result<Supervisor, String> {
+    pub(super) fn new(arguments: &Arguments, settings: &Settings) -> Result<Supervisor, String> {
+        let command = if settings.witness { Vec::new() } else { arguments.command.clone() };
+        let drain_limit = settings.drain_limit.unwrap_or(DRAIN_LIMIT);
         let stop_signal = settings.stop_signal.as_deref().and_then(signals::named);
         let stop = StopPolicy {
             signal: stop_signal.unwrap_or(Signal::TERM).as_raw(),
             to_group: settings.stop_target.as_deref() != Some("command"),
-            drain_limit: settings.drain_limit.unwrap_or(DRAIN_LIMIT),
+            drain_limit,
+            orphan_limit: if arguments.standby { drain_limit } else { SINGLE_GRACE },
         };
         let signals = Signals::catch().map_err(|error| no_guard(&error))?;
         if !signals.catches(stop_signal.unwrap_or(Signal::TERM)) {
@@ -68,12 +73,12 @@ impl Supervisor {
         let (enters_pwd, data) = (super::command::is_in_pwd(), settings.data.clone());
         Ok(Supervisor {
             command,
-            restart,
+            restart: arguments.restart,
             enters_pwd,
             data,
             prefix,
             parent,
-            _runtime_dir: runtime_dir,
+            runtime_dir,
         })
     }
 
@@ -88,6 +93,10 @@ impl Supervisor {
         let orphans = runtime_dir::wait_for_orphans(&self.prefix, self.data.as_deref());
         self.parent.unless_leaving(orphans).await;
         self.start_guard().await.map_err(|error| no_guard(&error))
+    }
+
+    pub(super) fn runtime_dir(&self) -> Option<&Path> {
+        self.runtime_dir.as_ref().map(RuntimeDir::path)
     }
 
     /// Whether a signal has asked this member to leave.
@@ -115,6 +124,44 @@ impl Supervisor {
             }
             let end = self.judge(&lead, ending).await;
             lead.end(end);
+        }
+    }
+
+    /// Like [`Supervisor::run`], while clients do the work. The command, if there is one, runs always.
+    pub(super) async fn stand_by(
+        &mut self,
+        elector: &Elector,
+        socket: &Path,
+        until: impl Future<Output = ()>,
+    ) {
+        let status = elector.status().await;
+        let (mut until, mut exits) = (pin!(until), Exits::default());
+        let mut wait = (!self.command.is_empty()).then_some(Duration::ZERO);
+        loop {
+            let is_due = async {
+                tokio::select! {
+                    () = sleep(wait.unwrap_or_default()), if wait.is_some() => true,
+                    () = &mut until => false,
+                }
+            };
+            let Some(true) = self.idle(is_due).await else { return };
+            let launch = self.launch_with([
+                (socket::VARIABLE, socket.into()),
+                ("HUSTINGS_CLUSTER", status.cluster.as_str().into()),
+                ("HUSTINGS_NODE", status.node.as_str().into()),
+            ]);
+            let began = Instant::now();
+            let ending = self.parent.run_standby(elector, launch, &mut until).await;
+            if let Ending::Signaled(signal) = ending {
+                self.notice_shared_signal(elector, signal).await;
+            }
+            match ending {
+                Ending::Killed => {
+                    return warn!("the command was killed: it did not end within the drain_limit");
+                }
+                _ if self.parent.is_leaving => return info!("the command stopped"),
+                _ => wait = exits.record(elector, ending, began, self.restart == Restart::Always),
+            }
         }
     }
 
@@ -226,6 +273,10 @@ impl Supervisor {
             ("HUSTINGS_NODE", lead.node().to_string()),
             ("TRACEPARENT", parent.unwrap_or_default()),
         ];
+        self.launch_with(variables.map(|(name, value)| (name, value.into())))
+    }
+
+    fn launch_with<const N: usize>(&self, variables: [(&str, OsString); N]) -> Launch {
         let discards = super::command::broken_streams();
         if discards.contains(&true) {
             warn!(

@@ -1,0 +1,207 @@
+//! Serves the lease protocol on a Unix socket: clients wait in turn, and one holds each leadership.
+
+mod connection;
+mod endpoint;
+mod holder;
+mod protocol;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hustings::Settings;
+use hustings::elector::{DRAIN_LIMIT, Elector, WorkEnd, WorkFailure};
+use hustings::settings::TOLERATE_PAUSES;
+use rustix::process::geteuid;
+use tokio::net::UnixStream;
+use tokio::sync::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::{interval, sleep};
+use tracing::{info, warn};
+
+use self::connection::{Connection, Process};
+use self::endpoint::{Endpoint, LockFile, PRIVATE};
+use self::protocol::{Answer, Request};
+use super::deadline::{Moment, TICK};
+
+/// Names the socket to the command, and to a sidecar.
+pub(super) const VARIABLE: &str = "HUSTINGS_SOCKET";
+/// Without a `work_timeout`, a holder is replaced once it has not renewed for this long.
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(30);
+const CLIENTS_MAX: usize = 128;
+/// A single member's lease has no end. Its clients get the tolerance, and this for renewals.
+const SINGLE_SLACK: Duration = Duration::from_millis(600);
+const RESTORE_EVERY: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(super) struct Server {
+    endpoint: Endpoint,
+    turn: Arc<Mutex<Turn>>,
+    clients: JoinSet<()>,
+}
+
+/// Held by the client for which the member seeks or has leadership.
+#[derive(Debug)]
+struct Turn {
+    lock: LockFile,
+    /// The newest fence that a client got.
+    fence: Option<u64>,
+}
+
+#[derive(Debug)]
+struct Policy {
+    cluster: String,
+    group: String,
+    drain_limit: Duration,
+    single_lease: Duration,
+    /// The user has set a `work_timeout`, so a renewal alone is no progress.
+    needs_progress: bool,
+}
+
+#[derive(Debug)]
+struct Client {
+    connection: Connection,
+    process: Process,
+}
+
+impl Server {
+    /// Clients can connect from now on, and are answered once [`Server::serve`] runs.
+    pub(super) fn bind(path: &Path, mode: Option<u32>) -> Result<Server, String> {
+        let (endpoint, lock) = Endpoint::open(path, mode.unwrap_or(PRIVATE))?;
+        if !lock.free_at.has_passed() {
+            warn!(
+                "the previous member on this socket did not shut down: its client's lease may run for \
+                 another {} ms",
+                lock.free_at.remaining().as_millis()
+            );
+        }
+        let turn = Arc::new(Mutex::new(Turn { lock, fence: None }));
+        Ok(Server { endpoint, turn, clients: JoinSet::new() })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        self.endpoint.path()
+    }
+
+    /// Never returns. Clients that are connected are served until [`Server::close`].
+    pub(super) async fn serve(&mut self, elector: &Elector, settings: &Settings) {
+        let status = elector.status().await;
+        let policy = Arc::new(Policy {
+            cluster: status.cluster.to_string(),
+            group: status.group.to_string(),
+            drain_limit: settings.drain_limit.unwrap_or(DRAIN_LIMIT),
+            single_lease: settings.tolerate_pauses.unwrap_or(TOLERATE_PAUSES) + SINGLE_SLACK,
+            needs_progress: settings.work_timeout.is_some_and(|limit| !limit.is_zero()),
+        });
+        let mut restore = interval(RESTORE_EVERY);
+        loop {
+            tokio::select! {
+                accepted = self.endpoint.listener.accept() => match accepted {
+                    Ok((stream, _)) => self.admit(stream, elector, &policy),
+                    // No descriptor is left.
+                    Err(_) => sleep(TICK).await,
+                },
+                _ = restore.tick() => self.endpoint.restore(),
+            }
+        }
+    }
+
+    fn admit(&mut self, stream: UnixStream, elector: &Elector, policy: &Arc<Policy>) {
+        while self.clients.try_join_next().is_some() {}
+        // The file has other permissions for a moment after it is bound.
+        let is_trusted =
+            |uid| self.endpoint.mode & 0o077 != 0 || uid == 0 || uid == geteuid().as_raw();
+        let refusal = if !stream.peer_cred().is_ok_and(|peer| is_trusted(peer.uid())) {
+            Answer::refused("forbidden", "the socket is private to its user: set --socket-mode")
+        } else if self.clients.len() >= CLIENTS_MAX {
+            let message =
+                format!("a member serves {CLIENTS_MAX} connections: open one in each process");
+            Answer::refused("too_many_clients", message)
+        } else {
+            let client =
+                Client { process: Process::of(&stream), connection: Connection::new(stream) };
+            self.clients.spawn(client.serve(elector.clone(), policy.clone(), self.turn.clone()));
+            return;
+        };
+        Connection::new(stream).send(&refusal);
+    }
+
+    /// Call it after the elector has shut down. Waits until no client's lease runs.
+    pub(super) async fn close(&mut self) {
+        self.turn.lock().await.lock.clear();
+        self.clients.shutdown().await;
+    }
+}
+
+impl Client {
+    async fn serve(mut self, elector: Elector, policy: Arc<Policy>, turn: Arc<Mutex<Turn>>) {
+        let mut next = self.connection.next().await;
+        while let Some(request) = next {
+            match request {
+                Ok(Request::Lead {}) => {
+                    if let Some(interruption) = self.lead(&elector, &policy, &turn).await {
+                        self.connection.send(&Answer::Idle);
+                        next = interruption;
+                        continue;
+                    }
+                }
+                Ok(Request::Renew { .. } | Request::Release { .. }) => {
+                    self.connection.send(&Answer::Idle);
+                }
+                Err(refusal) => self.connection.send(&Answer::Refused(refusal)),
+            }
+            next = self.connection.next().await;
+        }
+    }
+
+    /// Waits for leadership, and holds it. Returns what the connection brought, if that ended the wait.
+    async fn lead(
+        &mut self,
+        elector: &Elector,
+        policy: &Policy,
+        turn: &Mutex<Turn>,
+    ) -> Option<Option<Result<Request, protocol::Refusal>>> {
+        let asked = Moment::now();
+        let elected = async {
+            let turn = turn.lock().await;
+            while !turn.lock.free_at.has_passed() {
+                sleep(turn.lock.free_at.remaining()).await;
+            }
+            loop {
+                let lead = elector.campaign().await.ok()?;
+                if Some(lead.fence().get()) != turn.fence {
+                    return Some((turn, lead));
+                }
+                lead.resign();
+                lead.end(WorkEnd::Stopped);
+            }
+        };
+        let elected = tokio::select! {
+            biased;
+            request = self.connection.next() => return Some(request),
+            // A child may have inherited the connection.
+            () = self.process.ended() => return Some(None),
+            elected = elected => elected,
+        };
+        let Some((mut turn, lead)) = elected else {
+            self.connection
+                .send(&Answer::refused("shutting_down", "the member shuts down: connect again"));
+            return None;
+        };
+        let fence = *turn.fence.insert(lead.fence().get());
+        info!(fence, "a client leads");
+        let end = holder::hold(&lead, policy, self, &mut turn.lock, asked).await;
+        if matches!(end, WorkEnd::Killed) {
+            warn!(
+                fence,
+                "the client did not release within its lease or the drain_limit: its work may still run"
+            );
+        }
+        info!(fence, "the client leads no more");
+        match end {
+            WorkEnd::Failed(WorkFailure::Error(text)) => lead.fail(text),
+            end => lead.end(end),
+        }
+        None
+    }
+}

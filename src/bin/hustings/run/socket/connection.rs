@@ -1,0 +1,133 @@
+//! One client's connection: bounded lines in, answers out without waiting, and the client's death.
+
+use std::future::pending;
+use std::io::ErrorKind;
+use std::os::fd::OwnedFd;
+
+use socket2::SockRef;
+use tokio::io::unix::AsyncFd;
+use tokio::net::UnixStream;
+
+use super::protocol::{Answer, LINE_MAX, Refusal, Request};
+
+/// Room for a few dozen unread answers. A client that keeps to the protocol has at most two.
+const SEND_BUFFER: usize = 16 * 1024;
+
+#[derive(Debug)]
+pub(super) struct Connection {
+    /// `None` once it is closed.
+    stream: Option<UnixStream>,
+    unread: Vec<u8>,
+    /// The rest of a line that was too long is skipped.
+    is_skipping: bool,
+}
+
+/// The process that made a connection.
+#[derive(Debug)]
+pub(super) struct Process(Option<AsyncFd<OwnedFd>>);
+
+impl Connection {
+    pub(super) fn new(stream: UnixStream) -> Connection {
+        let _ = SockRef::from(&stream).set_send_buffer_size(SEND_BUFFER);
+        Connection { stream: Some(stream), unread: Vec::new(), is_skipping: false }
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.stream.is_some()
+    }
+
+    /// The next request, or `None` once the connection is closed. Cancel safe.
+    pub(super) async fn next(&mut self) -> Option<Result<Request, Refusal>> {
+        loop {
+            // The elector shares this thread.
+            tokio::task::consume_budget().await;
+            if let Some(request) = self.take_line() {
+                return Some(request);
+            }
+            let (stream, mut bytes) = (self.stream.as_ref()?, [0; LINE_MAX]);
+            match stream.readable().await.and_then(|()| stream.try_read(&mut bytes)) {
+                Ok(len @ 1..) => self.unread.extend_from_slice(&bytes[..len]),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                Ok(0) | Err(_) => self.stream = None,
+            }
+        }
+    }
+
+    /// The requests that have arrived. Asks the socket and not the runtime, which may be behind.
+    pub(super) fn last_requests(&mut self) -> impl Iterator<Item = Request> {
+        let mut bytes = [0; 2 * LINE_MAX];
+        let len = self.stream.as_ref().and_then(|stream| rustix::io::read(stream, &mut bytes).ok());
+        self.unread.extend_from_slice(&bytes[..len.unwrap_or(0)]);
+        std::iter::from_fn(|| self.take_line()).flatten()
+    }
+
+    fn take_line(&mut self) -> Option<Result<Request, Refusal>> {
+        loop {
+            let end = self.unread.iter().position(|byte| *byte == b'\n');
+            let len = end.map_or(self.unread.len(), |end| end + 1);
+            let is_too_long = len + usize::from(end.is_none()) > LINE_MAX;
+            if len == 0 || end.is_none() && !is_too_long && !self.is_skipping {
+                return None;
+            }
+            let line: Vec<u8> = self.unread.drain(..len).collect();
+            if std::mem::replace(&mut self.is_skipping, end.is_none()) {
+                continue;
+            }
+            let message = || format!("a line may have {LINE_MAX} bytes: shorten the error text");
+            return Some(match is_too_long {
+                true => Err(Refusal { error: "line_too_long", message: message() }),
+                false => Request::parse(&line),
+            });
+        }
+    }
+
+    /// Never waits. A client that does not read its answers is refused and disconnected.
+    pub(super) fn send(&mut self, answer: &Answer) {
+        let Some(stream) = &self.stream else { return };
+        let line = answer.to_line();
+        let written = match rustix::io::write(stream, &line) {
+            Ok(len) if len == line.len() => return,
+            Ok(len) => len,
+            Err(rustix::io::Errno::AGAIN) => 0,
+            // The client has gone, and may have sent a release before.
+            Err(_) => return,
+        };
+        let _ = SockRef::from(stream).set_send_buffer_size(4 * SEND_BUFFER);
+        let refusal =
+            Answer::refused("slow_reader", "read each answer before you send more requests");
+        let _ = rustix::io::write(stream, &[&line[written..], &refusal.to_line()].concat());
+        (self.stream, self.unread) = (None, Vec::new());
+    }
+}
+
+impl Process {
+    #[allow(deprecated, reason = "it is sound for an `OwnedFd`, and its successor is unsafe")]
+    pub(super) fn of(stream: &UnixStream) -> Process {
+        Process(pidfd(stream).and_then(|pidfd| AsyncFd::new(pidfd).ok()))
+    }
+
+    /// Completes only when the kernel has proved that the process has ended.
+    pub(super) async fn ended(&self) {
+        match &self.0 {
+            Some(pidfd) if pidfd.readable().await.is_ok() => {}
+            _ => pending().await,
+        }
+    }
+}
+
+/// Linux 6.5 and later also find a process in another container. Before, its ID reads 0 there.
+#[cfg(target_os = "linux")]
+fn pidfd(stream: &UnixStream) -> Option<OwnedFd> {
+    use nix::sys::socket::{getsockopt, sockopt::PeerPidfd};
+    use rustix::process::{Pid, PidfdFlags, pidfd_open};
+
+    getsockopt(stream, PeerPidfd).ok().or_else(|| {
+        let pid = Pid::from_raw(stream.peer_cred().ok()?.pid()?)?;
+        pidfd_open(pid, PidfdFlags::empty()).ok()
+    })
+}
+
+#[cfg(not(target_os = "linux"))]
+fn pidfd(_: &UnixStream) -> Option<OwnedFd> {
+    None
+}

@@ -1,0 +1,218 @@
+//! One leadership in the hands of a client: its renewals, and the proof that its work has ended.
+
+use std::time::Duration;
+
+use hustings::elector::{Leadership, LossCause, WorkEnd, WorkFailure};
+use hustings::types::Time;
+use tokio::time::sleep;
+
+use super::Policy;
+use super::connection::{Connection, Process};
+use super::endpoint::LockFile;
+use super::protocol::{Answer, Grant, Request};
+use crate::run::deadline::{Deadline, Moment, TICK};
+
+/// A renewal is answered once the lease has grown by this, or by an eighth. It is below the longest
+/// usual heartbeat interval, so the client's lease bears the same pauses as the member's.
+const STEP_MAX: Duration = Duration::from_millis(200);
+
+pub(super) struct Holder<'a> {
+    lead: &'a Leadership,
+    policy: &'a Policy,
+    connection: &'a mut Connection,
+    lock: &'a mut LockFile,
+    /// Taken by the first answer.
+    grant: Option<Grant>,
+    /// When the request arrived that is not answered yet.
+    asked: Option<Moment>,
+    /// The end of the newest lease that the client got.
+    granted: Option<Deadline>,
+    has_renewed: bool,
+    /// Why the work is to end, and whether the client was told.
+    stop: Option<(LossCause, bool)>,
+}
+
+/// Returns once the client's work has ended, or its lease has. `asked`: when its `lead` arrived.
+pub(super) async fn hold(
+    lead: &Leadership,
+    policy: &Policy,
+    client: &mut super::Client,
+    lock: &mut LockFile,
+    asked: Moment,
+) -> WorkEnd {
+    let grant = Grant {
+        fence: lead.fence().get(),
+        cluster: policy.cluster.clone(),
+        group: policy.group.clone(),
+        node: lead.node().to_string(),
+        traceparent: lead.election_context().to_traceparent(),
+        drain_limit_ms: millis(policy.drain_limit),
+    };
+    let mut holder = Holder {
+        lead,
+        policy,
+        connection: &mut client.connection,
+        lock,
+        grant: Some(grant),
+        asked: Some(asked),
+        granted: None,
+        has_renewed: false,
+        stop: None,
+    };
+    let end = holder.run(&client.process).await;
+    if holder.asked.is_some() {
+        holder.connection.send(&Answer::Idle);
+    }
+    end
+}
+
+impl Holder<'_> {
+    async fn run(&mut self, process: &Process) -> WorkEnd {
+        loop {
+            if let Err(error) = self.answer(false) {
+                return self
+                    .wait_out(format!("cannot write the socket's lock file: {error}"))
+                    .await;
+            }
+            let left = self.granted.map_or(Duration::ZERO, |granted| granted.kill.remaining());
+            if let Some(end) = self.end_without_release().filter(|_| left.is_zero()) {
+                return end;
+            }
+            let tick = if left.is_zero() {
+                TICK
+            } else {
+                (left / 32).clamp(Duration::from_millis(1), TICK)
+            };
+            tokio::select! {
+                biased;
+                cause = self.lead.lost(), if self.stop.is_none() => self.stop = Some((cause, false)),
+                request = self.connection.next(), if self.connection.is_open() => match request {
+                    Some(Ok(Request::Release { error, finished })) => return self.release(error, finished),
+                    Some(Ok(Request::Renew { progress })) => self.renew(progress),
+                    Some(Ok(Request::Lead {})) => {
+                        self.refuse(&Answer::refused("already_leading", "send release before the next lead"));
+                    }
+                    Some(Err(refusal)) => self.refuse(&Answer::Refused(refusal)),
+                    None => {}
+                },
+                () = process.ended() => return self.end_of_process(),
+                () = sleep(tick) => {}
+            }
+        }
+    }
+
+    /// Answers the request that waits, if there is news or `at_once`.
+    fn answer(&mut self, at_once: bool) -> std::io::Result<()> {
+        let Some(asked) = self.asked else { return Ok(()) };
+        let end = self.lead.lease_end().map(|end| match end {
+            Time::NEVER => hustings::clock::now() + self.policy.single_lease,
+            end => end,
+        });
+        let Some(deadline) = end.map(Deadline::of_lease) else {
+            self.asked = None;
+            self.connection.send(&Answer::Idle);
+            return Ok(());
+        };
+        let step = (deadline.terminate.remaining() / 8).clamp(Duration::from_millis(1), STEP_MAX);
+        let has_grown =
+            self.granted.is_none_or(|old| old.terminate.after(step) <= deadline.terminate);
+        if !(at_once || has_grown || matches!(self.stop, Some((_, false)))) {
+            return Ok(());
+        }
+        self.lock.record(deadline.kill.remaining())?;
+        self.granted = self.granted.into_iter().chain([deadline]).max_by_key(|it| it.kill);
+        self.asked = None;
+        self.stop.iter_mut().for_each(|(_, is_told)| *is_told = true);
+        self.connection.send(&Answer::Leading {
+            lease_ms: millis(Duration::from_nanos(deadline.terminate.0.saturating_sub(asked.0))),
+            stop: self.stop.is_some(),
+            grant: self.grant.take(),
+        });
+        Ok(())
+    }
+
+    /// Each request gets one answer, in order. So a new one ends the wait of the one before.
+    fn answer_previous(&mut self) {
+        if self.answer(true).is_err() {
+            self.connection.send(&Answer::Idle);
+        }
+        self.asked = None;
+    }
+
+    fn renew(&mut self, progress: bool) {
+        self.answer_previous();
+        (self.asked, self.has_renewed) = (Some(Moment::now()), true);
+        if progress || !self.policy.needs_progress {
+            self.lead.alive();
+        }
+    }
+
+    fn refuse(&mut self, refusal: &Answer) {
+        self.answer_previous();
+        self.connection.send(refusal);
+    }
+
+    fn release(&mut self, error: Option<String>, finished: bool) -> WorkEnd {
+        if self.asked.take().is_some() {
+            self.connection.send(&Answer::Idle);
+        }
+        self.connection.send(&Answer::Idle);
+        match error {
+            _ if !self.lead.is_valid() => WorkEnd::Stopped,
+            Some(error) => failed(&error),
+            None if finished => WorkEnd::Finished,
+            None => {
+                self.lead.resign();
+                WorkEnd::Stopped
+            }
+        }
+    }
+
+    /// The process may have sent a release just before it ended.
+    fn end_of_process(&mut self) -> WorkEnd {
+        let release = self.connection.last_requests().find_map(|request| match request {
+            Request::Release { error, finished } => Some((error, finished)),
+            _ => None,
+        });
+        match release {
+            Some((error, finished)) => self.release(error, finished),
+            None => self.release_unasked("the holder's process ended without a release"),
+        }
+    }
+
+    fn release_unasked(&self, reason: &str) -> WorkEnd {
+        if self.lead.is_valid() { failed(reason) } else { WorkEnd::Stopped }
+    }
+
+    /// How the work ends once the client's lease has. `None` while the client may still renew.
+    fn end_without_release(&self) -> Option<WorkEnd> {
+        Some(match self.stop {
+            _ if self.granted.is_none() => WorkEnd::Stopped,
+            _ if self.lead.lease_end().is_none() => WorkEnd::Killed,
+            Some((LossCause::WorkStalled, _)) => WorkEnd::Stopped,
+            _ if !self.connection.is_open() => {
+                self.release_unasked("the holder's connection closed without a release")
+            }
+            _ if !self.has_renewed => {
+                self.release_unasked("the holder did not renew its first lease")
+            }
+            _ => return None,
+        })
+    }
+
+    async fn wait_out(&mut self, reason: String) -> WorkEnd {
+        self.answer_previous();
+        while self.granted.is_some_and(|granted| !granted.kill.has_passed()) {
+            sleep(TICK).await;
+        }
+        failed(&reason)
+    }
+}
+
+fn failed(reason: &str) -> WorkEnd {
+    WorkEnd::Failed(WorkFailure::Error(reason.into()))
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,149 @@
+//! `--standby`: runs the command on every member, whoever leads, and starts it again if it fails.
+
+use std::io;
+use std::pin::pin;
+use std::time::Duration;
+
+use hustings::elector::{Elector, WorkFailure};
+use hustings::types::Time;
+use rustix::process::{Pid, Signal};
+use tokio::time::{Instant, sleep, sleep_until};
+use tracing::{error, info, warn};
+
+use super::attempt::{Parent, REPORT_LIMIT};
+use super::channel::{Channel, Ending, Launch, Order, Report};
+use super::deadline::Deadline;
+
+const BACKOFF_MIN: Duration = Duration::from_millis(100);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// A run of this length ends a series of failures.
+const RECOVERY: Duration = Duration::from_secs(15);
+
+/// The exits of the command since it last ran for long.
+#[derive(Debug, Default)]
+pub(super) struct Exits(u32);
+
+impl Exits {
+    /// Logs an exit that nobody asked for, and shows it as the member's status. Returns the wait
+    /// before the next start, if there is to be one.
+    pub(super) fn record(
+        &mut self,
+        elector: &Elector,
+        ending: Ending,
+        began: Instant,
+        always: bool,
+    ) -> Option<Duration> {
+        self.0 = if began.elapsed() >= RECOVERY { 1 } else { self.0.saturating_add(1) };
+        let how = match ending {
+            Ending::Exited(0) if !always => {
+                warn!(
+                    "the command exited with 0: this member only votes now. To run it again, use --restart always"
+                );
+                let _ = elector.set_status("the command exited with 0");
+                return None;
+            }
+            Ending::Exited(status) => WorkFailure::Exit(status).to_string(),
+            Ending::Signaled(signal) => WorkFailure::Signal(signal).to_string(),
+            Ending::Error(text) => text,
+            Ending::Stopped | Ending::Killed | Ending::Lapsed => "it was stopped".to_owned(),
+        };
+        let wait = BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(self.0 - 1)).min(BACKOFF_MAX);
+        warn!("the command ended ({how}), and starts again in {wait:?}");
+        let _ = elector.set_status(format!("the command ended ({how}); restart {}", self.0));
+        Some(wait)
+    }
+}
+
+impl Parent {
+    /// Runs the command once, and returns when its processes are gone. It is stopped only after
+    /// `leaves` has completed or a signal has come, and the holder has finished its job.
+    pub(super) async fn run_standby(
+        &mut self,
+        elector: &Elector,
+        launch: Launch,
+        leaves: impl Future<Output = ()>,
+    ) -> Ending {
+        let Some(mut guard) = self.guard.take() else {
+            return Ending::Error("there is no guard process".to_owned());
+        };
+        let mut group = None;
+        match self.watch_standby(elector, &mut guard.channel, launch, leaves, &mut group).await {
+            Ok(ending) => {
+                self.guard = Some(guard);
+                ending
+            }
+            Err(_) => {
+                if let Some(group) = group {
+                    let _ = rustix::process::kill_process_group(group, Signal::KILL);
+                }
+                drop(guard);
+                self.reaper.sweep(group).await;
+                Ending::Error("its guard process ended or stalled".to_owned())
+            }
+        }
+    }
+
+    async fn watch_standby(
+        &mut self,
+        elector: &Elector,
+        guard: &mut Channel,
+        launch: Launch,
+        leaves: impl Future<Output = ()>,
+        group: &mut Option<Pid>,
+    ) -> io::Result<Ending> {
+        guard.send(&Order::Start {
+            launch,
+            stop: self.stop,
+            deadline: Deadline::of_lease(Time::NEVER),
+        })?;
+        let (mut leaves, mut recovery) = (pin!(leaves), pin!(sleep(RECOVERY)));
+        let mut has_recovered = false;
+        let mut handed_over = pin!(elector.shutdown());
+        let (mut signal, mut stopped) = (self.stop.signal, None);
+        loop {
+            while let Some(report) = guard.receive()? {
+                match report {
+                    Report::Started(pid) => {
+                        *group = Pid::from_raw(pid);
+                        info!(pid, "the command started");
+                    }
+                    Report::Ended { ending, survivors } => {
+                        if survivors {
+                            error!("processes of the command still exist after SIGKILL");
+                        }
+                        return Ok(ending);
+                    }
+                    Report::Hello(_) | Report::Renewed(_) => {}
+                }
+            }
+            let overdue = stopped.map(|at: Instant| at + self.stop.drain_limit + REPORT_LIMIT);
+            let mut stops = false;
+            tokio::select! {
+                biased;
+                next = self.signals.next() => match self.is_stopping(next) {
+                    true => {
+                        signal = if self.has_stop_signal { self.stop.signal } else { next.as_raw() };
+                        // A second signal does not wait for the job.
+                        stops = std::mem::replace(&mut self.is_leaving, true);
+                    }
+                    false => guard.send(&Order::Forward(next.as_raw()))?,
+                },
+                () = &mut leaves, if !self.is_leaving => self.is_leaving = true,
+                () = &mut handed_over, if self.is_leaving && stopped.is_none() => stops = true,
+                () = guard.readable() => {}
+                () = self.reaper.reap_next() => {}
+                () = &mut recovery, if !has_recovered => {
+                    has_recovered = true;
+                    let _ = elector.set_status("");
+                }
+                () = sleep_until(overdue.unwrap_or_else(Instant::now)), if overdue.is_some() => {
+                    return Err(io::ErrorKind::TimedOut.into());
+                }
+            }
+            if stops {
+                stopped.get_or_insert_with(Instant::now);
+                guard.send(&Order::Stop(signal))?;
+            }
+        }
+    }
+}
