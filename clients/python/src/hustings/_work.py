@@ -1,0 +1,138 @@
+"""Runs the work under each leadership."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import TypeVar
+
+from . import _connection
+from ._connection import Connection, connect, log, socket_path
+from ._errors import LeadershipLost
+from ._leadership import Leadership, Lease
+
+T = TypeVar("T")
+
+
+async def while_leader(
+    work: Callable[[Leadership], Awaitable[T]], *, socket: str | os.PathLike[str] | None = None
+) -> T:
+    """Calls `work(lead)` each time this process becomes the leader.
+
+    | the work | what follows |
+    |---|---|
+    | returns after `lead.stopping`, or is cancelled by a loss | It waits for the next leadership. |
+    | raises | The error is logged, and the work moves on. It waits for the next leadership. |
+    | returns by itself | Leadership is handed over, and this returns the work's result. |
+
+    Cancelling this call sets `lead.stopping`, and waits up to the member's `drain_limit` for the
+    work. A second cancellation does not wait.
+
+    Args:
+        work: An async function.
+        socket: The member's socket. The default is `HUSTINGS_SOCKET`.
+
+    Raises:
+        NoSocketError: No socket is configured, or nothing has listened on it for 10 s. Once
+            connected, this reconnects without a limit.
+        RefusedError: The member refuses this client for good.
+    """
+    path = socket_path(socket)
+    return await _contend(work, path, await connect(path, _connection.CONNECT_TIMEOUT))
+
+
+@contextlib.asynccontextmanager
+async def leading(
+    work: Callable[[Leadership], Awaitable[object]], *, socket: str | os.PathLike[str] | None = None
+) -> AsyncIterator[None]:
+    """Runs `while_leader(work)` in the background during the block, as in a FastAPI lifespan.
+
+    Entering the block raises if there is no member. Leaving it lets the job in hand finish.
+    """
+    path = socket_path(socket)
+    connection = await connect(path, _connection.CONNECT_TIMEOUT)
+    task = asyncio.create_task(_contend(work, path, connection), name="hustings.leading")
+    task.add_done_callback(_log_refusal)
+    try:
+        yield
+    finally:
+        task.cancel()
+        await asyncio.wait([task])
+        connection.close()
+
+
+def _log_refusal(task: asyncio.Task[object]) -> None:
+    if not task.cancelled() and (error := task.exception()) is not None:
+        log.error("this process will not lead", exc_info=error)
+
+
+async def _contend(
+    work: Callable[[Leadership], Awaitable[T]], path: str, connection: Connection
+) -> T:
+    pause = _connection.RETRY_MIN
+    while True:
+        try:
+            try:
+                lease = await connection.lead()
+            except asyncio.CancelledError:
+                # A grant may be on its way.
+                connection.release()
+                raise
+            finished = None if lease is None else await _hold(work, connection, lease)
+        finally:
+            connection.close()
+        if finished is not None:
+            return finished.result()
+        if lease is None:
+            await asyncio.sleep(pause)
+        pause = _connection.RETRY_MIN if lease else min(2 * pause, _connection.RETRY_MAX)
+        connection = await connect(path, None)
+
+
+async def _hold(
+    work: Callable[[Leadership], Awaitable[T]], connection: Connection, lease: Lease
+) -> asyncio.Task[T] | None:
+    """Runs the work, and releases once it has ended. Returns its task if it finished by itself."""
+    lead, was_asked = Leadership(lease), True
+
+    async def run() -> T:
+        nonlocal was_asked
+        await lead.confirm()
+        try:
+            return await work(lead)
+        finally:
+            was_asked = lease.is_stopping
+
+    task = asyncio.create_task(run(), name="hustings.work")
+    connection.on_lost = task.cancel
+    try:
+        await asyncio.wait([task])
+    except asyncio.CancelledError:
+        lease.is_stopping = True
+        lease.notify()
+        await asyncio.wait([task], timeout=lease.grant["drain_limit_ms"] / 1000)
+        task.cancel()
+        await asyncio.wait([task])
+        raise
+    finally:
+        # Work that still runs is not released: the member then waits for its lease.
+        if task.done():
+            error = _failure(task, lease, was_asked)
+            connection.release(error, finished=not was_asked)
+    return None if was_asked or error is not None else task
+
+
+def _failure(task: asyncio.Task[T], lease: Lease, was_asked: bool) -> str | None:
+    """Logs and returns the failure of the work, if it has failed."""
+    fence = lease.grant["fence"]
+    if lease.is_lost:
+        log.warning("the leadership with fence %d was lost", fence)
+    if task.cancelled():
+        return None if was_asked else "the work was cancelled"
+    error = task.exception()
+    if error is None or lease.is_lost and isinstance(error, LeadershipLost):
+        return None
+    log.error("the work with fence %d failed", fence, exc_info=error)
+    return f"{type(error).__name__}: {error}"
