@@ -94,7 +94,7 @@ async fn drop_work(cause: &str) -> [Review; 2] {
             workless(dropped) > 0.0 && (workless(dropped) - workless(&json)).abs() < 0.1,
             "{json}"
         );
-        assert!(brief.contains("no work ran for") && !review.is_nothing_to_do(), "{brief}");
+        assert!(brief.contains("; no work for") && !review.is_nothing_to_do(), "{brief}");
         review
     })
 }

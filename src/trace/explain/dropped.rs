@@ -10,6 +10,7 @@ use super::eras::iso;
 use super::history::History;
 use super::incident::{Incident, IncidentKind};
 use super::moment::{Moment, spoken};
+use super::work::{Gap, Work};
 
 #[derive(Debug, Clone)]
 pub(super) struct DroppedWork {
@@ -19,20 +20,19 @@ pub(super) struct DroppedWork {
     cause: Name,
     drain_limit: Duration,
     /// `None` if the evidence does not show when work began again.
-    workless: Option<Duration>,
+    gap: Option<Gap>,
 }
 
 impl DroppedWork {
     pub(super) fn of(history: &History, incident: &Incident) -> Option<DroppedWork> {
         let IncidentKind::Change { before: Some(before), .. } = incident.kind else { return None };
-        let (era, later) = history.eras()[before..].split_first()?;
+        let era = &history.eras()[before];
         let (at, cause, drain_limit) = era.dropped.clone()?;
-        // A leader without records may have worked.
-        let next = later.iter().find(|next| next.work_began.is_some() || !next.is_told);
         let ended = era.work_ended.map_or(at, |ended| ended.min(at));
-        let workless = next.and_then(|next| next.work_began).map(|began| began.since(ended));
+        let gap = history.gaps_during(ended, ended).last();
+        let gap = gap.filter(|gap| gap.after == Some(Work::Running)).cloned();
         let (node, term) = (era.leader.clone(), era.term);
-        Some(DroppedWork { node, term, at, cause, drain_limit, workless })
+        Some(DroppedWork { node, term, at, cause, drain_limit, gap })
     }
 
     pub(super) fn advice(&self) -> &'static str {
@@ -54,7 +54,7 @@ impl DroppedWork {
             "at": iso(self.at),
             "cause": &*self.cause,
             "drain_limit_s": self.drain_limit.as_secs_f64(),
-            "workless_s": self.workless.map(|workless| workless.as_secs_f64()),
+            "workless_s": self.gap.as_ref().map(|gap| gap.at_most.as_secs_f64()),
             "advice": self.advice(),
         })
     }
@@ -67,10 +67,8 @@ impl fmt::Display for DroppedWork {
             true => write!(f, "reached its drain limit of {}", spoken(self.drain_limit))?,
             false => write!(f, "lost its lease")?,
         }
-        match self.workless {
-            Some(workless) => {
-                write!(f, " in T{}; no work ran for {}.", self.term, spoken(workless))
-            }
+        match &self.gap {
+            Some(gap) => write!(f, " in T{}; {}.", self.term, gap.length()),
             None => write!(f, " in T{}; the evidence does not show when work resumed.", self.term),
         }
     }
