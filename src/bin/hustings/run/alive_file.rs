@@ -59,6 +59,7 @@ impl AliveFile {
 /// Replaces the file, and creates its directory if that is missing.
 fn make(path: &Path) -> io::Result<File> {
     let directory = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
+    directory.parent().map(fs::create_dir_all).transpose()?;
     if let Err(error) = DirBuilder::new().mode(0o700).create(directory) {
         if !super::runtime_dir::is_own(directory) {
             return Err(error);
@@ -92,7 +93,7 @@ mod tests {
     #[test]
     fn a_removed_file_comes_back_and_its_removal_is_no_progress() {
         let directory = tempfile::tempdir().unwrap();
-        let mut file = AliveFile::create(directory.path()).unwrap();
+        let mut file = AliveFile::create(&directory.path().join("member")).unwrap();
         file.renew().unwrap();
         let path = file.path().to_owned();
         let mut kept_open = File::options().append(true).open(&path).unwrap();
