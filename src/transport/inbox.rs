@@ -326,6 +326,18 @@ mod tests {
         assert_eq!(ask(&inbox, request("test", "b", "a")), Some(Err(HandleError::Overloaded)));
     }
 
+    /// The port stays open for a moment after the last group has left.
+    #[test]
+    fn a_member_that_shuts_down_does_not_answer_wrong_cluster() {
+        let (inbox, arrivals) = inbox();
+        inbox.admission().leave(&identity("test", "a").group);
+        drop(arrivals);
+        for _ in 0..3 {
+            assert_eq!(ask(&inbox, request("test", "b", "a")), Some(Err(HandleError::Stopped)));
+        }
+        assert_eq!(inbox.driver_gauges().turned_away(), 0);
+    }
+
     /// A few reach the core, which reports them; the rest are refused here, and counted.
     #[test]
     fn what_is_foreign_is_refused_at_the_door() {

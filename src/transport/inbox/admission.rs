@@ -142,8 +142,12 @@ impl Admission {
         known.groups.insert(who.group.clone(), served);
     }
 
-    /// Serves a group no longer.
+    /// Serves a group no longer. The last group stays listed while the port closes: a refusal in its
+    /// name would tell its members that this node is of another cluster.
     pub(crate) fn leave(&self, group: &GroupId) {
+        if self.known().groups.len() == 1 {
+            return;
+        }
         self.list(group, std::iter::empty());
         let known = &mut *self.known();
         known.groups.remove(group);
