@@ -107,11 +107,12 @@ pub struct Settings {
     pub trust_connection_refused: bool,
     /// The file to which every event is appended.
     pub journal: Option<PathBuf>,
-    /// The size limit of the journal.
+    /// The size limit of the journal. Zero turns off the default journal of `hustings run`.
     pub journal_bytes_max: Option<u64>,
     /// One heartbeat round in this many is traced.
     pub heartbeats_per_trace: Option<u32>,
     origins: Origins,
+    has_default_journal: bool,
 }
 
 /// The table `statefulset`: see
@@ -184,6 +185,21 @@ impl Settings {
             origin.source = Source::File { path: path.to_owned(), line: line_of(&origin.spelled) };
         }
         self
+    }
+
+    /// For `hustings run`: keeps a journal in `data` unless `journal` names a file.
+    #[cfg(feature = "cli")]
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_default_journal(self) -> Settings {
+        Settings { has_default_journal: true, ..self }
+    }
+
+    /// The directory of the default journal, if one is kept.
+    fn default_journal(&self) -> Option<&Path> {
+        let is_kept =
+            self.has_default_journal && self.journal.is_none() && self.journal_bytes_max != Some(0);
+        self.data.as_deref().filter(|_| is_kept)
     }
 
     fn assign(

@@ -162,6 +162,8 @@ pub(crate) trait Reception: Send + Sync + 'static {
     fn leader(&self, group: Option<&str>) -> Option<(bool, serde_json::Value)>;
     /// The [`Status`](crate::status::Status) as JSON.
     fn status(&self, group: Option<String>) -> Boxed<'_, Option<Arc<str>>>;
+    /// The journal of all groups, if the member keeps one.
+    fn journal(&self) -> Option<crate::observer::journal::Source>;
     /// Has the member do something for an operator, and says what has come of it.
     fn carry_out(
         &self,

@@ -7,6 +7,7 @@ mod transport {
     mod grpc;
     mod health;
     mod http;
+    mod journal;
     #[cfg(feature = "_test-deps")]
     mod tls;
     mod wire;

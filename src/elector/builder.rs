@@ -72,6 +72,9 @@ pub struct ElectorBuilder {
     has_default_telemetry: bool,
     journal: Option<PathBuf>,
     journal_bytes_max: u64,
+    /// Where the default journal of `hustings run` is kept.
+    journal_space: Option<Arc<journal::Space>>,
+    served_journal: Option<journal::Source>,
     explained: usize,
     propagator: Option<Box<dyn Propagator>>,
     drain_limit: Duration,
@@ -150,6 +153,8 @@ impl ElectorBuilder {
             has_default_telemetry: true,
             journal: None,
             journal_bytes_max: journal::BYTES_MAX,
+            journal_space: None,
+            served_journal: None,
             explained: explain::CAPACITY,
             propagator: None,
             drain_limit: DRAIN_LIMIT,
@@ -599,7 +604,7 @@ impl ElectorBuilder {
         };
         let electors: Vec<Elector> = handles.into_iter().zip(names).map(elector).collect();
         if let Some(first) = electors.first() {
-            first.shared.handle.inbox.receive_outsiders(Desk::of(&electors));
+            first.shared.handle.inbox.receive_outsiders(Desk::of(&electors, self.served_journal));
         }
         Ok(electors)
     }
@@ -641,7 +646,8 @@ impl ElectorBuilder {
         let missing = StartError::Missing { what: "storage", advice };
         Ok(match self.store.take().ok_or(missing)? {
             Store::Directory(directory) => {
-                Box::new(open_directory(&directory, config, &self.clock).await?)
+                let opened = open_directory(&directory, config, &self.clock).await;
+                self.beside_journal(opened, &directory, config)?
             }
             Store::Volatile => Box::new(VolatileStorage::new()),
             Store::Custom(storage) => storage,

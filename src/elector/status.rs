@@ -8,7 +8,7 @@ use tokio::sync::Mutex;
 
 use super::{ConditionKind, Elector, Leadership, MemberState, Shared, orders};
 use crate::observer::explain::ElectionSummary;
-use crate::observer::{Condition, DiskState, FailedRun, WorkSummary};
+use crate::observer::{Condition, DiskState, FailedRun, WorkSummary, journal};
 use crate::status::{
     ConditionStatus, ElectionStatus, FailureStatus, MemberStatus, Order, Status, WorkStatus,
 };
@@ -135,6 +135,7 @@ fn election_status(election: &ElectionSummary, now: Time) -> ElectionStatus {
 /// Answers outsiders for the electors of a member, which it does not keep alive.
 pub(super) struct Desk {
     groups: Vec<Served>,
+    journal: Option<journal::Source>,
 }
 
 struct Served {
@@ -152,13 +153,13 @@ struct Answer {
 }
 
 impl Desk {
-    pub(super) fn of(electors: &[Elector]) -> Desk {
+    pub(super) fn of(electors: &[Elector], journal: Option<journal::Source>) -> Desk {
         let served = |elector: &Elector| Served {
             group: elector.group().clone(),
             shared: Arc::downgrade(&elector.shared),
             newest: Mutex::new(None),
         };
-        Desk { groups: electors.iter().map(served).collect() }
+        Desk { groups: electors.iter().map(served).collect(), journal }
     }
 
     fn served(&self, group: Option<&str>) -> Option<&Served> {
@@ -240,6 +241,10 @@ impl Reception for Desk {
             *newest = Some(Answer { at, leader, term, text: text.clone() });
             Some(text)
         })
+    }
+
+    fn journal(&self) -> Option<journal::Source> {
+        self.journal.clone()
     }
 
     fn carry_out(

@@ -66,12 +66,14 @@
 //!
 //! A file that was renamed, deleted or emptied, as by logrotate, is opened anew at the next event,
 //! and the new one starts with a `run`. No signal is needed.
+//!
+//! A member serves its journal at `GET /journal`: see [the guide](crate::guide::http).
 
 use std::collections::VecDeque;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -82,12 +84,19 @@ use crate::storage::file::leads_to;
 pub use crate::observer::repeats::Repeated;
 
 mod former;
+mod in_data_dir;
 mod reader;
 mod report;
+mod snapshot;
+mod space;
 mod writer;
 
 pub use reader::{Line, Reader, Run, read, read_from};
 pub(crate) use report::line_len;
+#[cfg(feature = "grpc")]
+pub(crate) use snapshot::Snapshot;
+pub(crate) use snapshot::Source;
+pub(crate) use space::Space;
 
 /// The version of the lines that are written. Lines of version 1 are read, too.
 pub const JOURNAL_VERSION: u64 = 2;
@@ -96,6 +105,8 @@ pub const JOURNAL_VERSION: u64 = 2;
 pub const QUEUE_MAX: usize = 16 * 1024;
 /// How many bytes a journal and its former file take together, unless told otherwise.
 pub const BYTES_MAX: u64 = 128 * 1024 * 1024;
+/// [`BYTES_MAX`] for the default journal of `hustings run`.
+pub(crate) const IN_DATA_DIR_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// How long the end of a journal waits for its disk.
 const FINISH_MAX: Duration = Duration::from_secs(2);
 
@@ -214,6 +225,17 @@ impl Journal {
             Ok((opened, torn)) => Journal::start(file, opened, QUEUE_MAX, torn),
             Err(source) => Err(JournalError::Open { file, source }),
         }
+    }
+
+    /// Starts the default journal of `hustings run`. It touches no file before its first line.
+    pub(crate) fn in_data_dir(space: Arc<Space>, bytes_max: u64) -> Result<Journal, JournalError> {
+        let file = space.current().display().to_string();
+        Journal::start(file, in_data_dir::InDataDir::new(space, bytes_max), QUEUE_MAX, false)
+    }
+
+    /// A handle for downloads, which does not keep the journal open.
+    pub(crate) fn source(&self) -> Source {
+        Source(Arc::clone(&self.handle.shared))
     }
 
     /// Writes to any sink, with room for `queue_max` waiting events.
@@ -359,6 +381,7 @@ struct State {
     dropped: u64,
     flush_wanted: u64,
     flush_done: u64,
+    snapshots_wanted: Vec<mpsc::Sender<io::Result<snapshot::Snapshot>>>,
     error: Option<io::Error>,
     closed: bool,
 }
@@ -378,6 +401,11 @@ trait Sink: Write + Send + 'static {
     /// line is torn.
     fn renew(&mut self) -> io::Result<Option<bool>> {
         Ok(None)
+    }
+
+    /// Everything that was written so far.
+    fn snapshot(&mut self) -> io::Result<snapshot::Snapshot> {
+        Err(snapshot::not_a_file())
     }
 }
 
@@ -417,6 +445,10 @@ impl Write for Named {
 }
 
 impl Sink for Named {
+    fn snapshot(&mut self) -> io::Result<snapshot::Snapshot> {
+        snapshot::Snapshot::of_files([&self.former(), &self.path])
+    }
+
     fn sync(&mut self) -> io::Result<()> {
         self.file.sync_data()
     }

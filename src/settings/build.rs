@@ -1,9 +1,10 @@
 //! Turns settings into calls of the builder.
 
 use super::check::{Member, STATEFULSET_PORT};
-use super::value::leftover;
+use super::value::{Field, Value, leftover};
 use super::{Key, Settings, SettingsError};
 use crate::elector::{Elector, ElectorBuilder, OnStall};
+use crate::observer::journal::IN_DATA_DIR_BYTES_MAX;
 use crate::transport::memory::MemoryNetwork;
 use crate::types::NodeId;
 
@@ -31,6 +32,15 @@ impl Settings {
         }
         for (key, problem) in self.leftovers() {
             tracing::warn!(target: "hustings::election", "{}: {problem}. It is used as it stands", self.cited(key));
+        }
+        if let Some(name) = self.journal.as_ref().and_then(|file| file.to_str())
+            && (name == "none" || bool::read(&Value::Text(name.to_owned())) == Ok(false))
+        {
+            tracing::warn!(
+                target: "hustings::election",
+                "{} names a file called {name:?}. To keep no journal, remove it and set journal_bytes_max to off",
+                self.cited("journal")
+            );
         }
         if self.has_outgrown_single() {
             tracing::warn!(
@@ -124,6 +134,10 @@ impl Settings {
         }
         pass!(group fastest_heartbeat start_when drain_limit priority failback_after advertise);
         pass!(fence_floor journal journal_bytes_max heartbeats_per_trace);
+        if let Some(directory) = self.default_journal() {
+            let bytes_max = self.journal_bytes_max.unwrap_or(IN_DATA_DIR_BYTES_MAX);
+            builder = builder.journal_in_data_dir(directory, bytes_max);
+        }
         builder = optional(builder, self.tolerance(), ElectorBuilder::tolerate_pauses);
         builder = optional(builder.volatile(), self.data.clone(), ElectorBuilder::data_dir);
         if let Some(limit) = self.work_timeout.filter(|limit| !limit.is_zero()) {

@@ -36,7 +36,6 @@ const NEEDS: &[(&str, &str)] = &[
     ("operators", "tls"),
     ("local_admin", "insecure"),
     ("tls_domain", "tls"),
-    ("journal_bytes_max", "journal"),
     ("statefulset.service", "statefulset.bootstrap_replicas"),
     ("statefulset.bootstrap_replicas", "statefulset.service"),
     ("statefulset.port", "statefulset.service"),
@@ -60,6 +59,7 @@ type Members = Vec<(String, String)>;
 impl Settings {
     pub(super) fn member(&self) -> Result<Member, SettingsError> {
         self.check_combinations()?;
+        self.check_journal_size()?;
         self.check_ranges()?;
         if !self.single && self.peers.is_empty() && self.statefulset.service.is_none() {
             let error = self.missing("peers", "the members of the cluster are required");
@@ -104,6 +104,22 @@ impl Settings {
         }
     }
 
+    fn check_journal_size(&self) -> Result<(), SettingsError> {
+        let key = "journal_bytes_max";
+        match (self.journal_bytes_max, &self.journal) {
+            (Some(0), Some(_)) => {
+                let other = self.cited("journal");
+                Err(self.wrong(key, format!("off contradicts {other}. Remove one of them")))
+            }
+            (Some(1..), None) if self.default_journal().is_none() => {
+                let or_data = if self.has_default_journal { " or data" } else { "" };
+                let error = self.wrong(key, format!("it needs journal{or_data}"));
+                Err(error.with("Remove it, or set", "journal", example("journal")))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn check_ranges(&self) -> Result<(), SettingsError> {
         let StatefulSetSettings { bootstrap_replicas, port, remove_after, .. } = &self.statefulset;
         let members = MEMBERS_MAX as u64;
@@ -112,7 +128,7 @@ impl Settings {
             ("statefulset.bootstrap_replicas", bootstrap_replicas.map(u64::from), 1, members),
             ("statefulset.port", port.map(u64::from), 1, u16::MAX.into()),
             ("fence_floor", self.fence_floor, 0, FENCE_FLOOR_MAX),
-            ("journal_bytes_max", self.journal_bytes_max, 4096, u64::MAX),
+            ("journal_bytes_max", self.journal_bytes_max.filter(|max| *max > 0), 4096, u64::MAX),
             ("heartbeats_per_trace", self.heartbeats_per_trace.map(u64::from), 1, u64::MAX),
         ] {
             let problem = match value {

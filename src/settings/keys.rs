@@ -1,7 +1,7 @@
 //! The table of keys, from which files, variables, flags and the guide's table follow.
 
 use super::Settings;
-use super::value::{Field, OrOff, StopSignal, StopTarget, Value};
+use super::value::{BytesOrOff, Field, OrOff, StopSignal, StopTarget, Value};
 
 /// One key of [`Settings`].
 #[derive(Debug)]
@@ -79,8 +79,8 @@ static KEYS: &[Key] = keys! {
     advertise: "http://planner-0:8080", "none", "What the others learn while this member leads, such as its URL";
     fence_floor: "1000", "0", "The fences of a new cluster start above this number";
     trust_connection_refused: "true", "false", "Treat a refused connection as a dead leader; unsafe behind a proxy or firewall";
-    journal: "journal.jsonl", "none", "Append every event to this file as a JSON line";
-    journal_bytes_max: "134217728", "134217728", "The size limit of the journal and its rotated file together";
+    journal: "journal.jsonl", "DATA/hustings.journal in hustings run, else none", "Append every event to this file as a JSON line";
+    journal_bytes_max as BytesOrOff: "134217728", "16777216 for the default journal, else 134217728", "The size limit of the journal and its rotated file together, or off for no journal";
     heartbeats_per_trace: "100", "100", "Trace one heartbeat round in this many";
 };
 
@@ -104,6 +104,7 @@ const GUESSES: &[(&str, &[&str])] = &[
     ("data", &["dir", "directory", "path", "storage", "state_dir"]),
     ("expect_members", &["size", "cluster_size", "replicas", "bootstrap_expect"]),
     ("single", &["standalone"]),
+    ("journal_bytes_max", &["no_journal", "journal_size"]),
     ("stop_signal", &["kill_signal", "stopsignal"]),
     ("stop_target", &["kill_mode", "stopasgroup"]),
     ("tolerate_pauses", &["tolerance", "pause_tolerance"]),

@@ -186,6 +186,22 @@ impl Field for OrOff {
     }
 }
 
+/// A number of bytes, or zero for `off`.
+pub(super) struct BytesOrOff(pub(super) Option<u64>);
+
+impl Field for BytesOrOff {
+    fn read(value: &Value) -> Result<Self, String> {
+        match bool::read(value) {
+            Ok(false) => Ok(BytesOrOff(Some(0))),
+            _ => Field::read(value).map(BytesOrOff),
+        }
+    }
+
+    fn write(&self) -> Option<Json> {
+        if self.0? == 0 { Some(json!("off")) } else { self.0.write() }
+    }
+}
+
 /// The name of a signal, without `SIG`.
 pub(super) struct StopSignal(pub(super) Option<String>);
 

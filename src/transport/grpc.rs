@@ -14,7 +14,7 @@
 //! `leader/GROUP` while it may in that group: for proxies that route by health. A kubelet asks in
 //! plaintext, at the address of the pod, so that the member must listen there.
 //!
-//! It also answers `/leader`, `/ready`, `/live` and `/status` over HTTP/1.1 and HTTP/2: see
+//! It also answers `/leader`, `/ready`, `/live`, `/status` and `/journal` over HTTP/1.1 and HTTP/2: see
 //! [the guide](crate::guide::http). [`status`] is a client for the status and for admin commands.
 //!
 //! The trace context travels as `traceparent`. `tracestate` is ignored: it has no fixed
@@ -34,10 +34,14 @@ use crate::types::{NodeId, TraceContext};
 
 pub(crate) mod address;
 pub(crate) mod codec;
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod download;
 mod error;
 mod exchange;
 mod frames;
 mod health;
+mod journal;
 mod link;
 mod loopback;
 mod metered;

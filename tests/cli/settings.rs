@@ -74,7 +74,7 @@ fn files_are_read_as_editors_save_them() {
 fn an_error_names_the_flag_or_the_line_and_nothing_is_written() {
     let busy = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let busy = format!("--single --data d --listen {}", busy.local_addr().expect("bound"));
-    let cases: [(&[u8], &str, &str); 11] = [
+    let cases: [(&[u8], &str, &str); 14] = [
         (
             b"single = true\n\nlisen = 'a:1'",
             "",
@@ -97,6 +97,9 @@ fn an_error_names_the_flag_or_the_line_and_nothing_is_written() {
             "(flag --drain-limit): \"30\" has no unit such as ms, s or m. Try --drain-limit 30s",
         ),
         (b"", "--id a --listen 127.0.0.1:0 --data d", "--single"),
+        (b"", "--single --journal-bytes-max 8192", "it needs journal or data"),
+        (b"", "--single --data d --journal-bytes-max 1", "below the minimum, 4096"),
+        (b"journal_bytes_max = false", "--single --journal j", "off contradicts journal (flag"),
         (b"", &busy, "listen (flag --listen): cannot listen on"),
     ];
     for (file, flags, words) in cases {

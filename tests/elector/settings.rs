@@ -215,6 +215,7 @@ fn a_wrong_setting_names_its_key_its_source_and_a_value_that_works() {
         ("START_WHEN=now", "START_WHEN", "Try"),
         ("FENCE_FLOOR=9999999999", "FENCE_FLOOR", "Try"),
         ("JOURNAL=missing/journal", "JOURNAL", "cannot use the directory"),
+        ("JOURNAL_BYTES_MAX=8192", "JOURNAL_BYTES_MAX", "it needs journal."),
         ("DATA=Cargo.toml/data", "DATA", "is not a directory"),
         ("HEARTBEAT=1ms", "HEARTBEAT", "Try"),
         ("HEARTBEAT=2h", "HEARTBEAT", "Try"),

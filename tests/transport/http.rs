@@ -43,7 +43,7 @@ impl Http {
         self.ask(address, &format!("GET {path}"), &[]).await
     }
 
-    async fn ask(self, address: &str, line: &str, headers: &[(&str, &str)]) -> Answer {
+    pub(super) async fn ask(self, address: &str, line: &str, headers: &[(&str, &str)]) -> Answer {
         self.ask_on(TcpStream::connect(address).await.expect("it listens"), line, headers).await
     }
 
@@ -93,7 +93,10 @@ async fn raw(address: &str, request: &str) -> String {
 }
 
 /// A cluster of one whose work runs.
-async fn leader(site: &Site, change: impl Fn(ElectorBuilder) -> ElectorBuilder) -> Elector {
+pub(super) async fn leader(
+    site: &Site,
+    change: impl Fn(ElectorBuilder) -> ElectorBuilder,
+) -> Elector {
     let elector = start_one(change(site.member(0, &[]))).await;
     lead(&elector).await;
     ready([&elector]).await;
@@ -173,6 +176,8 @@ async fn paths_methods_and_groups_have_their_codes() {
             ("GET /ready", 200),
             ("GET /ready?group=mail", 503),
             ("GET /status?group=r%26d", 200),
+            ("GET /journal?group=mail", 503),
+            ("POST /journal", 405),
             ("GET /", 404),
             ("GET /leader/", 404),
             ("POST /other.Service/Method", 404),
@@ -202,34 +207,34 @@ async fn paths_methods_and_groups_have_their_codes() {
 #[tokio::test]
 async fn a_web_page_can_neither_command_nor_read_a_loopback_member() {
     let site = Site::new();
-    let (elector, address) = (leader(&site, |it| it).await, &site.addresses[0]);
-    let held = elector.leadership().expect("it leads");
+    let elector = leader(&site, |it| it.journal(site.disk(0).join("journal"))).await;
+    let (held, address) = (elector.leadership().expect("it leads"), &site.addresses[0]);
     let refused = Http::One.ask(address, "POST /order", &[("content-type", "text/plain")]).await;
     assert!(refused.code == 403 && refused.text.contains("`hustings` command"), "{refused:?}");
     for http in Http::BOTH {
-        for line in
-            ["POST /order", "OPTIONS /order", "GET /status", "POST /hustings.v1.Election/Resign"]
-        {
+        for line in [
+            "POST /order",
+            "OPTIONS /order",
+            "GET /status",
+            "GET /journal",
+            "POST /hustings.v1.Election/Resign",
+        ] {
             let refused = http.ask(address, line, &[("origin", "null")]).await;
             assert!(refused.code == 403 && refused.text.contains("Origin"), "{line}: {refused:?}");
             assert!(!refused.headers.contains_key("access-control-allow-origin"));
         }
     }
     for host in ["page.example:7300", "127.0.0.1.page.example", "localhost.page.example", ""] {
-        assert_eq!(
-            Http::One.ask(address, "GET /status", &[("host", host)]).await.code,
-            403,
-            "{host}"
-        );
+        for line in ["GET /status", "GET /journal"] {
+            assert_eq!(Http::One.ask(address, line, &[("host", host)]).await.code, 403, "{host}");
+        }
         let probe = Http::One.ask(address, "GET /leader", &[("host", host)]).await;
         assert_eq!((probe.code, probe.json()), (200, json!({ "leads": true })));
     }
     for host in ["LocalHost:1", "127.0.0.1", "[::1]:7300"] {
-        assert_eq!(
-            Http::One.ask(address, "GET /status", &[("host", host)]).await.code,
-            200,
-            "{host}"
-        );
+        for line in ["GET /status", "GET /journal"] {
+            assert_eq!(Http::One.ask(address, line, &[("host", host)]).await.code, 200, "{host}");
+        }
     }
     assert!(held.is_valid());
     assert_eq!(Http::Two.ask(address, "POST /order", &[]).await.code, 200, "the same from a tool");
@@ -239,9 +244,11 @@ async fn a_web_page_can_neither_command_nor_read_a_loopback_member() {
 #[tokio::test]
 async fn an_insecure_member_answers_under_any_host_name() {
     let site = Site::new();
-    let _elector = leader(&site, ElectorBuilder::insecure).await;
+    let _elector = leader(&site, |it| it.insecure().journal(site.disk(0).join("journal"))).await;
     let answer = Http::One.ask(&site.addresses[0], "GET /status", &[("host", "planner-0")]).await;
     assert_eq!(answer.json()["node"], "n0");
+    let answer = Http::One.ask(&site.addresses[0], "GET /journal", &[("host", "planner-0")]).await;
+    assert!(answer.text.contains(r#""node":"n0""#), "{answer:?}");
 }
 
 #[tokio::test]

@@ -31,7 +31,7 @@ impl Flags {
     }
 
     fn over(&self, file: Settings) -> Result<Settings, SettingsError> {
-        let mut settings = file.with_env()?;
+        let mut settings = file.with_default_journal().with_env()?;
         for (key, text) in &self.given {
             let is_bare = IN_MILLISECONDS.contains(&key.name) && text.parse::<u64>().is_ok();
             let text = if is_bare { &format!("{text}ms") } else { text };

@@ -1,20 +1,27 @@
 //! Who observes an elector: the application's observers, the journal, the log and the telemetry.
 
-use std::path::PathBuf;
+use std::any::Any;
+use std::path::{Path, PathBuf};
 
 use super::ElectorBuilder;
+use crate::config::Config;
 use crate::elector::StartError;
 use crate::observer::explain::Recent;
-use crate::observer::journal::Journal;
+use crate::observer::journal::{Journal, Space};
 use crate::observer::log::Log;
 use crate::observer::{Observer, Propagator};
 use crate::status::TelemetryStatus;
+use crate::storage::file::FileStorage;
+use crate::storage::{Storage, StorageError};
 
 impl ElectorBuilder {
     /// Adds an observer, which receives every event in order. It runs on the observers' thread: one
     /// that blocks delays the other observers, but no heartbeat. [`Observer`] documents what
     /// happens to one that falls behind.
     pub fn observer(mut self, observer: impl Observer) -> Self {
+        if let Some(journal) = (&observer as &dyn Any).downcast_ref::<Journal>() {
+            self.served_journal.get_or_insert_with(|| journal.source());
+        }
         self.observers.push(Box::new(observer));
         self
     }
@@ -26,6 +33,9 @@ impl ElectorBuilder {
     }
 
     /// Appends every event to this file, as a line of JSON. Repeated failures are counted.
+    ///
+    /// The member [serves it](crate::guide::http) to whoever may read its status, for `hustings why
+    /// HOST:PORT`. The same holds for a [`Journal`] that is added as an observer.
     pub fn journal(mut self, file: impl Into<PathBuf>) -> Self {
         self.journal = Some(file.into());
         self
@@ -36,6 +46,12 @@ impl ElectorBuilder {
     pub fn journal_bytes_max(mut self, bytes_max: u64) -> Self {
         self.journal_bytes_max = bytes_max;
         self
+    }
+
+    /// Keeps the default journal of `hustings run`. `directory` is the data directory.
+    pub(crate) fn journal_in_data_dir(mut self, directory: &Path, bytes_max: u64) -> Self {
+        self.journal_space = Some(Space::new(directory));
+        self.journal_bytes_max(bytes_max)
     }
 
     /// How many elections [`Elector::explain`](crate::Elector::explain) remembers. Default 16.
@@ -67,15 +83,33 @@ impl ElectorBuilder {
         self
     }
 
+    /// Lets the storage of the data directory take the space of a default journal there.
+    pub(super) fn beside_journal(
+        &self,
+        opened: Result<FileStorage, StorageError>,
+        directory: &Path,
+        config: &Config,
+    ) -> Result<Box<dyn Storage>, StorageError> {
+        let Some(space) = self.journal_space.clone() else { return Ok(Box::new(opened?)) };
+        let open = || FileStorage::open(directory, &config.cluster, &config.node);
+        let storage = space.reclaim(opened, open)?;
+        Ok(Box::new(space.yield_to(storage)))
+    }
+
     /// Completes the observers. Returns the memory of recent elections, and what the status says of
     /// the telemetry unless a `Spans` knows better.
     pub(super) fn complete_observers(
         &mut self,
         uses_grpc: bool,
     ) -> Result<(Recent, TelemetryStatus), StartError> {
-        if let Some(file) = &self.journal {
-            self.observers
-                .insert(0, Box::new(Journal::create_within(file, self.journal_bytes_max)?));
+        let journal = match (&self.journal, self.journal_space.clone()) {
+            (Some(file), _) => Some(Journal::create_within(file, self.journal_bytes_max)?),
+            (None, Some(space)) => Some(Journal::in_data_dir(space, self.journal_bytes_max)?),
+            (None, None) => None,
+        };
+        if let Some(journal) = journal {
+            self.served_journal = Some(journal.source());
+            self.observers.insert(0, Box::new(journal));
         }
         let recent = Recent::new(self.explained);
         self.observers.insert(0, Box::new(recent.clone()));

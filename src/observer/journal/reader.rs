@@ -15,7 +15,7 @@ use crate::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId,
 
 /// The longest line that is read, in bytes: twice an event with the names of all members, each as
 /// long as it may be. A list of short names takes up to four times as much memory as text.
-const LINE_MAX: u64 = 128 * 1024;
+pub(super) const LINE_MAX: u64 = 128 * 1024;
 
 /// A line of a journal.
 #[derive(Debug, Clone, PartialEq, Eq)]

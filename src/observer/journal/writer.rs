@@ -36,8 +36,16 @@ enum Body<'a> {
     Dropped(u64),
 }
 
+/// The line that says how many entries are missing at its place.
+pub(super) fn dropped_line(lost: u64) -> Vec<u8> {
+    let line = Written { v: JOURNAL_VERSION, body: Body::Dropped(lost), wall_unix_ns: None };
+    let mut bytes = serde_json::to_vec(&line).unwrap_or_default();
+    bytes.push(b'\n');
+    bytes
+}
+
 /// The memory for lines that is kept between batches.
-const BUFFER_KEPT: usize = 64 * 1024;
+pub(super) const BUFFER_KEPT: usize = 64 * 1024;
 
 /// How long one reading of both clocks counts: they drift apart by some milliseconds an hour.
 const ANCHOR_AGE_MAX: Duration = Duration::from_secs(3600);
@@ -50,20 +58,28 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
     let mut writer = Writer::new(sink, torn);
     let mut batch = VecDeque::new();
     loop {
-        let (wanted, closed, dropped) = {
+        let (wanted, closed, dropped, snapshots) = {
             let mut state = shared.lock();
             while state.entries.is_empty()
                 && state.dropped == 0
                 && state.flush_wanted == state.flush_done
+                && state.snapshots_wanted.is_empty()
                 && !state.closed
             {
                 state = shared.wake_writer.wait(state).unwrap_or_else(PoisonError::into_inner);
             }
             std::mem::swap(&mut batch, &mut state.entries);
-            (state.flush_wanted, state.closed, std::mem::take(&mut state.dropped))
+            let snapshots = std::mem::take(&mut state.snapshots_wanted);
+            (state.flush_wanted, state.closed, std::mem::take(&mut state.dropped), snapshots)
         };
         let flushes = wanted > finish.done();
-        let written = writer.write(&mut batch, dropped, flushes || closed);
+        let written = writer.write(&mut batch, dropped, flushes || closed || !snapshots.is_empty());
+        for wanted in snapshots {
+            let snapshot = writer.sink.snapshot();
+            // A failed write is repeated with every batch, so this one has failed if any is missing.
+            let write_error = written.as_ref().err().map(ToString::to_string);
+            let _ = wanted.send(snapshot.map(|snapshot| snapshot.with_write_error(write_error)));
+        }
         let written = if flushes { written.and_then(|()| writer.sink.sync()) } else { written };
         let mut state = shared.lock();
         if let Err(error) = written {
@@ -101,6 +117,7 @@ impl Drop for Finish {
                 .get_or_insert_with(|| io::Error::other("the writer of the journal panicked"));
         }
         state.flush_done = u64::MAX;
+        state.snapshots_wanted.clear();
         self.0.wake_flushers.notify_all();
     }
 }

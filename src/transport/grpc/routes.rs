@@ -1,6 +1,7 @@
 //! Plain HTTP on the members' port: which request goes where, and the routes for probes and proxies.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use hyper::body::{Body as _, Incoming};
 use percent_encoding::percent_decode_str;
@@ -10,6 +11,7 @@ use tonic::codegen::http::header::{self, HeaderValue};
 use tonic::codegen::http::uri::Authority;
 use tonic::codegen::http::{Method, Request, Response, StatusCode, Version};
 
+use super::journal::{self, Downloads, JOURNAL};
 use super::security::Rights;
 use super::service::election_server::SERVICE_NAME;
 use super::status::{self, GROUP, JSON, ORDER, STATUS, TEXT};
@@ -21,7 +23,7 @@ const READY: &str = "/ready";
 const LIVE: &str = "/live";
 
 pub(super) const NO_GROUP: &str = "no such group is here, or this member is starting or leaving";
-const NO_ROUTE: &str = "no such path: a member serves /leader, /ready, /live and /status";
+const NO_ROUTE: &str = "no such path: a member serves /leader, /ready, /live, /status and /journal";
 const NO_PAGES: &str = "requests with an Origin header are refused, so that web pages cannot use this port: remove the header";
 const NO_HTTP1: &str = "admin commands are not accepted over HTTP/1, so that web pages cannot send them: use the `hustings` command, or curl --http2-prior-knowledge";
 const OTHER_HOST: &str = "this member listens on loopback, and the Host header names another host: use localhost or an IP address";
@@ -34,7 +36,7 @@ pub(super) fn is_grpc(request: &Request<Incoming>) -> bool {
     request.version() == Version::HTTP_2
         && request.method() == Method::POST
         && !headers.contains_key(header::ORIGIN)
-        && !matches!(path, LEADER | READY | LIVE | STATUS | ORDER)
+        && !matches!(path, LEADER | READY | LIVE | STATUS | JOURNAL | ORDER)
         && (kind.starts_with(b"application/grpc") || is_service())
 }
 
@@ -64,19 +66,26 @@ fn is_local_or_literal(host: &HeaderValue) -> bool {
 pub(super) async fn answer(
     inbox: &Inbox,
     rights: &Rights,
+    downloads: &Arc<Downloads>,
     request: Request<Incoming>,
 ) -> Response<Body> {
     let method = request.method().clone();
-    let mut response = route(inbox, rights, request).await;
+    let mut response = route(inbox, rights, downloads, request).await;
     if method == Method::HEAD {
         // hyper would send the body over HTTP/2.
-        let len = std::mem::take(response.body_mut()).size_hint().lower();
-        response.headers_mut().insert(header::CONTENT_LENGTH, len.into());
+        if let Some(len) = std::mem::take(response.body_mut()).size_hint().exact() {
+            response.headers_mut().insert(header::CONTENT_LENGTH, len.into());
+        }
     }
     response
 }
 
-async fn route(inbox: &Inbox, rights: &Rights, request: Request<Incoming>) -> Response<Body> {
+async fn route(
+    inbox: &Inbox,
+    rights: &Rights,
+    downloads: &Arc<Downloads>,
+    request: Request<Incoming>,
+) -> Response<Body> {
     if request.headers().contains_key(header::ORIGIN) {
         return say(StatusCode::FORBIDDEN, NO_PAGES);
     }
@@ -89,10 +98,11 @@ async fn route(inbox: &Inbox, rights: &Rights, request: Request<Incoming>) -> Re
         }
         ORDER if request.version() != Version::HTTP_2 => say(StatusCode::FORBIDDEN, NO_HTTP1),
         ORDER => status::carry_out(inbox, rights, group, request.into_body()).await,
-        LEADER | READY | LIVE | STATUS if !reads => {
+        LEADER | READY | LIVE | STATUS | JOURNAL if !reads => {
             wrong_method("GET, HEAD, OPTIONS", "use GET for this path")
         }
         STATUS => status::status(inbox, rights, group).await,
+        JOURNAL => journal::answer(inbox, rights, group.as_deref(), downloads).await,
         path @ (LEADER | READY | LIVE) => {
             let answer = probe(inbox, path, group.as_deref(), rights.to_ask().is_ok());
             let (is_yes, text) =

@@ -24,6 +24,7 @@ use self::standing::{Port, Standing};
 use self::turns::Turns;
 use super::error::status_of_handle;
 use super::frames::{Framed, OFFER, PREFACE};
+use super::journal::Downloads;
 use super::link::{ConnectionTasks, Spawner};
 use super::metered::{Activity, MeteredStream};
 use super::net::{Listener, Stream};
@@ -130,6 +131,7 @@ async fn connection(
 
 async fn serve_http1(stream: MeteredStream, session: Session, standing: Arc<Standing>) {
     let (calls, asked) = (Calls::new(session, standing), Notify::new());
+    let downloads = calls.downloads.clone();
     let service = service_fn(|request| {
         asked.notify_one();
         calls.clone().answer(request)
@@ -141,12 +143,20 @@ async fn serve_http1(stream: MeteredStream, session: Session, standing: Arc<Stan
         .serve_connection(TokioIo::new(stream), service);
     // One limit for clients that are idle, that send slowly, and that do not read their answers.
     let silence = async {
-        while tokio::time::timeout(bodies::ARRIVAL_MAX, asked.notified()).await.is_ok() {}
+        loop {
+            tokio::select! {
+                biased;
+                () = asked.notified() => {}
+                () = downloads.progress.notified() => {}
+                () = tokio::time::sleep(bodies::ARRIVAL_MAX) => return,
+            }
+        }
     };
     tokio::select! {
         biased;
         _ = serving => {}
         () = silence => {}
+        () = downloads.overdue.notified() => {}
     }
 }
 
@@ -154,6 +164,7 @@ async fn serve_http2(stream: MeteredStream, session: Session, standing: Arc<Stan
     let tasks = ConnectionTasks::new();
     let executor = InTurns { spawner: tasks.spawner(), standing: standing.clone() };
     let service = Calls::new(session, standing);
+    let downloads = service.downloads.clone();
     let service = service_fn(move |request| service.clone().answer(request));
     let serving = http2::Builder::new(executor)
         .timer(TokioTimer::new())
@@ -164,7 +175,11 @@ async fn serve_http2(stream: MeteredStream, session: Session, standing: Arc<Stan
         .initial_connection_window_size(CONNECTION_WINDOW)
         .max_header_list_size(HEADERS_LEN_MAX)
         .serve_connection(TokioIo::new(stream), service);
-    let _ = serving.await;
+    tokio::select! {
+        biased;
+        _ = serving => {}
+        () = downloads.overdue.notified() => {}
+    }
 }
 
 /// Runs the tasks of a connection in its turns.
@@ -193,6 +208,7 @@ struct Calls {
     inbox: Inbox,
     rights: Rights,
     election: ElectionServer<ElectionService>,
+    downloads: Arc<Downloads>,
     standing: Arc<Standing>,
 }
 
@@ -202,7 +218,8 @@ impl Calls {
         let rights = session.peers.security().rights(&session.caller, standing.address);
         let election =
             ElectionServer::new(ElectionService(session)).max_decoding_message_size(FRAME_LEN_MAX);
-        Calls { inbox, rights, election, standing }
+        let downloads = Arc::new(Downloads::new(standing.port().downloads.clone()));
+        Calls { inbox, rights, election, downloads, standing }
     }
 
     /// Too many requests of strangers are refused before anything is made for them.
@@ -222,7 +239,7 @@ impl Calls {
                 let answer = if !is_grpc {
                     let security = self.standing.port().peers().security();
                     let rights = routes::rights(self.rights, security, &request);
-                    routes::answer(&self.inbox, &rights, request).await
+                    routes::answer(&self.inbox, &rights, &self.downloads, request).await
                 } else if health::is_asked(&request) {
                     health::answer(self.inbox, request).await
                 } else {

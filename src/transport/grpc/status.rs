@@ -1,7 +1,7 @@
 //! Who leads, asked from outside: `GET /status` and `POST /order` on the members' port.
 
 use std::future::poll_fn;
-use std::io;
+use std::io::{self, ErrorKind};
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -85,8 +85,8 @@ pub(super) async fn carry_out(
 }
 
 fn log_order(inbox: &Inbox, operator: &str, group: Option<&str>, order: &Order) {
-    let first = inbox.admission().first_group();
-    let group = group.or(first.as_ref().map(GroupId::as_str)).map(str::to_owned);
+    let first = inbox.admission().first();
+    let group = group.or(first.as_ref().map(|who| who.group.as_str())).map(str::to_owned);
     let (operator, order) = (operator.to_owned(), order.clone());
     crate::logging::defer(move || {
         tracing::info!(target: "hustings::election", operator, group, ?order, "admin command received");
@@ -173,7 +173,7 @@ fn about(path: &str, group: Option<&GroupId>) -> String {
 }
 
 /// Refuses an answer that no member gives, such as a proxy's error page, without repeating it.
-fn check_sender(response: &Parts) -> Result<(), CallError> {
+pub(super) fn check_sender(response: &Parts) -> Result<(), CallError> {
     let (code, kind) = (response.status, response.headers.get(header::CONTENT_TYPE));
     let is_gateway = matches!(code, StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT);
     let is_own = |kind: &HeaderValue| kind == TEXT || (kind == JSON && code == StatusCode::OK);
@@ -194,6 +194,26 @@ async fn exchange(
     body: String,
     limit: Duration,
 ) -> Result<(StatusCode, Vec<u8>), CallError> {
+    let began = tokio::time::Instant::now();
+    let (response, _connection) = send(address, security, method, path, body, limit).await?;
+    let (head, body) = response.into_parts();
+    let left = limit.saturating_sub(began.elapsed());
+    let answer = tokio::time::timeout(left, read(body, ANSWER_LEN_MAX)).await;
+    let answer = answer.map_err(|_| CallError::Timeout)?.map_err(|error| connect_error(&error))?;
+    check_sender(&head)?;
+    Ok((head.status, answer))
+}
+
+/// Sends a request on a new connection, and waits for the head of the answer. The body can be read
+/// until the connection's tasks are dropped.
+pub(super) async fn send(
+    address: &str,
+    security: &Security,
+    method: Method,
+    path: &str,
+    body: String,
+    limit: Duration,
+) -> Result<(Response<Incoming>, ConnectionTasks), CallError> {
     let address =
         Address::parse(address).map_err(|error| CallError::Unreachable(error.to_string()))?;
     let exchanged = tokio::time::timeout(limit, async {
@@ -207,23 +227,20 @@ async fn exchange(
             .body(Body::new(body))
             .map_err(io::Error::other)?;
         let tasks = ConnectionTasks::new();
-        let (mut sender, connection) = Builder::new(tasks.spawner())
+        let (mut sender, mut connection) = Builder::new(tasks.spawner())
             .handshake(TokioIo::new(stream))
             .await
             .map_err(io::Error::other)?;
-        let exchange = async {
-            let response = sender.send_request(request).await.map_err(io::Error::other)?;
-            let (head, body) = response.into_parts();
-            Ok((head, read(body, ANSWER_LEN_MAX).await?))
-        };
-        tokio::select! {
+        let response = tokio::select! {
             biased;
-            exchanged = exchange => exchanged,
-            _ = connection => Err(io::ErrorKind::ConnectionReset.into()),
-        }
+            response = sender.send_request(request) => response.map_err(io::Error::other)?,
+            _ = &mut connection => return Err(ErrorKind::ConnectionReset.into()),
+        };
+        tasks.spawner().spawn(async move {
+            let _ = connection.await;
+            drop(sender);
+        });
+        Ok((response, tasks))
     });
-    let exchanged = exchanged.await.map_err(|_| CallError::Timeout)?;
-    let (head, answer) = exchanged.map_err(|error| connect_error(&error))?;
-    check_sender(&head)?;
-    Ok((head.status, answer))
+    exchanged.await.map_err(|_| CallError::Timeout)?.map_err(|error| connect_error(&error))
 }

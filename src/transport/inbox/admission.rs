@@ -128,10 +128,10 @@ impl Admission {
         self.clock.now()
     }
 
-    /// The group of a request that names none.
+    /// This node in the group of a request that names none.
     #[cfg(feature = "grpc")]
-    pub(in crate::transport) fn first_group(&self) -> Option<GroupId> {
-        self.known().first.as_ref().map(|who| who.group.clone())
+    pub(in crate::transport) fn first(&self) -> Option<Arc<Identity>> {
+        self.known().first.clone()
     }
 
     /// Serves a group.

@@ -24,8 +24,11 @@ async fn plaintext_gets_yes_or_no_and_nothing_else() {
             let answer = http.get(&address, path).await;
             assert_eq!((answer.code, answer.json()), (200, json!({ key: true })));
         }
-        let refused = http.get(&address, "/status").await;
-        assert!(refused.code == 403 && refused.text.contains("certificate"), "{refused:?}");
+        for path in ["/status", "/journal"] {
+            let refused = http.get(&address, path).await;
+            assert!(refused.code == 403 && refused.text.contains("certificate"), "{refused:?}");
+            assert!(!refused.headers.contains_key("hustings-node"), "{refused:?}");
+        }
     }
 }
 

@@ -10,6 +10,9 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use tokio::sync::Semaphore;
+
+use super::super::journal::DOWNLOADS_MAX;
 use super::super::peers::Peers;
 use super::refused::Refused;
 use super::turns::{self, Turns};
@@ -33,12 +36,15 @@ pub(super) struct Port {
     /// How many connections from an address count as those of the members there.
     places: Mutex<BTreeMap<IpAddr, usize>>,
     pub(super) refused: Refused,
+    /// A permit for each download of the journal.
+    pub(super) downloads: Arc<Semaphore>,
 }
 
 impl Port {
     pub(super) fn new(peers: Arc<Peers>) -> Port {
         let (requests, bytes, places, refused) = Default::default();
-        Port { peers, strangers: Turns::limited(), requests, bytes, places, refused }
+        let downloads = Arc::new(Semaphore::new(DOWNLOADS_MAX));
+        Port { peers, strangers: Turns::limited(), requests, bytes, places, refused, downloads }
     }
 
     pub(super) fn peers(&self) -> &Arc<Peers> {

@@ -1,0 +1,311 @@
+//! The files of the default journal of `hustings run`, which share a disk with the member's vote.
+//!
+//! They never exceed their limit, leave a reserve free, and are never synced. No file stays open
+//! between batches, so that [`Space`] can free it at any time. Lines that the disk does not take wait
+//! in memory: a full disk is an incident that needs evidence.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::path::Path;
+use std::sync::Arc;
+
+use super::snapshot::Snapshot;
+use super::space::Space;
+use super::writer::{BUFFER_KEPT, dropped_line};
+use super::{Sink, ends_torn};
+
+/// The bytes that the journal leaves free: a new state file takes a quarter of them.
+const RESERVED_BYTES: u64 = 1024 * 1024;
+const RESERVED_INODES: u64 = 8;
+/// The journal takes at most one part in this many of its file system.
+const VOLUME_PARTS: u64 = 4;
+/// How many bytes may wait in memory: three hours of an idle member.
+const UNWRITTEN_MAX: usize = 1024 * 1024;
+/// The file that exists while a member holds the directory.
+const LOCK: &str = "lock";
+
+pub(super) struct InDataDir {
+    space: Arc<Space>,
+    bytes_max: u64,
+    /// Whole lines, oldest first.
+    unwritten: Vec<u8>,
+    /// How many lines before `unwritten` were discarded.
+    dropped: u64,
+    is_failing: bool,
+}
+
+impl InDataDir {
+    pub(super) fn new(space: Arc<Space>, bytes_max: u64) -> InDataDir {
+        InDataDir { space, bytes_max, unwritten: Vec::new(), dropped: 0, is_failing: false }
+    }
+
+    fn write_unwritten(&mut self) -> io::Result<()> {
+        let space = Arc::clone(&self.space);
+        let _writing = space.lock();
+        // Otherwise the directory is being deleted, or this is the mount point of a lost disk.
+        if !space.directory.join(LOCK).try_exists()? {
+            return Err(io::Error::other("the data directory is gone"));
+        }
+        while !self.unwritten.is_empty() {
+            let volume = Volume::of(&space.directory)?;
+            let limit = self.bytes_max.min(volume.size / VOLUME_PARTS);
+            let file_max = (limit / 2).min(volume.file_size_max);
+            let (len, mut bytes) = (len_of(&space.current())?, self.gap());
+            // One byte may be needed to end a torn line.
+            let room = file_max.saturating_sub(len + bytes.len() as u64 + 1);
+            let fitting = whole_lines(&self.unwritten, room);
+            if fitting > 0 {
+                bytes.extend(&self.unwritten[..fitting]);
+                self.append(&bytes, limit, &volume)?;
+                self.unwritten.drain(..fitting);
+                self.dropped = 0;
+            } else if len > 0 {
+                fs::rename(space.current(), space.rotated())?;
+            } else {
+                // This line is longer than a file may be.
+                self.discard(1);
+            }
+        }
+        self.unwritten.shrink_to(BUFFER_KEPT);
+        Ok(())
+    }
+
+    /// Writes all of the lines or none.
+    fn append(&self, lines: &[u8], limit: u64, volume: &Volume) -> io::Result<()> {
+        let (current, rotated) = (self.space.current(), self.space.rotated());
+        let (len, added) = (len_of(&current)?, lines.len() as u64 + 1);
+        // It was written under a higher limit.
+        if len_of(&rotated)? + len + added > limit {
+            fs::remove_file(rotated)?;
+        }
+        if volume.free_bytes < RESERVED_BYTES + added
+            || (len == 0 && volume.free_inodes <= RESERVED_INODES)
+        {
+            return Err(io::Error::other("the disk is almost full"));
+        }
+        let mut file = File::options().read(true).append(true).create(true).open(current)?;
+        let line_end: &[u8] = if ends_torn(&mut file)? { b"\n" } else { b"" };
+        file.write_all(line_end).and_then(|()| file.write_all(lines)).inspect_err(|_| {
+            let _ = file.set_len(len);
+        })
+    }
+
+    fn gap(&self) -> Vec<u8> {
+        if self.dropped > 0 { dropped_line(self.dropped) } else { Vec::new() }
+    }
+
+    /// Discards the oldest lines, at least `len` bytes of them.
+    fn discard(&mut self, len: usize) {
+        let mut end = 0;
+        for line in self.unwritten.split_inclusive(|byte| *byte == b'\n') {
+            if end >= len {
+                break;
+            }
+            end += line.len();
+            self.dropped += 1;
+        }
+        self.unwritten.drain(..end);
+    }
+
+    fn log_change(&mut self, error: Option<io::Error>) {
+        if std::mem::replace(&mut self.is_failing, error.is_some()) == error.is_some() {
+            return;
+        }
+        let file = self.space.current().display().to_string();
+        crate::logging::defer(move || match error {
+            Some(error) => tracing::warn!(
+                target: "hustings::journal", %file, %error,
+                "the journal cannot be written: its newest lines stay in memory, where `hustings why HOST:PORT` reads them"
+            ),
+            None => {
+                tracing::info!(target: "hustings::journal", %file, "the journal is written again");
+            }
+        });
+    }
+}
+
+/// Takes whole lines, and never fails.
+impl Write for InDataDir {
+    fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
+        self.unwritten.extend_from_slice(lines);
+        let written = self.write_unwritten();
+        if self.unwritten.len() > UNWRITTEN_MAX {
+            self.discard(self.unwritten.len() - UNWRITTEN_MAX);
+            self.unwritten.shrink_to(UNWRITTEN_MAX + BUFFER_KEPT);
+        }
+        self.log_change(written.err());
+        Ok(lines.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Sink for InDataDir {
+    fn sync(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn snapshot(&mut self) -> io::Result<Snapshot> {
+        let mut downloads = self.space.lock();
+        let mut snapshot = Snapshot::of_files([&self.space.rotated(), &self.space.current()])?;
+        downloads.retain(|file| file.strong_count() > 0);
+        downloads.extend(snapshot.open_files());
+        snapshot.unwritten = [&self.gap()[..], &self.unwritten].concat();
+        Ok(snapshot)
+    }
+}
+
+/// The length of as many leading lines as fit in `room` bytes.
+fn whole_lines(lines: &[u8], room: u64) -> usize {
+    let room = usize::try_from(room).unwrap_or(usize::MAX).min(lines.len());
+    lines[..room].iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1)
+}
+
+fn len_of(path: &Path) -> io::Result<u64> {
+    match path.metadata() {
+        Ok(found) if found.is_file() => Ok(found.len()),
+        Ok(_) => Err(io::Error::other(format!("{} is not a regular file", path.display()))),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(0),
+        Err(error) => Err(error),
+    }
+}
+
+/// The limits of a file system. `u64::MAX` stands for one that it does not have or report.
+struct Volume {
+    size: u64,
+    free_bytes: u64,
+    free_inodes: u64,
+    /// A write beyond `ulimit -f` would kill the process.
+    file_size_max: u64,
+}
+
+impl Volume {
+    #[cfg(unix)]
+    fn of(directory: &Path) -> io::Result<Volume> {
+        use rustix::process::{Resource, getrlimit};
+
+        let found = rustix::fs::statvfs(directory)?;
+        let bytes = |blocks: u64| match found.f_blocks {
+            0 => u64::MAX,
+            _ => blocks.saturating_mul(found.f_frsize),
+        };
+        Ok(Volume {
+            size: bytes(found.f_blocks),
+            free_bytes: bytes(found.f_bavail),
+            free_inodes: if found.f_files == 0 { u64::MAX } else { found.f_ffree },
+            file_size_max: getrlimit(Resource::Fsize).current.unwrap_or(u64::MAX),
+        })
+    }
+
+    #[cfg(not(unix))]
+    fn of(_: &Path) -> io::Result<Volume> {
+        let none = u64::MAX;
+        Ok(Volume { size: none, free_bytes: none, free_inodes: none, file_size_max: none })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use tempfile::TempDir;
+
+    use super::*;
+
+    fn journal(bytes_max: u64) -> (TempDir, InDataDir) {
+        let directory = TempDir::new().expect("a directory");
+        fs::write(directory.path().join(LOCK), "").expect("a file");
+        let journal = InDataDir::new(Space::new(directory.path()), bytes_max);
+        (directory, journal)
+    }
+
+    /// Lines of 100 bytes.
+    fn lines(numbers: Range<usize>) -> String {
+        numbers.map(|number| format!("{{\"v\":2,\"n\":\"{number:085}\"}}\n")).collect()
+    }
+
+    fn write(journal: &mut InDataDir, lines: &str) {
+        journal.write_all(lines.as_bytes()).expect("it never fails");
+    }
+
+    fn text(snapshot: io::Result<Snapshot>) -> String {
+        let mut bytes = Vec::new();
+        let read = snapshot.expect("a snapshot").read(|chunk| bytes.write_all(&chunk));
+        read.expect("it is readable");
+        String::from_utf8(bytes).expect("text")
+    }
+
+    fn on_disk(journal: &InDataDir) -> String {
+        let files = [journal.space.rotated(), journal.space.current()];
+        files.map(|file| fs::read_to_string(file).unwrap_or_default()).concat()
+    }
+
+    #[test]
+    fn both_files_stay_within_the_limit_and_end_with_the_newest_lines() {
+        let (_directory, mut journal) = journal(10_000);
+        fs::write(journal.space.current(), lines(0..500)).expect("a file of a higher limit");
+        let mut next = 500;
+        for count in [1, 1, 47, 3, 49, 50, 1000, 1, 20, 20, 20] {
+            write(&mut journal, &lines(next..next + count));
+            next += count;
+            let kept = on_disk(&journal);
+            assert!(kept.len() <= 10_000 && (next < 560 || kept.len() > 4_800), "{}", kept.len());
+            assert_eq!(kept, lines(next - kept.len() / 100..next));
+        }
+    }
+
+    #[test]
+    fn a_line_that_no_file_can_hold_is_counted() {
+        let (_directory, mut journal) = journal(4096);
+        write(&mut journal, &format!("{}\n{}", "x".repeat(3000), lines(0..1)));
+        assert_eq!(on_disk(&journal), format!("{{\"v\":2,\"dropped\":1}}\n{}", lines(0..1)));
+    }
+
+    #[test]
+    fn a_snapshot_survives_rotations_and_leaves_out_what_is_not_a_journal_line() {
+        let (_directory, mut journal) = journal(10_000);
+        let long = format!("{{\"v\":{}{}", "9".repeat(128 * 1024 - 5), lines(99..100));
+        let rotated = format!("{}a log line\n{long}{}{{\"v\":2,", lines(0..1), lines(1..2));
+        fs::write(journal.space.rotated(), rotated).expect("a file");
+        fs::write(journal.space.current(), lines(2..5)).expect("a file");
+        let snapshot = journal.snapshot();
+        write(&mut journal, &lines(5..300));
+        assert_eq!(text(snapshot), lines(0..5));
+    }
+
+    #[test]
+    fn a_file_that_shrinks_fails_the_download() {
+        let (_directory, mut journal) = journal(10_000);
+        write(&mut journal, &lines(0..5));
+        let snapshot = journal.snapshot().expect("a snapshot");
+        fs::write(journal.space.current(), lines(0..1)).expect("a file");
+        snapshot.read(|_| Ok(())).expect_err("four lines are missing");
+    }
+
+    #[test]
+    fn a_line_that_a_crash_has_torn_harms_no_other() {
+        let (_directory, mut journal) = journal(10_000);
+        fs::write(journal.space.current(), "{\"v\":2,").expect("a file");
+        write(&mut journal, &lines(0..1));
+        assert_eq!(on_disk(&journal), format!("{{\"v\":2,\n{}", lines(0..1)));
+    }
+
+    #[test]
+    fn without_its_directory_the_newest_lines_wait_in_memory() {
+        let (directory, mut journal) = journal(16 << 20);
+        fs::remove_file(directory.path().join(LOCK)).expect("it exists");
+        write(&mut journal, &lines(0..6_000));
+        write(&mut journal, &lines(6_000..12_000));
+        assert_eq!(directory.path().read_dir().expect("a directory").count(), 0);
+        let lost = 12_000 - UNWRITTEN_MAX / 100;
+        let kept = format!("{{\"v\":2,\"dropped\":{lost}}}\n{}", lines(lost..12_000));
+        assert!(text(journal.snapshot()) == kept);
+
+        fs::write(directory.path().join(LOCK), "").expect("a file");
+        write(&mut journal, &lines(12_000..12_001));
+        let all = kept + &lines(12_000..12_001);
+        assert!(on_disk(&journal) == all && text(journal.snapshot()) == all);
+    }
+}

@@ -1,0 +1,147 @@
+//! A journal as it was at one moment, for a download.
+//!
+//! The writer thread opens the files between two batches and notes their lengths. A later rotation
+//! only renames or unlinks them, so the download loses and repeats no line.
+
+#![cfg_attr(not(feature = "grpc"), allow(dead_code, reason = "only a port serves downloads"))]
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, ErrorKind, Read};
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError, Weak, mpsc};
+
+use super::Shared;
+use super::reader::LINE_MAX;
+
+/// A chunk ends with the first line that brings it to this many bytes.
+const CHUNK_LEN: usize = 64 * 1024;
+const LINE_START: &[u8] = b"{\"v\":";
+
+/// Takes snapshots of one journal.
+#[derive(Debug, Clone)]
+pub(crate) struct Source(pub(super) Arc<Shared>);
+
+/// The lines of a journal, oldest first.
+#[derive(Debug)]
+pub(crate) struct Snapshot {
+    files: Vec<Part>,
+    /// The newest lines, if the disk had no room for them.
+    pub(super) unwritten: Vec<u8>,
+    /// Why the newest lines are missing, if they are.
+    pub(crate) write_error: Option<String>,
+}
+
+/// An open file that another thread can close, to free its space.
+pub(super) type Closable = Mutex<Option<File>>;
+
+/// The unread bytes of one file.
+#[derive(Debug)]
+struct Part {
+    file: Arc<Closable>,
+    left: u64,
+}
+
+impl Source {
+    /// Includes everything that the journal has observed. Blocks while its disk does.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Unsupported`] if the journal is not written to a regular file.
+    pub(crate) fn snapshot(&self) -> io::Result<Snapshot> {
+        let (wanted, taken) = mpsc::channel();
+        let mut state = self.0.lock();
+        if !state.has_ended() {
+            state.snapshots_wanted.push(wanted);
+            self.0.wake_writer.notify_one();
+        } else {
+            drop(wanted);
+        }
+        drop(state);
+        taken.recv().unwrap_or_else(|_| Err(io::Error::other("the member is shutting down")))
+    }
+}
+
+impl Snapshot {
+    /// Opens those of the files that exist.
+    pub(super) fn of_files(paths: [&Path; 2]) -> io::Result<Snapshot> {
+        let mut files = Vec::new();
+        for path in paths {
+            // Opening a pipe would block.
+            let opened = path.metadata().and_then(|found| match found.is_file() {
+                true => File::open(path),
+                false => Err(not_a_file()),
+            });
+            match opened {
+                Ok(file) => {
+                    let left = file.metadata()?.len();
+                    files.push(Part { file: Arc::new(Mutex::new(Some(file))), left });
+                }
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Snapshot { files, unwritten: Vec::new(), write_error: None })
+    }
+
+    pub(super) fn with_write_error(self, write_error: Option<String>) -> Snapshot {
+        Snapshot { write_error, ..self }
+    }
+
+    pub(super) fn open_files(&self) -> impl Iterator<Item = Weak<Closable>> {
+        self.files.iter().map(|part| Arc::downgrade(&part.file))
+    }
+
+    /// Reads the lines, and passes them on in chunks. It leaves out an unfinished last line of a
+    /// file, and the lines of other writers: a journal may share its file with the application's log.
+    ///
+    /// # Errors
+    /// Those of `send`, and of a file that cannot be read to its end.
+    pub(crate) fn read(self, mut send: impl FnMut(Vec<u8>) -> io::Result<()>) -> io::Result<()> {
+        for part in self.files {
+            read_lines(BufReader::with_capacity(CHUNK_LEN, part), &mut send)?;
+        }
+        read_lines(&self.unwritten[..], &mut send)
+    }
+}
+
+fn read_lines(
+    mut from: impl BufRead,
+    send: &mut impl FnMut(Vec<u8>) -> io::Result<()>,
+) -> io::Result<()> {
+    let empty = || Vec::with_capacity(CHUNK_LEN + 4096);
+    let mut chunk = empty();
+    loop {
+        let start = chunk.len();
+        if from.by_ref().take(LINE_MAX).read_until(b'\n', &mut chunk)? == 0 {
+            return if chunk.is_empty() { Ok(()) } else { send(chunk) };
+        }
+        let is_whole = chunk.ends_with(b"\n");
+        if !is_whole {
+            from.skip_until(b'\n')?;
+        }
+        if !is_whole || !chunk[start..].starts_with(LINE_START) {
+            chunk.truncate(start);
+        } else if chunk.len() >= CHUNK_LEN {
+            send(std::mem::replace(&mut chunk, empty()))?;
+        }
+    }
+}
+
+impl Read for Part {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        if self.left == 0 || into.is_empty() {
+            return Ok(0);
+        }
+        let file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        match file.as_ref().map_or(Ok(0), |file| file.take(self.left).read(into))? {
+            0 => Err(io::Error::other("the journal was truncated during the download")),
+            len => {
+                self.left -= len as u64;
+                Ok(len)
+            }
+        }
+    }
+}
+
+pub(super) fn not_a_file() -> io::Error {
+    io::Error::new(ErrorKind::Unsupported, "it is not written to a regular file")
+}

@@ -1,0 +1,260 @@
+//! The disk space of the journal in a data directory, which the member's state may take back.
+//!
+//! The journal leaves some blocks and inodes free, but another program can take those. So a write of
+//! the storage that fails on a full disk deletes the journal's files, oldest first, and is repeated.
+
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use super::snapshot::Closable;
+use crate::record::HardState;
+use crate::storage::{Storage, StorageError};
+use crate::types::GroupId;
+
+/// These files are deleted without notice, so no other program must have a reason to use the names.
+const CURRENT: &str = "hustings.journal";
+const ROTATED: &str = "hustings.journal.1";
+
+/// The journal's files in one data directory.
+#[derive(Debug)]
+pub(crate) struct Space {
+    pub(super) directory: PathBuf,
+    /// The files that downloads have open. The journal holds this lock while it uses its files.
+    downloads: Mutex<Vec<Weak<Closable>>>,
+}
+
+impl Space {
+    pub(crate) fn new(directory: &Path) -> Arc<Space> {
+        // The process may change its working directory.
+        let directory = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
+        Arc::new(Space { directory, downloads: Mutex::default() })
+    }
+
+    pub(super) fn current(&self) -> PathBuf {
+        self.directory.join(CURRENT)
+    }
+
+    pub(super) fn rotated(&self) -> PathBuf {
+        self.directory.join(ROTATED)
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, Vec<Weak<Closable>>> {
+        self.downloads.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Wraps the storage of the same directory.
+    pub(crate) fn yield_to(self: Arc<Space>, storage: impl Storage) -> impl Storage {
+        Reclaiming { storage, space: self, saved: Vec::new() }
+    }
+
+    /// While `outcome` says that the disk is full, deletes a file of the journal and calls `retry`.
+    pub(crate) fn reclaim<T>(
+        &self,
+        mut outcome: Result<T, StorageError>,
+        mut retry: impl FnMut() -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
+        if !is_full(&outcome) {
+            return outcome;
+        }
+        // Held to the end, so that the journal cannot take the space again.
+        let mut downloads = self.lock();
+        for file in downloads.drain(..).filter_map(|file| file.upgrade()) {
+            file.lock().unwrap_or_else(PoisonError::into_inner).take();
+        }
+        for path in [self.rotated(), self.current()] {
+            if is_full(&outcome) && delete(&path).is_ok() {
+                crate::logging::defer(move || {
+                    tracing::warn!(
+                        target: "hustings::journal", file = %path.display(),
+                        "the disk is full: deleted a journal file to make room for the member's state"
+                    );
+                });
+                outcome = retry();
+            }
+        }
+        outcome
+    }
+}
+
+fn is_full<T>(outcome: &Result<T, StorageError>) -> bool {
+    matches!(outcome, Err(StorageError::Io { source, .. })
+        if matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
+}
+
+/// Empties the file first, which frees its blocks even if a log shipper has it open.
+fn delete(path: &Path) -> io::Result<()> {
+    if path.symlink_metadata()?.is_file() {
+        let _ = File::options().write(true).truncate(true).open(path);
+    }
+    std::fs::remove_file(path)
+}
+
+/// A storage that takes the journal's space before it reports a full disk.
+///
+/// A write of a state is never repeated on the file that failed: it starts over in a new one. That is
+/// needed on copy-on-write file systems, where even overwriting a slot takes new blocks.
+struct Reclaiming<S> {
+    storage: S,
+    space: Arc<Space>,
+    /// The states of the last write, for a start-over after `settle` or `verify`.
+    saved: Vec<(GroupId, HardState)>,
+}
+
+impl<S: Storage> Reclaiming<S> {
+    fn or_start_over(&mut self, outcome: Result<(), StorageError>) -> Result<(), StorageError> {
+        self.space.reclaim(outcome, || self.storage.start_over(&self.saved))
+    }
+
+    fn repeating<T>(
+        &mut self,
+        write: impl Fn(&mut S) -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
+        self.space.reclaim(write(&mut self.storage), || write(&mut self.storage))
+    }
+}
+
+impl<S: Storage> Storage for Reclaiming<S> {
+    fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError> {
+        self.storage.load(group)
+    }
+
+    fn save(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
+        self.saved = states.to_vec();
+        let outcome = self.storage.save(states);
+        self.or_start_over(outcome)
+    }
+
+    fn settle(&mut self) -> Result<(), StorageError> {
+        let outcome = self.storage.settle();
+        self.or_start_over(outcome)
+    }
+
+    fn verify(&mut self) -> Result<(), StorageError> {
+        let outcome = self.storage.verify();
+        self.or_start_over(outcome)
+    }
+
+    fn start_over(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
+        self.saved = states.to_vec();
+        self.repeating(|storage| storage.start_over(states))
+    }
+
+    fn load_addresses(&mut self) -> Result<Option<String>, StorageError> {
+        self.storage.load_addresses()
+    }
+
+    fn save_addresses(&mut self, text: &str) -> Result<(), StorageError> {
+        self.repeating(|storage| storage.save_addresses(text))
+    }
+
+    fn load_drained(&mut self) -> Result<bool, StorageError> {
+        self.storage.load_drained()
+    }
+
+    fn save_drained(&mut self, drained: bool) -> Result<bool, StorageError> {
+        self.repeating(|storage| storage.save_drained(drained))
+    }
+
+    fn is_volatile(&self) -> bool {
+        self.storage.is_volatile()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::super::Sink;
+    use super::super::in_data_dir::InDataDir;
+    use super::*;
+    use crate::types::DiskId;
+
+    /// A copy-on-write disk: every write fails until that file is gone.
+    struct Full {
+        until_deleted: PathBuf,
+        started_over: Arc<Mutex<Vec<(GroupId, HardState)>>>,
+        error: ErrorKind,
+    }
+
+    impl Full {
+        fn write(&self) -> Result<(), StorageError> {
+            let (path, source) = (PathBuf::new(), self.error.into());
+            let full = StorageError::Io { action: "write", path, source, advice: "" };
+            if self.until_deleted.exists() { Err(full) } else { Ok(()) }
+        }
+    }
+
+    impl Storage for Full {
+        fn load(&mut self, _: &GroupId) -> Result<Option<HardState>, StorageError> {
+            Ok(None)
+        }
+        fn save(&mut self, _: &[(GroupId, HardState)]) -> Result<(), StorageError> {
+            self.write()
+        }
+        fn settle(&mut self) -> Result<(), StorageError> {
+            self.write()
+        }
+        fn verify(&mut self) -> Result<(), StorageError> {
+            self.write()
+        }
+        fn start_over(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
+            self.write().map(|()| *self.started_over.lock().expect("unpoisoned") = states.to_vec())
+        }
+        fn save_addresses(&mut self, _: &str) -> Result<(), StorageError> {
+            self.write()
+        }
+        fn save_drained(&mut self, _: bool) -> Result<bool, StorageError> {
+            self.write().map(|()| true)
+        }
+    }
+
+    fn states() -> Vec<(GroupId, HardState)> {
+        let state = HardState::new(DiskId(7), std::time::Duration::ZERO);
+        vec![(GroupId::new("main").expect("a name"), state)]
+    }
+
+    #[test]
+    fn every_write_takes_as_many_journal_files_as_it_needs() {
+        type Write = fn(&mut dyn Storage) -> Result<(), StorageError>;
+        let writes: [(Write, bool); 6] = [
+            (|storage| storage.save(&states()), true),
+            (|storage| storage.settle(), true),
+            (|storage| storage.verify(), true),
+            (|storage| storage.start_over(&states()), true),
+            (|storage| storage.save_addresses("{}"), false),
+            (|storage| storage.save_drained(true).map(drop), false),
+        ];
+        let cases = [
+            (ErrorKind::StorageFull, ROTATED, 1),
+            (ErrorKind::QuotaExceeded, CURRENT, 0),
+            (ErrorKind::ReadOnlyFilesystem, ROTATED, 2),
+        ];
+        for ((write, starts_over), (error, needed, files_left)) in
+            writes.into_iter().flat_map(|write| cases.map(|case| (write, case)))
+        {
+            let directory = tempfile::tempdir().expect("a directory");
+            let (space, started_over) = (Space::new(directory.path()), Arc::default());
+            let until_deleted = directory.path().join(needed);
+            let disk = Full { until_deleted, started_over: Arc::clone(&started_over), error };
+            let mut storage = space.clone().yield_to(disk);
+            storage.save(&states()).expect("there is room");
+            for file in [space.current(), space.rotated()] {
+                fs::write(file, "{\"v\":2}\n").expect("a file");
+            }
+            let download = InDataDir::new(space.clone(), 4096).snapshot().expect("a snapshot");
+
+            let is_freed = files_left < 2;
+            assert_eq!(write(&mut storage).is_ok(), is_freed, "{error:?}");
+            assert_eq!(directory.path().read_dir().expect("a directory").count(), files_left);
+            assert_eq!(download.open_files().filter(is_open).count(), if is_freed { 0 } else { 2 });
+            let written = started_over.lock().expect("unpoisoned");
+            assert_eq!(*written == states(), is_freed && starts_over);
+        }
+    }
+
+    fn is_open(file: &Weak<Closable>) -> bool {
+        file.upgrade().is_some_and(|file| file.lock().expect("unpoisoned").is_some())
+    }
+}

@@ -1,0 +1,99 @@
+//! The client of `GET /journal`, for the `hustings` command.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use hyper::body::{Body as _, Incoming};
+use percent_encoding::percent_decode;
+use tokio::time::timeout;
+use tonic::codegen::http::{Method, StatusCode, header};
+
+use super::journal::{CLUSTER, DURATION_MAX, JOURNAL, JSON_LINES, NODE, TIME, WRITE_ERROR};
+use super::security::Security;
+use super::status::{check_sender, send};
+use crate::message::CallError;
+
+/// Twice the default limit of a configured journal.
+const LEN_MAX: usize = 256 * 1024 * 1024;
+
+/// A member's answer to `GET /journal`.
+#[derive(Debug)]
+pub struct Download {
+    /// The cluster of the member that answered.
+    pub cluster: String,
+    /// Its name.
+    pub node: String,
+    /// Its wall clock when it was asked.
+    pub time: SystemTime,
+    /// Its journal.
+    pub lines: Vec<u8>,
+    /// Why the journal lacks its newest lines, if it does.
+    pub write_error: Option<String>,
+}
+
+/// Why a member gave no journal.
+#[derive(Debug)]
+pub enum DownloadError {
+    /// It did not answer.
+    Call(CallError),
+    /// Its release has no such route.
+    NoRoute,
+    /// It keeps no journal that it could serve. Holds its words.
+    NoJournal(String),
+    /// It refused, or the download broke off.
+    Failed(String),
+}
+
+/// Fetches a whole journal. `limit` applies to the start of the answer, and to each pause in it.
+///
+/// # Errors
+/// [`DownloadError`]. A part is never returned: it would look like a member that has died.
+pub async fn journal(
+    address: &str,
+    security: &Security,
+    limit: Duration,
+) -> Result<Download, DownloadError> {
+    let sent = send(address, security, Method::GET, JOURNAL, String::new(), limit).await;
+    let (response, _connection) = sent.map_err(DownloadError::Call)?;
+    let (head, body) = response.into_parts();
+    let is_journal = head.status == StatusCode::OK
+        && head.headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind == JSON_LINES);
+    if !is_journal {
+        check_sender(&head).map_err(DownloadError::Call)?;
+    }
+    let read = timeout(DURATION_MAX, read(body, limit)).await;
+    let lines = read.unwrap_or_else(|_| Err(format!("it took more than {DURATION_MAX:?}")));
+    let lines =
+        lines.map_err(|why| DownloadError::Failed(format!("the download failed: {why}")))?;
+    let text = |name| {
+        Some(percent_decode(head.headers.get(name)?.as_bytes()).decode_utf8_lossy().into_owned())
+    };
+    let time =
+        text(TIME).and_then(|ms| UNIX_EPOCH.checked_add(Duration::from_millis(ms.parse().ok()?)));
+    let said = || String::from_utf8_lossy(&lines).chars().take(500).collect();
+    match (text(CLUSTER), text(NODE), time) {
+        (Some(cluster), Some(node), Some(time)) if is_journal => {
+            Ok(Download { cluster, node, time, lines, write_error: text(WRITE_ERROR) })
+        }
+        _ if is_journal => Err(DownloadError::Failed("a proxy has removed its headers".to_owned())),
+        (_, None, _) if head.status == StatusCode::NOT_FOUND => Err(DownloadError::NoRoute),
+        _ if head.status == StatusCode::NOT_FOUND => Err(DownloadError::NoJournal(said())),
+        _ => Err(DownloadError::Failed(said())),
+    }
+}
+
+async fn read(mut body: Incoming, pause_max: Duration) -> Result<Vec<u8>, String> {
+    let mut lines = Vec::new();
+    loop {
+        let next = timeout(pause_max, poll_fn(|context| Pin::new(&mut body).poll_frame(context)));
+        let Some(frame) = next.await.map_err(|_| format!("no data for {pause_max:?}"))? else {
+            return Ok(lines);
+        };
+        let data = frame.map_err(|error| error.to_string())?.into_data().unwrap_or_default();
+        if lines.len() + data.len() > LEN_MAX {
+            return Err(format!("the journal is larger than {} MiB", LEN_MAX >> 20));
+        }
+        lines.extend_from_slice(&data);
+    }
+}

@@ -1,0 +1,225 @@
+//! `GET /journal`: streams the member's journal.
+//!
+//! A thread for each download reads the files. The server's thread, which may also send the
+//! heartbeats, only copies one chunk in each turn.
+
+use std::io::{self, ErrorKind};
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use hyper::body::Frame;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tonic::body::Body;
+use tonic::codegen::http::{HeaderValue, Response, StatusCode};
+
+use super::routes::{NO_GROUP, respond, say};
+use super::security::Rights;
+use crate::observer::journal::{Snapshot, Source};
+use crate::transport::Inbox;
+
+pub(super) const JOURNAL: &str = "/journal";
+pub(super) const JSON_LINES: &str = "application/x-ndjson";
+/// The headers of an answer. Their values are percent-encoded.
+pub(super) const CLUSTER: &str = "hustings-cluster";
+pub(super) const NODE: &str = "hustings-node";
+pub(super) const TIME: &str = "hustings-time-unix-ms";
+pub(super) const WRITE_ERROR: &str = "hustings-write-error";
+const ENCODED: &AsciiSet = &CONTROLS.add(b'%');
+
+/// How many downloads run at once. Further ones wait.
+pub(super) const DOWNLOADS_MAX: usize = 4;
+/// How long a download may wait for its turn and for the disk. An idle HTTP/1 connection is closed
+/// after ten seconds.
+const START_MAX: Duration = Duration::from_secs(5);
+/// How long a download may make no progress, and how long it may take in all.
+const STALL_MAX: Duration = Duration::from_secs(10);
+pub(super) const DURATION_MAX: Duration = Duration::from_secs(300);
+
+/// The downloads of one connection.
+#[derive(Debug)]
+pub(super) struct Downloads {
+    /// Shared by all connections.
+    permits: Arc<Semaphore>,
+    /// Notified whenever a chunk leaves.
+    pub(super) progress: Notify,
+    /// Notified when the connection must be closed: only that frees what a stalled client has not read.
+    pub(super) overdue: Notify,
+}
+
+impl Downloads {
+    pub(super) fn new(permits: Arc<Semaphore>) -> Downloads {
+        Downloads { permits, progress: Notify::new(), overdue: Notify::new() }
+    }
+}
+
+pub(super) async fn answer(
+    inbox: &Inbox,
+    rights: &Rights,
+    group: Option<&str>,
+    downloads: &Arc<Downloads>,
+) -> Response<Body> {
+    if let Err(reason) = rights.to_ask() {
+        return say(StatusCode::FORBIDDEN, reason);
+    }
+    let reception = inbox.reception().filter(|reception| reception.leads(group).is_some());
+    let (Some(reception), Some(who)) = (reception, inbox.admission().first()) else {
+        return say(StatusCode::SERVICE_UNAVAILABLE, NO_GROUP);
+    };
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let mut response = match reception.journal() {
+        Some(source) => stream(source, downloads).await.unwrap_or_else(|error| refusal(&error)),
+        None => say(StatusCode::NOT_FOUND, "it keeps no journal"),
+    };
+    set(&mut response, CLUSTER, who.cluster.as_str());
+    set(&mut response, NODE, who.node.as_str());
+    set(&mut response, TIME, &now.as_millis().to_string());
+    response
+}
+
+fn refusal(error: &io::Error) -> Response<Body> {
+    let code = match error.kind() {
+        ErrorKind::Unsupported => StatusCode::NOT_FOUND,
+        _ => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    say(code, format!("its journal cannot be read: {error}"))
+}
+
+fn set(response: &mut Response<Body>, name: &'static str, text: &str) {
+    if let Ok(value) = HeaderValue::try_from(utf8_percent_encode(text, ENCODED).to_string()) {
+        response.headers_mut().insert(name, value);
+    }
+}
+
+async fn stream(source: Source, downloads: &Arc<Downloads>) -> io::Result<Response<Body>> {
+    let deadline = tokio::time::Instant::now() + START_MAX;
+    let permit = tokio::time::timeout_at(deadline, downloads.permits.clone().acquire_owned()).await;
+    let permit = permit.ok().and_then(Result::ok);
+    let permit = Arc::new(permit.ok_or(io::Error::other("too many downloads are running"))?);
+    let ((opened, is_open), (sender, chunks)) = (oneshot::channel(), mpsc::channel(1));
+    let held = permit.clone();
+    std::thread::Builder::new().name("hustings-download".to_owned()).spawn(move || {
+        // A thread that hangs on the disk still counts as a download.
+        let _held = held;
+        match source.snapshot() {
+            Ok(snapshot) => {
+                let _ = opened.send(Ok(snapshot.write_error.clone()));
+                send(snapshot, &sender);
+            }
+            Err(error) => drop(opened.send(Err(error))),
+        }
+    })?;
+    let is_open = tokio::time::timeout_at(deadline, is_open).await.ok().and_then(Result::ok);
+    let write_error = is_open.ok_or(io::Error::other("the disk does not respond"))??;
+    let mut response = respond(StatusCode::OK, JSON_LINES, String::new());
+    *response.body_mut() = Body::new(Lines::new(chunks, permit, downloads.clone()));
+    if let Some(error) = write_error {
+        set(&mut response, WRITE_ERROR, &error);
+    }
+    Ok(response)
+}
+
+/// Returns early if the client has gone.
+fn send(snapshot: Snapshot, sender: &mpsc::Sender<io::Result<Vec<u8>>>) {
+    let send = |chunk| sender.blocking_send(Ok(chunk)).map_err(|_| ErrorKind::BrokenPipe.into());
+    if let Err(error) = snapshot.read(send) {
+        let _ = sender.blocking_send(Err(error));
+    }
+}
+
+/// The body of a download. An error aborts it, so that a client cannot take a part for the whole.
+struct Lines {
+    chunks: mpsc::Receiver<io::Result<Vec<u8>>>,
+    /// The next chunk waits for the other tasks of this thread.
+    has_sent: bool,
+    progress: Arc<Notify>,
+    downloads: Arc<Downloads>,
+    /// The server does not poll a body while its client does not read, so a task watches the time.
+    _watchdog: JoinSet<()>,
+    _permit: Arc<OwnedSemaphorePermit>,
+}
+
+impl Lines {
+    fn new(
+        chunks: mpsc::Receiver<io::Result<Vec<u8>>>,
+        _permit: Arc<OwnedSemaphorePermit>,
+        downloads: Arc<Downloads>,
+    ) -> Lines {
+        let (progress, mut _watchdog) = (Arc::new(Notify::new()), JoinSet::new());
+        let (watched, connection) = (progress.clone(), downloads.clone());
+        _watchdog.spawn(async move {
+            let stalled = async { while timeout(STALL_MAX, watched.notified()).await.is_ok() {} };
+            let _ = timeout(DURATION_MAX, stalled).await;
+            connection.overdue.notify_one();
+        });
+        Lines { chunks, has_sent: false, progress, downloads, _watchdog, _permit }
+    }
+}
+
+impl hyper::body::Body for Lines {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        if std::mem::take(&mut self.has_sent) {
+            let _ = pin!(tokio::task::yield_now()).poll(context);
+            return Poll::Pending;
+        }
+        let chunk = ready!(self.chunks.poll_recv(context));
+        self.has_sent = true;
+        self.progress.notify_one();
+        self.downloads.progress.notify_one();
+        Poll::Ready(chunk.map(|chunk| chunk.map(|bytes| Frame::data(bytes.into()))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+
+    use hyper::body::Body as _;
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    /// An endless download, and its connection.
+    fn endless() -> (Lines, Arc<Downloads>) {
+        let downloads = Arc::new(Downloads::new(Arc::new(Semaphore::new(1))));
+        let permit = downloads.permits.clone().try_acquire_owned().expect("a permit");
+        let (sender, chunks) = mpsc::channel(1000);
+        while sender.try_send(Ok(vec![b'\n'])).is_ok() {}
+        (Lines::new(chunks, Arc::new(permit), downloads.clone()), downloads)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_stalls_or_trickles_loses_its_connection() {
+        for (pause, limit) in [(STALL_MAX * 2, STALL_MAX), (STALL_MAX * 7 / 10, DURATION_MAX)] {
+            let ((mut lines, downloads), began) = (endless(), Instant::now());
+            let read = async {
+                while poll_fn(|context| Pin::new(&mut lines).poll_frame(context)).await.is_some() {
+                    sleep(pause).await;
+                }
+            };
+            tokio::select! {
+                () = read => panic!("the download was never ended"),
+                () = downloads.overdue.notified() => assert_eq!(began.elapsed(), limit),
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn other_tasks_run_between_two_chunks() {
+        let (mut lines, _) = endless();
+        let mut poll =
+            async || poll_fn(|it| Poll::Ready(Pin::new(&mut lines).poll_frame(it))).await;
+        assert!(poll().await.is_ready() && poll().await.is_pending() && poll().await.is_ready());
+    }
+}
