@@ -10,6 +10,7 @@ mod cli {
     mod forwarded;
     mod help;
     mod jaeger;
+    mod live;
     mod members;
     mod output;
     #[cfg(feature = "agent")]

@@ -18,7 +18,7 @@ use crate::support::waiting::{patiently, until, until_told};
 /// How members greet each other. The tool does not.
 const OFFER: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\x06\x04\0\0\0\0\0\xf8\x57";
 
-async fn listen() -> (TcpListener, String) {
+pub(super) async fn listen() -> (TcpListener, String) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("its address").to_string();
     (listener, address)
@@ -47,14 +47,15 @@ async fn forward(to: &str, only: &'static [u8]) -> String {
 
 /// Three members that list each other at addresses which the tool cannot use, and a forwarded port to
 /// each. `n0` leads.
-async fn hidden(site: &Site) -> (Vec<Elector>, Vec<String>) {
+pub(super) async fn hidden(site: &Site) -> (Vec<Elector>, Vec<String>) {
     let (mut peers, mut ports, mut all) = (Vec::new(), Vec::new(), Vec::new());
     for at in 0..3 {
         peers.push((node(at).to_string(), forward(&site.addresses[at], OFFER).await));
         ports.push(forward(&site.addresses[at], b"").await);
     }
     for at in 0..3 {
-        let member = site.member(at, &[]).peers(peers.clone());
+        let member =
+            site.member(at, &[]).peers(peers.clone()).journal(site.disk(at).join("journal"));
         all.push(start_one(member.advertise(format!("app-{at}:80"))).await);
     }
     lead(&all[0]).await;

@@ -4,6 +4,7 @@
 
 mod cluster;
 mod failures;
+mod journal;
 mod logs;
 mod orphans;
 mod parent;

@@ -50,9 +50,9 @@ pub(crate) struct Who {
 }
 
 pub(crate) fn run(arguments: &Check, out: &mut dyn Write) -> io::Result<Verdict> {
-    let strict = arguments.input.strict;
+    let (input, strict) = (&arguments.input, arguments.input.strict);
     let mut told = Ok(());
-    let outcome = Outcome::of(|each| told = arguments.input.read(None, each));
+    let outcome = Outcome::of(|each| told = input.read(None, each));
     if let Err(reason) = told {
         return unusable(out, &reason);
     }
@@ -63,8 +63,29 @@ pub(crate) fn run(arguments: &Check, out: &mut dyn Write) -> io::Result<Verdict>
         Told::Junit => Format::Junit,
         Told::Github => Format::Github,
     };
-    outcome.write(format, strict, out)?;
-    Ok(match outcome.overall(strict) {
+    let overall = match outcome.overall(strict) {
+        Overall::Holds if strict && !input.missing(None).is_empty() => Overall::Unprovable,
+        overall => overall,
+    };
+    match format {
+        Format::Text => {
+            write!(out, "{outcome}")?;
+            input.note_missing(None, out)?;
+            writeln!(out, "\n{overall}")?;
+        }
+        Format::Json => {
+            let mut text = Vec::new();
+            outcome.write(format, strict, &mut text)?;
+            let mut report: Value = serde_json::from_slice(&text)?;
+            report["verdict"] = overall.code().into();
+            writeln!(out, "{}", input.with_missing(None, report))?;
+        }
+        Format::Junit | Format::Github => {
+            outcome.write(format, strict, out)?;
+            input.warn_of_missing();
+        }
+    }
+    Ok(match overall {
         Overall::Holds => Verdict::Held,
         Overall::Violated => Verdict::Failed,
         Overall::Unprovable => Verdict::Unproven,
@@ -84,9 +105,17 @@ pub(crate) fn who(arguments: &Who, out: &mut dyn Write) -> io::Result<Verdict> {
     }
     for ballots in &ballots {
         match arguments.json {
-            true => writeln!(out, "{}", ballots_json(ballots))?,
+            true => {
+                let of = Some((&*ballots.cluster, &*ballots.group));
+                writeln!(out, "{}", arguments.input.with_missing(of, ballots_json(ballots)))?;
+            }
             false => write!(out, "{ballots}")?,
         }
+    }
+    if !arguments.json {
+        arguments.input.note_missing(None, out)?;
+    } else if ballots.is_empty() {
+        arguments.input.warn_of_missing();
     }
     let leaders = |ballots: &Ballots| match ballots.elected.len() {
         0 => Verdict::Unproven,

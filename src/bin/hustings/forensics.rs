@@ -121,6 +121,10 @@ fn name(history: &History) -> String {
     format!("{}/{}", history.cluster, history.group)
 }
 
+fn of(history: &History) -> Option<(&str, &str)> {
+    Some((&history.cluster, &history.group))
+}
+
 fn moment(text: &str, histories: &[History]) -> Result<Moment, String> {
     let newest = histories.iter().map(|history| history.span().1).max();
     Moment::parse(text, newest.unwrap_or_default())
@@ -146,12 +150,20 @@ fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Resu
     let input = &arguments.asked.input;
     for (at, review) in explained.iter_mut().enumerate() {
         review.observed_until(input.observed_until());
+        let (cluster, group) = (review.cluster.clone(), review.group.clone());
+        let of = Some((&*cluster, &*group));
+        if let Some(explanation) = &mut review.explanation {
+            explanation.notes.splice(..0, input.missing(of).iter().map(ToString::to_string));
+        }
         if arguments.asked.json {
-            writeln!(out, "{}", review.to_json())?;
+            writeln!(out, "{}", input.with_missing(of, review.to_json()))?;
             continue;
         }
         let gap = if at > 0 { "\n" } else { "" };
         writeln!(out, "{gap}{}", if brief { review.brief() } else { review.to_string() })?;
+        if review.explanation.is_none() {
+            input.note_missing(of, out)?;
+        }
         if let Some(trace) = review.explanation.as_ref().and_then(|explanation| explanation.trace) {
             writeln!(out, "Trace: {}", input.page_of(trace))?;
         }
@@ -186,6 +198,10 @@ fn merge(asked: &Asked, out: &mut dyn Write) -> io::Result<Verdict> {
             }
         }
     }
+    match asked.json {
+        true => asked.input.warn_of_missing(),
+        false => asked.input.note_missing(None, out)?,
+    }
     Ok(Verdict::Held)
 }
 
@@ -200,7 +216,7 @@ fn terms(asked: &Asked, out: &mut dyn Write) -> io::Result<Verdict> {
             let intervals: Vec<Value> =
                 history.intervals().iter().map(trace::Interval::to_json).collect();
             let line = serde_json::json!({ "group": name(history), "terms": eras, "intervals": intervals, "work": history.work_to_json() });
-            writeln!(out, "{line}")?;
+            writeln!(out, "{}", asked.input.with_missing(of(history), line))?;
             continue;
         }
         writeln!(out, "{}{}, in UTC", if at > 0 { "\n" } else { "" }, name(history))?;
@@ -210,6 +226,7 @@ fn terms(asked: &Asked, out: &mut dyn Write) -> io::Result<Verdict> {
         rows.sort_by_key(|(from, _)| *from);
         let rows = rows.into_iter().map(|(_, row)| row.to_vec());
         table(&Vec::from_iter([head.map(str::to_owned).to_vec()].into_iter().chain(rows)), out)?;
+        asked.input.note_missing(of(history), out)?;
     }
     Ok(Verdict::Held)
 }
@@ -268,7 +285,7 @@ fn state(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict> {
             let impasses: Vec<Value> = impasses.iter().map(Impasse::to_json).collect();
             let line = serde_json::json!({ "group": name(history), "at": at.to_string(),
                 "members": json(&now), "impasses": impasses, "diff": then.as_ref().map(json) });
-            writeln!(out, "{line}")?;
+            writeln!(out, "{}", arguments.asked.input.with_missing(of(history), line))?;
             continue;
         }
         writeln!(out, "{} at {at} UTC", name(history))?;
@@ -295,6 +312,7 @@ fn state(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict> {
             }
         }
         impasses.iter().try_for_each(|impasse| writeln!(out, "  {impasse}"))?;
+        arguments.asked.input.note_missing(of(history), out)?;
     }
     Ok(Verdict::Held)
 }
@@ -380,7 +398,7 @@ fn stats(arguments: &Figures, out: &mut dyn Write) -> io::Result<Verdict> {
         if arguments.asked.json {
             let mut json = stats.to_json();
             json["slo"] = judged.iter().map(trace::Judged::to_json).collect();
-            writeln!(out, "{json}")?;
+            writeln!(out, "{}", arguments.asked.input.with_missing(of(history), json))?;
             continue;
         }
         if at > 0 {
@@ -388,6 +406,7 @@ fn stats(arguments: &Figures, out: &mut dyn Write) -> io::Result<Verdict> {
         }
         print(&stats, out)?;
         judged.iter().try_for_each(|judged| writeln!(out, "  {}", judged.told()))?;
+        arguments.asked.input.note_missing(of(history), out)?;
     }
     Ok(verdict)
 }

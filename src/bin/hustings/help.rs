@@ -6,7 +6,11 @@ use std::fmt::Write as _;
 
 use clap::Command;
 
-use table::GROUPS;
+use table::{AGENTS, GROUPS};
+
+const SPAN_FILES: &str = "\
+OTLP files (JSON or protobuf), Jaeger or Tempo downloads, or container logs with
+any of these. Directories, gzip, zstd and tar work too; - is stdin";
 
 const FOOTER: &str = "\
 Exit status:
@@ -38,7 +42,17 @@ pub(crate) fn apply(root: Command) -> Command {
         }
     }
     let root = root.help_template(template + "\nOptions:\n{options}{after-help}");
-    entries().fold(root.after_help(FOOTER), |root, entry| add(root, entry.name, entry))
+    let root = entries().fold(root.after_help(FOOTER), |root, entry| add(root, entry.name, entry));
+    AGENTS.iter().fold(root, |root, entry| root.mut_subcommand(entry.name, without_members))
+}
+
+/// Hides what concerns running members, which serve no agent spans.
+fn without_members(command: Command) -> Command {
+    command.mut_args(|argument| match argument.get_id().as_str() {
+        "timeout" | "tls" => argument.hide(true),
+        "files" => argument.help(SPAN_FILES),
+        _ => argument,
+    })
 }
 
 fn entries() -> impl Iterator<Item = &'static Entry> {

@@ -1,13 +1,14 @@
-//! Where traces come from: files, and the backends that have them.
+//! Where traces come from: files, running members, and the backends that have them.
 
 mod files;
 mod format;
+mod live;
 mod protobuf;
 mod selection;
 mod stream;
 
-use std::cell::OnceCell;
-use std::io::Write;
+use std::cell::{OnceCell, RefCell};
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -16,11 +17,14 @@ use hustings::trace::agents::Act;
 use hustings::trace::explain::Moment;
 use hustings::trace::{Each, Flaw, Reader, Record, printable};
 use indicatif::{ProgressBar, ProgressStyle};
+use serde_json::Value;
 
 use super::agents::CONVENTIONS;
 use super::output::stderr;
 use super::store::{Client, Range, Store, Subject};
+use super::survey::Reach;
 use files::Seen;
+use live::{Live, Missing};
 use selection::{Selection, Window};
 
 /// How many broken lines are told one by one.
@@ -36,7 +40,8 @@ const AROUND: Duration = Duration::from_secs(600);
 #[derive(Debug, Default, Args)]
 pub(crate) struct Input {
     /// Journals, OTLP files (JSON or protobuf), Jaeger or Tempo downloads, or container
-    /// logs with any of these. Directories, gzip, zstd and tar work too; - is stdin
+    /// logs with any of these. Directories, gzip, zstd and tar work too; - is stdin.
+    /// HOST:PORT of a running member fetches the journals of all members
     #[arg(value_name = "FILE", required_unless_present_any = ["jaeger", "tempo"])]
     #[arg(verbatim_doc_comment)]
     pub(crate) files: Vec<PathBuf>,
@@ -54,11 +59,16 @@ pub(crate) struct Input {
     /// Read only events up to this time.
     #[arg(long, value_name = "TIME", help_heading = "Filters")]
     pub(crate) until: Option<String>,
-    /// Fail on unreadable lines or unproven rules.
+    /// Fail on unreadable lines, members that gave no journal, or unproven rules.
     #[arg(long)]
     pub(crate) strict: bool,
     #[command(flatten)]
+    pub(crate) reach: Reach,
+    #[command(flatten)]
     pub(crate) stores: Stores,
+    /// The members' answers, fetched once.
+    #[arg(skip)]
+    pub(crate) fetched: Fetched,
     /// `since` and `until`, resolved once.
     #[arg(skip)]
     pub(crate) times: Times,
@@ -66,6 +76,9 @@ pub(crate) struct Input {
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Times(OnceCell<Result<Window, String>>);
+
+#[derive(Debug, Default)]
+pub(crate) struct Fetched(OnceCell<Result<RefCell<Live>, String>>);
 
 /// Backends that are asked over the network.
 #[derive(Debug, Default, Args)]
@@ -144,6 +157,12 @@ impl Input {
     /// # Errors
     /// As [`records`](Input::records), and agents did nothing.
     pub(crate) fn acts(&self, trace: Option<u128>) -> Result<Vec<Act>, String> {
+        if let Some(address) = self.addresses().first() {
+            return Err(format!(
+                "{address} is not a file, and members serve no agent spans: pass exported spans, \
+                 --jaeger or --tempo"
+            ));
+        }
         let mut reading = Reading::new(self, Reader::new().with_acts())?;
         let mut flaws = Flaws::default();
         let mut note = |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.note(flaw), drop);
@@ -178,9 +197,42 @@ impl Input {
         reading.conclude(flaws, nothing).map(|()| acts)
     }
 
-    /// Up to when the cluster is asked about: `--until`, or else now.
+    /// Up to when the cluster is asked about: `--until`, or else now. Running members have recorded
+    /// nothing beyond their own clocks.
     pub(crate) fn observed_until(&self) -> Moment {
-        self.window().ok().and_then(|window| window.until).unwrap_or_else(now)
+        let until = self.window().ok().and_then(|window| window.until);
+        let fetched = self.live().ok().and_then(|live| live.borrow().complete_until());
+        until.into_iter().chain(fetched).min().unwrap_or_else(now)
+    }
+
+    /// The members that gave no journal and have no records in another input: of one cluster and
+    /// group, or of all. Call it after reading.
+    pub(crate) fn missing(&self, of: Option<(&str, &str)>) -> Vec<Missing> {
+        let mut missing = self.live().map(|live| live.borrow().missing.clone()).unwrap_or_default();
+        missing.retain(|it| of.is_none_or(|(cluster, group)| it.is_of(cluster, group)));
+        missing
+    }
+
+    /// Ends a text report with a line for each [missing](Input::missing) member.
+    pub(crate) fn note_missing(
+        &self,
+        of: Option<(&str, &str)>,
+        out: &mut dyn Write,
+    ) -> io::Result<()> {
+        self.missing(of).iter().try_for_each(|missing| writeln!(out, "Note: {missing}."))
+    }
+
+    /// Warns of each [missing](Input::missing) member, for an output format without a place for it.
+    pub(crate) fn warn_of_missing(&self) {
+        self.missing(None).iter().for_each(|missing| warn(&missing.to_string()));
+    }
+
+    /// Adds the [missing](Input::missing) members to a JSON report, if members were asked.
+    pub(crate) fn with_missing(&self, of: Option<(&str, &str)>, mut report: Value) -> Value {
+        if !self.addresses().is_empty() {
+            report["missing_journals"] = self.missing(of).iter().map(Missing::to_json).collect();
+        }
+        report
     }
 
     /// Takes the id of a trace out of the files: whatever looks like one and is no file.
@@ -210,6 +262,34 @@ impl Input {
         }
     }
 
+    fn addresses(&self) -> Vec<String> {
+        self.files.iter().filter_map(|file| live::address(file)).map(str::to_owned).collect()
+    }
+
+    fn paths(&self) -> Vec<PathBuf> {
+        self.files.iter().filter(|file| live::address(file).is_none()).cloned().collect()
+    }
+
+    fn live(&self) -> Result<&RefCell<Live>, String> {
+        self.fetched.0.get_or_init(|| self.fetch().map(RefCell::new)).as_ref().map_err(Clone::clone)
+    }
+
+    fn fetch(&self) -> Result<Live, String> {
+        let addresses = self.addresses();
+        if addresses.is_empty() {
+            let unused = |flag| Err(format!("{flag} needs a running member: add its HOST:PORT"));
+            return self.reach.given_flag().map_or_else(|| Ok(Live::default()), unused);
+        }
+        let (cluster, group) = (self.cluster.as_deref(), self.group.as_deref());
+        let selection = Selection::new(Window::default(), cluster, group);
+        let live = Live::fetch(&addresses, &self.reach, &selection)?;
+        if live.journals.is_empty() && self.paths().is_empty() && !self.stores.are_asked() {
+            let lines = live.missing.iter().map(|missing| format!("\n  {missing}"));
+            return Err(format!("no member gave a journal:{}", lines.collect::<String>()));
+        }
+        Ok(live)
+    }
+
     fn window(&self) -> Result<Window, String> {
         self.times.0.get_or_init(|| self.resolve_window()).clone()
     }
@@ -219,11 +299,15 @@ impl Input {
             Moment::parse(text, base).map_err(|reason| format!("{flag} {reason}"))
         };
         // A time of day is meant on the day of the files, as with --at.
-        let (now, newest) = (now(), OnceCell::new());
+        let of_members = self.live()?.borrow().now();
+        let (now, newest) = (of_members.unwrap_or_else(now), OnceCell::new());
         let base = |text: &str| {
             let is_of_day =
                 text.contains(':') && Moment::parse(text, now) != Moment::parse(text, Moment(0));
-            is_of_day.then(|| *newest.get_or_init(|| self.newest())).flatten().unwrap_or(now)
+            is_of_day
+                .then(|| *newest.get_or_init(|| of_members.or_else(|| self.newest())))
+                .flatten()
+                .unwrap_or(now)
         };
         let until =
             self.until.as_ref().map(|text| parse("--until", text, base(text))).transpose()?;
@@ -316,7 +400,18 @@ impl<'r> Reading<'r> {
                 }
             }
         };
-        *seen = files::read(&input.files, reader, &mut |read| take(selection, read));
+        let journals = std::mem::take(&mut input.live()?.borrow_mut().journals);
+        let fetched = files::read_fetched(journals, reader, &mut |read| take(selection, read));
+        let live = input.live()?;
+        // Another input may have the records of a member that gave no journal.
+        let mut take = |selection: &mut Selection<'_>, read: Result<Record, Flaw>| {
+            if let Ok(Record { who, .. }) = &read {
+                live.borrow_mut().missing.retain(|it| !it.is_replaced_by(&who.cluster, &who.node));
+            }
+            take(selection, read);
+        };
+        *seen = files::read(&input.paths(), reader, &mut |read| take(selection, read));
+        seen.extend(fetched);
         // A backend that is asked for a time selects whole traces by itself.
         let window = selection.window;
         selection.window = around.map_or_else(Window::default, |_| window);
@@ -364,8 +459,8 @@ impl<'r> Reading<'r> {
                     let reason = format!("no hustings events found ({what})");
                     each(Err(Flaw { file: (*seen.name).into(), line: 1, reason, torn: false }));
                 }
-                Some(_) => skipped.push(seen),
-                None => {}
+                Some(_) if !files::is_member_file(&seen.name) => skipped.push(seen),
+                _ => {}
             }
         }
         if !skipped.is_empty() && self.seen.iter().any(|seen| seen.instead.is_none()) {
@@ -381,7 +476,7 @@ impl<'r> Reading<'r> {
 
     /// Tells the flaws. `nothing` says why nothing was found.
     fn conclude(self, mut flaws: Flaws, nothing: Option<String>) -> Result<(), String> {
-        let is_strict = self.input.strict;
+        let (input, is_strict) = (self.input, self.input.strict);
         if nothing.is_none() {
             self.end(&mut |read| read.map_or_else(|flaw| flaws.note(flaw), drop));
         }
@@ -389,6 +484,16 @@ impl<'r> Reading<'r> {
             return Err(fatal.to_string());
         }
         warn_of(&flaws.first, flaws.count);
+        if is_strict && !input.missing(None).is_empty() {
+            let lines = input.missing(None).into_iter().map(|missing| format!("\n  {missing}"));
+            return Err(format!(
+                "--strict needs every member's journal:{}",
+                lines.collect::<String>()
+            ));
+        }
+        if nothing.is_some() {
+            input.warn_of_missing();
+        }
         nothing.map_or(Ok(()), Err)
     }
 }

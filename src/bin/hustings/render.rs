@@ -67,7 +67,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
             "tasks": tasks,
             "remarks": chart.remarks(),
         });
-        writeln!(out, "{summary}")?;
+        writeln!(out, "{}", input.with_missing(None, summary))?;
         return Ok(Verdict::Held);
     }
     let elections =
@@ -77,6 +77,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
     for remark in chart.remarks() {
         writeln!(out, "{remark}")?;
     }
+    input.note_missing(None, out)?;
     Ok(Verdict::Held)
 }
 

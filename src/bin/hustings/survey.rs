@@ -17,11 +17,11 @@ use hustings::types::{ClusterId, GroupId};
 use tokio::task::JoinSet;
 
 /// How members are reached.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Reach {
-    /// How long to wait for a member's answer, in milliseconds.
-    #[arg(long, value_name = "MS", default_value_t = 2_000, help_heading = "Connection")]
-    timeout: u64,
+    /// How long to wait for a member's answer, in milliseconds [default: 2000]
+    #[arg(long, value_name = "MS", help_heading = "Connection")]
+    timeout: Option<u64>,
     /// Connect with mutual TLS, using ca.crt, tls.crt and tls.key in this directory.
     #[cfg(feature = "tls-no-provider")]
     #[arg(long, value_name = "DIR", help_heading = "Connection")]
@@ -30,7 +30,16 @@ pub(crate) struct Reach {
 
 impl Reach {
     pub(crate) fn limit(&self) -> Duration {
-        Duration::from_millis(self.timeout)
+        Duration::from_millis(self.timeout.unwrap_or(2_000))
+    }
+
+    /// One of these flags that was given.
+    pub(crate) fn given_flag(&self) -> Option<&'static str> {
+        #[cfg(feature = "tls-no-provider")]
+        if self.tls.is_some() {
+            return Some("--tls");
+        }
+        self.timeout.map(|_| "--timeout")
     }
 
     /// How connections are protected.
@@ -61,6 +70,8 @@ pub(crate) struct Survey {
 pub(crate) struct Group {
     /// Those that answered.
     pub(crate) answers: BTreeMap<NodeId, Status>,
+    /// Where they answered: at their own address, if that works from here.
+    pub(crate) reached: BTreeMap<NodeId, String>,
     /// Those that did not, and what came of it.
     pub(crate) silent: BTreeMap<NodeId, (String, CallError)>,
     /// Why the lack of an answer says nothing about a member, if that is so.
@@ -163,7 +174,7 @@ impl<'a> Surveyor<'a> {
             }
             match (answer, expected) {
                 (Ok(status), Some((cluster, _))) if status.cluster != cluster => {}
-                (Ok(status), _) => {
+                (Ok(status), expected) => {
                     if !self.is_alone {
                         next.extend(listed(&status));
                         let apart = status.other_clusters.iter().cloned();
@@ -171,9 +182,15 @@ impl<'a> Surveyor<'a> {
                     }
                     let others = status.groups.iter().filter(|other| **other != status.group);
                     next.extend(others.map(|other| ((address.clone(), Some(other.clone())), None)));
-                    answered.insert((address, status.node.clone()));
+                    answered.insert((address.clone(), status.node.clone()));
                     let group = format!("{}/{}", status.cluster, status.group);
-                    let answers = &mut survey.groups.entry(group).or_default().answers;
+                    let Group { answers, reached, .. } = survey.groups.entry(group).or_default();
+                    // A given address may be that of a load balancer.
+                    if expected.is_some_and(|(_, node)| node == status.node)
+                        || !reached.contains_key(&status.node)
+                    {
+                        reached.insert(status.node.clone(), address);
+                    }
                     answers.entry(status.node.clone()).or_insert(status);
                 }
                 (Err(error), None) => survey.nowhere.push((address, error)),

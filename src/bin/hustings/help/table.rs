@@ -28,7 +28,8 @@ const INCIDENT_EXITS: &[(u8, &str)] = &[
 ];
 
 const ALL_MEMBERS: &str = "\
-Pass the files of all members. A cause that the evidence does not prove is reported as unknown.
+Pass the address of one running member, or the files of all members. Members that gave no journal
+are named in the report. A cause that the evidence does not prove is reported as unknown.
 To select an incident by a trace, put the trace ID before the files.";
 
 const RUN: &[Entry] = &[Entry {
@@ -38,7 +39,10 @@ const RUN: &[Entry] = &[Entry {
 The program gets HUSTINGS_FENCE, HUSTINGS_CLUSTER, HUSTINGS_NODE, HUSTINGS_TERM and TRACEPARENT.
 It gets the stop signal when leadership ends, and SIGKILL before the lease expires. If it fails,
 or does not touch $HUSTINGS_ALIVE_FILE within --work-timeout, the next member runs it. The member
-keeps running when the program exits.",
+keeps running when the program exits.
+
+With --data, the member keeps a journal of at most 16 MiB there, which `hustings why HOST:PORT`
+reads. --journal-bytes-max off turns it off.",
     examples: &[
         ("run --single -- python3 worker.py", "a cluster of one, for development"),
         (
@@ -173,6 +177,8 @@ const INCIDENTS: &[Entry] = &[
         summary: "Summarize a group's state and its latest incident",
         notes: ALL_MEMBERS,
         examples: &[
+            ("why planner-0:7300", "fetch the journals of all members through this one"),
+            ("why planner-0:7300 evidence/planner-2/", "add the files of a member that is down"),
             ("why *.journal", ""),
             ("why --jaeger http://jaeger:16686 --cluster planner", "search the last hour"),
         ],
@@ -192,7 +198,7 @@ const INCIDENTS: &[Entry] = &[
         name: "terms",
         summary: "List each term's leader, its duration, and why it ended",
         notes: "",
-        examples: &[("terms *.journal", "")],
+        examples: &[("terms planner-0:7300", ""), ("terms *.journal", "")],
         exits: &[PRINTED, NO_EVENTS],
     },
     Entry {
@@ -256,7 +262,9 @@ an objective without data is undecided too.",
     Entry {
         name: "check",
         summary: "Verify the safety rules against journals or traces",
-        notes: "Pass the files of all members. Without one of them, some rules cannot be proven.",
+        notes: "\
+Pass the address of one running member, or the files of all members. Without the records of every
+member, some rules cannot be proven.",
         examples: &[
             ("check *.journal", ""),
             ("check --tempo http://tempo:3200 --cluster planner --since 1d", ""),
@@ -272,7 +280,8 @@ an objective without data is undecided too.",
         name: "render",
         summary: "Draw elections as an HTML page, an SVG image or a Mermaid diagram",
         notes: "\
-Pass the files of all members. The extension of the output file selects the format:
+Pass the address of one running member, or the files of all members. The extension of the output
+file selects the format:
   .html  a self-contained page with the final state, each incident's cause and remedy, and
          agent tasks beside their leaders
   .svg   an image that is readable on light and dark backgrounds
@@ -289,7 +298,7 @@ Pass the files of all members. The extension of the output file selects the form
     },
 ];
 
-const AGENTS: &[Entry] = &[
+pub(super) const AGENTS: &[Entry] = &[
     Entry {
         name: "request",
         summary: "Follow one request through a group of agents",

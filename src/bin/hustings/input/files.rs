@@ -37,6 +37,32 @@ pub(super) fn read(paths: &[PathBuf], reader: &mut Reader, each: Each<'_>) -> Ve
     files.seen
 }
 
+/// Reads downloaded journals, and frees each before the next.
+pub(super) fn read_fetched(
+    journals: Vec<(String, Vec<u8>)>,
+    reader: &mut Reader,
+    each: Each<'_>,
+) -> Vec<Seen> {
+    let mut files = Files { reader, each, seen: Vec::new(), directories: HashSet::new() };
+    journals.into_iter().for_each(|(name, lines)| files.file(&name, &lines[..], true));
+    files.seen
+}
+
+/// Whether a data directory has a file of this name beside its journal.
+pub(super) fn is_member_file(path: impl AsRef<Path>) -> bool {
+    let name = path.as_ref().file_name().unwrap_or_default().to_string_lossy();
+    let name = name.strip_suffix(".new").unwrap_or(&name);
+    is_state_file(name)
+        || matches!(
+            name,
+            "lock" | "command.lock" | "addresses.json" | "drained" | "probe" | "lost+found"
+        )
+}
+
+fn is_state_file(name: &str) -> bool {
+    name.starts_with("group") && name.ends_with(".state")
+}
+
 /// Names files, and what they are: ``"`a`, `b` (it looks like ...); `c` (it is empty)"``.
 pub(super) fn list<'s>(seen: impl Iterator<Item = &'s Seen>, otherwise: &str) -> String {
     let mut kinds: BTreeMap<&str, Vec<String>> = BTreeMap::new();
@@ -96,6 +122,14 @@ impl Files<'_> {
         let mut entries = entries.collect::<io::Result<Vec<_>>>()?;
         if entries.is_empty() {
             self.pass_over(&path.display().to_string(), "it is an empty directory", false);
+        }
+        if entries.iter().filter_map(|entry| entry.file_name()?.to_str()).any(is_state_file) {
+            // Not opened: some are private, and a running member deletes others.
+            entries.retain(|entry| !is_member_file(entry));
+            if entries.is_empty() {
+                let what = "it is a data directory without a journal; `hustings disk show` reads its state";
+                self.pass_over(&path.display().to_string(), what, false);
+            }
         }
         entries.sort_by_cached_key(|entry| oldest_first(entry));
         entries.iter().for_each(|entry| self.path(entry, false));

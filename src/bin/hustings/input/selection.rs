@@ -122,16 +122,20 @@ impl<'s> Selection<'s> {
     }
 
     fn takes_group(&mut self, cluster: &Name, group: &Name) -> bool {
+        let is_taken = self.is_group(cluster, group);
+        if !is_taken {
+            self.others.insert((cluster.clone(), group.clone()));
+        }
+        is_taken
+    }
+
+    pub(super) fn is_group(&self, cluster: &str, group: &str) -> bool {
         let is_group = |asked: &str| {
             let after = |cluster: &str| asked.strip_prefix(cluster)?.strip_prefix('/');
             let alone = after(cluster).or_else(|| after(&printable(cluster)));
             names(asked, group) || alone.is_some_and(|asked| names(asked, group))
         };
-        let is_taken = self.is_cluster(cluster) && self.group.is_none_or(is_group);
-        if !is_taken {
-            self.others.insert((cluster.clone(), group.clone()));
-        }
-        is_taken
+        self.is_cluster(cluster) && self.group.is_none_or(is_group)
     }
 
     fn is_cluster(&self, cluster: &str) -> bool {

@@ -1,0 +1,257 @@
+//! The journals of running members, fetched through the address of any one of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::path::Path;
+use std::time::UNIX_EPOCH;
+
+use hustings::message::CallError;
+use hustings::trace::explain::Moment;
+use hustings::trace::printable;
+use hustings::transport::grpc::download::{self, Download, DownloadError};
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+
+use super::selection::Selection;
+use crate::survey::{Group, Partial, Reach, Survey, survey};
+
+const COPY: &str = "copy its journal from its host, and pass that file too";
+
+/// The outcome of asking the members.
+#[derive(Debug, Default)]
+pub(super) struct Live {
+    /// Each journal, and its name in messages.
+    pub(super) journals: Vec<(String, Vec<u8>)>,
+    pub(super) missing: Vec<Missing>,
+    /// The wall clocks of the members that gave a journal, in ascending order.
+    clocks: Vec<Moment>,
+}
+
+/// A member that gave no journal, or only an outdated one.
+#[derive(Debug, Clone)]
+pub(crate) struct Missing {
+    member: Member,
+    /// A stable name for programs.
+    code: &'static str,
+    reason: String,
+    remedy: &'static str,
+}
+
+#[derive(Debug, Clone, Default)]
+struct Member {
+    /// Its cluster and node; `None` if only a given address is known.
+    name: Option<(String, String)>,
+    address: Option<String>,
+    /// Each as `CLUSTER/GROUP`.
+    groups: BTreeSet<String>,
+}
+
+/// The argument as `HOST:PORT`, unless a file has that name.
+pub(super) fn address(argument: &Path) -> Option<&str> {
+    let text = argument.to_str()?;
+    let plain = text.split_once("://").map_or(text, |(_, rest)| rest).trim_end_matches('/');
+    let (host, port) = plain.rsplit_once(':')?;
+    let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    // `08:18` is a time whose flag was forgotten.
+    let is_host = !host.contains(['/', '\\']) && !host.split(':').all(is_number);
+    let is_address = is_host && !port.is_empty() && is_number(port);
+    (is_address && argument.symlink_metadata().is_err()).then_some(text)
+}
+
+impl Live {
+    /// Finds the members of the selected groups, and downloads their journals in parallel.
+    pub(super) fn fetch(
+        addresses: &[String],
+        reach: &Reach,
+        selection: &Selection<'_>,
+    ) -> Result<Live, String> {
+        let (security, limit, mut live) = (reach.security()?, reach.limit(), Live::default());
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        runtime.map_err(|error| format!("cannot start a runtime: {error}"))?.block_on(async {
+            let mut downloads = JoinSet::new();
+            for member in live.members(survey(addresses, &security, limit).await, selection) {
+                let security = security.clone();
+                downloads.spawn(async move {
+                    let address = member.address.as_deref().unwrap_or_default();
+                    (download::journal(address, &security, limit).await, member)
+                });
+            }
+            let mut downloads = downloads.join_all().await;
+            downloads.sort_by(|(_, one), (_, other)| one.name.cmp(&other.name));
+            downloads.into_iter().for_each(|(download, member)| live.add(member, download));
+        });
+        live.missing.sort_by(|one, other| one.member.name.cmp(&other.member.name));
+        live.clocks.sort();
+        Ok(live)
+    }
+
+    /// The present by the members' clocks. This machine's clock may differ from theirs.
+    pub(super) fn now(&self) -> Option<Moment> {
+        self.clocks.get(self.clocks.len() / 2).copied()
+    }
+
+    /// The time up to which every fetched journal is complete, whichever clock is right.
+    pub(super) fn complete_until(&self) -> Option<Moment> {
+        self.clocks.first().copied()
+    }
+
+    /// Returns the members that answered, and notes the others as missing.
+    fn members(&mut self, survey: Survey, selection: &Selection<'_>) -> Vec<Member> {
+        let is_selected = |group: &Group| {
+            let mut answers = group.answers.values();
+            answers.any(|it| selection.is_group(it.cluster.as_str(), it.group.as_str()))
+        };
+        // The journals may still hold a group that no longer runs.
+        let takes_all = !survey.groups.values().any(is_selected);
+        let (mut reached, mut silent) = (BTreeMap::new(), BTreeMap::new());
+        for (key, group) in survey.groups.iter().filter(|(_, it)| takes_all || is_selected(it)) {
+            let Some(any) = group.answers.values().next() else { continue };
+            for node in group.members() {
+                let name = (any.cluster.to_string(), node.to_string());
+                let member = |address: Option<&str>| Member {
+                    name: Some(name.clone()),
+                    address: address.map(str::to_owned),
+                    groups: BTreeSet::new(),
+                };
+                let member = match group.reached.get(node) {
+                    Some(at) => reached.entry(name.clone()).or_insert(member(Some(at))),
+                    None => {
+                        let error = group.silent.get(node).map(|(_, error)| error);
+                        let missing = member(group.address_of(node)).silent(error, group.partial);
+                        &mut silent.entry(name.clone()).or_insert(missing).member
+                    }
+                };
+                member.groups.insert(key.clone());
+            }
+        }
+        silent.retain(|name, _| !reached.contains_key(name));
+        self.missing.extend(silent.into_values());
+        for (address, error) in survey.nowhere {
+            let remedy =
+                "check the address, pass --tls DIR if the members use TLS, or try another member";
+            let member = Member { address: Some(address), ..Member::default() };
+            self.missing.push(member.missing("unreachable", reason(&error), remedy));
+        }
+        reached.into_values().collect()
+    }
+
+    fn add(&mut self, member: Member, download: Result<Download, DownloadError>) {
+        let retry = "try again with a higher --timeout, or copy its journal from its host";
+        let (code, reason, remedy) = match download {
+            Ok(Download { cluster, node, .. })
+                if member
+                    .name
+                    .as_ref()
+                    .is_some_and(|name| (&name.0, &name.1) != (&cluster, &node)) =>
+            {
+                let reason = format!("{node} of cluster {cluster} answers at that address");
+                ("unreachable", reason, "pass an address that leads only to this member")
+            }
+            Ok(Download { time, lines, write_error, .. }) => {
+                let address = member.address.as_deref().unwrap_or_default();
+                let name = format!("{}/journal", address.trim_end_matches('/'));
+                let is_empty = lines.is_empty();
+                if !is_empty {
+                    let since_1970 = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+                    self.clocks.push(Moment::default().after(since_1970));
+                    self.journals.push((name, lines));
+                }
+                match write_error {
+                    Some(error) => {
+                        ("incomplete", format!("it cannot be written: {error}"), "check its disk")
+                    }
+                    None if is_empty => ("failed", "its journal is empty".to_owned(), "try again"),
+                    None => return,
+                }
+            }
+            Err(DownloadError::NoRoute) => (
+                "old_release",
+                "its release does not serve journals".to_owned(),
+                "upgrade it, or copy its journal from its host if it keeps one",
+            ),
+            Err(DownloadError::NoJournal(reason)) => (
+                "no_journal",
+                reason,
+                "set `journal` to a file, or give `hustings run` a data directory and leave its journal on",
+            ),
+            Err(DownloadError::Call(error)) => ("failed", reason(&error), retry),
+            Err(DownloadError::Failed(reason)) => ("failed", reason, retry),
+        };
+        self.missing.push(member.missing(code, reason, remedy));
+    }
+}
+
+/// A member's refusal arrives as a malformed status.
+fn reason(error: &CallError) -> String {
+    match error {
+        CallError::Malformed(said) => said.clone(),
+        other => other.to_string(),
+    }
+}
+
+impl Member {
+    fn silent(self, error: Option<&CallError>, partial: Option<Partial>) -> Missing {
+        match (error, partial) {
+            (_, Some(_)) => self.missing(
+                "forwarded",
+                "its address is not reachable from here".to_owned(),
+                "forward a port to it too and pass both addresses, or run this command on a member's host",
+            ),
+            (Some(error), None) => self.missing("unreachable", reason(error), COPY),
+            (None, None) => self.missing("unreachable", "its address is unknown".to_owned(), COPY),
+        }
+    }
+
+    fn missing(self, code: &'static str, reason: String, remedy: &'static str) -> Missing {
+        Missing { member: self, code, reason, remedy }
+    }
+}
+
+impl Missing {
+    /// Whether it belongs in the report on this group, which may be named `main (founding ...)`.
+    pub(super) fn is_of(&self, cluster: &str, group: &str) -> bool {
+        let plain = group.split_once(" (founding ").map_or(group, |(plain, _)| plain);
+        self.member.name.is_none() || self.member.groups.contains(&format!("{cluster}/{plain}"))
+    }
+
+    /// Whether records of that node from another input make up for it.
+    pub(super) fn is_replaced_by(&self, cluster: &str, node: &str) -> bool {
+        self.member.name.as_ref().is_some_and(|name| name.0 == cluster && name.1 == node)
+    }
+
+    pub(crate) fn to_json(&self) -> Value {
+        json!({
+            "node": self.member.name.as_ref().map(|(_, node)| node),
+            "address": self.member.address,
+            "code": self.code,
+            "reason": self.reason,
+            "remedy": self.remedy,
+        })
+    }
+}
+
+/// `no journal from c at 10.0.0.3:7300 (connection refused): copy its journal ...`
+impl fmt::Display for Missing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Missing { member: Member { name, address, .. }, code, reason, remedy } = self;
+        let who = name.iter().map(|(_, node)| node.as_str()).chain(address.as_deref());
+        let who = who.collect::<Vec<_>>().join(" at ");
+        let what = if *code == "incomplete" { "an incomplete" } else { "no" };
+        write!(f, "{what} journal from {} ({}): {remedy}", printable(&who), printable(reason))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_are_told_from_files_and_times() {
+        for text in ["planner-0:7300", "10.0.0.1:1", "[::1]:7300", "http://a:7300/", "a:1,b:2"] {
+            assert_eq!(address(Path::new(text)), Some(text));
+        }
+        for text in ["a.journal", "-", "08:18", "08:18:37", ":7300", "a:", "logs/a:1", "C:\\a:1"] {
+            assert_eq!(address(Path::new(text)), None, "{text}");
+        }
+    }
+}
