@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import json
 import logging
 import os
 import weakref
-from collections.abc import Callable, Mapping
-from typing import Any, cast
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any, Optional, Protocol, cast
 
 from ._errors import NoSocketError, RefusedError
 from ._leadership import Lease, now
@@ -36,19 +37,36 @@ _RENEW_WITH_PROGRESS = b'{"v":1,"op":"renew","progress":true}\n'
 _connections: weakref.WeakSet[Connection] = weakref.WeakSet()
 
 
-def socket_path(given: str | os.PathLike[str] | None) -> str:
-    path = os.environ.get("HUSTINGS_SOCKET", "") if given is None else os.fspath(given)
+class Link(Protocol):
+    """Waits for one leadership, and keeps it: a `Connection`, or the test double's."""
+
+    async def lead(self) -> Lease | None: ...
+    def release(self, error: str | None = None, finished: bool = False) -> None: ...
+    def close(self) -> None: ...
+
+
+# Takes the time for which to try, or None for no limit.
+Connect = Callable[[Optional[float]], Awaitable[Link]]
+# Set while a `hustings.testing.FakeMember` is entered.
+double: Connect | None = None
+
+
+def connector(socket: str | os.PathLike[str] | None) -> Connect:
+    if double is not None:
+        return double
+    path = os.environ.get("HUSTINGS_SOCKET", "") if socket is None else os.fspath(socket)
     if not path:
-        raise NoSocketError(f"HUSTINGS_SOCKET is not set. {REMEDY}")
-    return path
+        cause = "HUSTINGS_SOCKET is not set" if socket is None else "the argument `socket` is empty"
+        raise NoSocketError(f"{cause}. {REMEDY}")
+    return functools.partial(_connect, path)
 
 
-async def connect(path: str, timeout: float | None) -> Connection:
-    """Tries until it succeeds, or for `timeout` seconds."""
+async def _connect(path: str, timeout: float | None) -> Connection:
+    loop = asyncio.get_running_loop()
     began, pause, has_warned = now(), RETRY_MIN, False
     while True:
         try:
-            _, connection = await asyncio.get_running_loop().create_unix_connection(Connection, path)
+            _, connection = await loop.create_unix_connection(Connection, path)
         except OSError as error:
             if timeout is not None and isinstance(error, PermissionError):
                 remedy = "Run as the member's user, or give the member --socket-mode"
@@ -77,7 +95,6 @@ class Connection(asyncio.Protocol):
         self._has_grace = True
         self._granted: asyncio.Future[Lease | RefusedError | None] = self._loop.create_future()
         self._lease: Lease | None = None
-        self.on_lost: Callable[[], object] = lambda: None
 
     async def lead(self) -> Lease | None:
         """Waits for a leadership. Returns None if the member has gone, or has no room."""
@@ -112,8 +129,7 @@ class Connection(asyncio.Protocol):
         self._settle(None)
         # The lease runs on, so the job in hand gets the rest of it.
         if self._lease is not None:
-            self._lease.is_stopping = True
-            self._lease.notify()
+            self._lease.stop()
 
     def data_received(self, data: bytes) -> None:
         *lines, self._unread = (self._unread + data).split(b"\n")
@@ -154,8 +170,12 @@ class Connection(asyncio.Protocol):
         lease.valid_until = max(lease.valid_until, valid_until)
         lease.is_stopping |= answer["stop"]
         self._has_grace = True
-        has_progress, lease.has_progress = lease.has_progress, False
-        self._send(_RENEW_WITH_PROGRESS if has_progress else _RENEW)
+        # Another thread may set the flag at any moment, so it is cleared only when it is reported.
+        if lease.has_progress:
+            lease.has_progress = False
+            self._send(_RENEW_WITH_PROGRESS)
+        else:
+            self._send(_RENEW)
         if is_news:
             lease.notify()
 
@@ -183,14 +203,13 @@ class Connection(asyncio.Protocol):
     def _lose(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        if self._lease is not None and not self._lease.is_lost:
-            self._lease.is_lost = self._lease.is_stopping = True
-            self._lease.notify()
-            self.on_lost()
+        if self._lease is not None:
+            self._lease.lose()
 
     def _disown(self) -> None:
         """Runs in a forked child, which neither leads nor keeps the parent's socket open."""
         if self._lease is not None:
+            # Its watchers belong to the parent's event loop, so they are not notified.
             self._lease.is_lost = self._lease.is_stopping = True
         transport, self._transport = self._transport, None
         descriptor = -1 if transport is None else transport.get_extra_info("socket").fileno()

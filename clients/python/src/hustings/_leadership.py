@@ -5,13 +5,15 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping
 from typing import Any
 
 from ._errors import LeadershipLost
 
 # CLOCK_MONOTONIC counts suspend on macOS, and does not on Linux.
 _CLOCK: int = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
+# Timers refuse an infinite delay.
+WAIT_MAX = 86_400.0
 
 
 def now() -> float:
@@ -20,7 +22,11 @@ def now() -> float:
 
 
 class Lease:
-    """The state of a leadership. The connection writes it, and the work reads it."""
+    """The state of a leadership. The connection's event loop writes it, and any thread reads it.
+
+    `confirm` and `sleep` serve both asyncio and threads. They yield timeouts: the caller waits for
+    the next `notify`, or for that many seconds, and then resumes them.
+    """
 
     def __init__(self, grant: Mapping[str, Any]) -> None:
         self.grant = grant
@@ -28,24 +34,44 @@ class Lease:
         self.is_lost = False
         self.is_stopping = False
         self.has_progress = False
-        self._waiters: set[asyncio.Future[None]] = set()
+        self.on_lost: Callable[[], object] = lambda: None
+        self._watchers: set[Callable[[], object]] = set()
 
     def holds(self) -> bool:
         return not self.is_lost and now() < self.valid_until
 
-    def notify(self) -> None:
-        for waiter in self._waiters:
-            if not waiter.done():
-                waiter.set_result(None)
+    def stop(self) -> None:
+        self.is_stopping = True
+        self.notify()
 
-    async def changed(self, timeout: float | None = None) -> None:
-        """Waits for `notify`, or for `timeout` seconds."""
-        waiter = asyncio.get_running_loop().create_future()
-        self._waiters.add(waiter)
+    def lose(self) -> None:
+        if not self.is_lost:
+            self.is_lost = True
+            self.stop()
+            self.on_lost()
+
+    def notify(self) -> None:
+        for watcher in self._watchers.copy():
+            watcher()
+
+    @contextlib.contextmanager
+    def watch(self, watcher: Callable[[], object]) -> Iterator[None]:
+        self._watchers.add(watcher)
         try:
-            await asyncio.wait([waiter], timeout=timeout)
+            yield
         finally:
-            self._waiters.discard(waiter)
+            self._watchers.discard(watcher)
+
+    def confirm(self) -> Generator[float, None, None]:
+        while not self.holds():
+            if self.is_lost:
+                raise LeadershipLost(f"the leadership with fence {self.grant['fence']} has ended")
+            yield WAIT_MAX
+
+    def sleep(self, seconds: float) -> Generator[float, None, None]:
+        until = now() + seconds
+        while not self.is_stopping and ((left := until - now()) > 0 or not self.holds()):
+            yield min(left, WAIT_MAX) if left > 0 else WAIT_MAX
 
 
 class BaseLeadership:
@@ -107,18 +133,25 @@ class Leadership(BaseLeadership):
         Raises:
             LeadershipLost: The leadership has ended.
         """
-        lease = self._lease
-        while not lease.holds():
-            if lease.is_lost:
-                raise LeadershipLost(f"the leadership with fence {self.fence} has ended")
-            await lease.changed()
+        await self._wait(self._lease.confirm())
 
     async def sleep(self, seconds: float) -> bool:
         """Waits and then confirms the lease. Returns False, at once, if the work should stop."""
-        lease, until = self._lease, now() + seconds
         # Even a sleep of 0 lets the event loop renew the lease.
         await asyncio.sleep(0)
-        while not lease.is_stopping and (now() < until or not lease.holds()):
-            left = until - now()
-            await lease.changed(min(left, 86_400) if left > 0 else None)
-        return not lease.is_stopping
+        await self._wait(self._lease.sleep(seconds))
+        return not self.stopping
+
+    async def _wait(self, timeouts: Generator[float, None, None]) -> None:
+        loop, changed = asyncio.get_running_loop(), asyncio.Event()
+        with (
+            self._lease.watch(lambda: loop.call_soon_threadsafe(changed.set)),
+            contextlib.closing(timeouts),
+        ):
+            for timeout in timeouts:
+                timer = loop.call_later(timeout, changed.set)
+                try:
+                    await changed.wait()
+                finally:
+                    timer.cancel()
+                changed.clear()

@@ -12,17 +12,15 @@ from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapProp
 def linked_span(name: str, grant: Mapping[str, Any]) -> AbstractContextManager[object]:
     """Starts a span with the link and the attributes that the Rust library's spans have."""
     fence: int = grant["fence"]
-    election: dict[str, str | int] = {
-        "raft.term": fence,
-        "raft.election.id": f"{grant['cluster']}/{grant['group']}/{fence}",
-    }
-    attributes = {"raft.fence": fence, **election}
+    election = {"raft.election.id": f"{grant['cluster']}/{grant['group']}/{fence}"}
+    attributes = {"raft.node.id": grant["node"], "raft.fence": fence, **election}
     carrier = {"traceparent": grant.get("traceparent") or ""}
     context = TraceContextTextMapPropagator().extract(carrier, Context())
     target = trace.get_current_span(context).get_span_context()
     links = []
     if target.is_valid:
-        links.append(trace.Link(target, {"raft.link.type": "authorized_by", **election}))
+        relation: dict[str, Any] = {"raft.link.type": "authorized_by", "raft.term": fence}
+        links.append(trace.Link(target, {**relation, **election}))
         attributes["raft.link.authorized_by"] = trace.format_trace_id(target.trace_id)
     tracer = trace.get_tracer("hustings")
     return tracer.start_as_current_span(name, links=links, attributes=attributes)

@@ -9,11 +9,13 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import TypeVar
 
 from . import _connection
-from ._connection import Connection, connect, log, socket_path
+from ._connection import Connect, Link, connector, log
 from ._errors import LeadershipLost
 from ._leadership import Leadership, Lease
 
 T = TypeVar("T")
+# How long cancelled work may take to end, in seconds, before the caller goes on without it.
+CLEANUP_MAX = 1.0
 
 
 async def while_leader(
@@ -28,7 +30,7 @@ async def while_leader(
     | returns by itself | Leadership is handed over, and this returns the work's result. |
 
     Cancelling this call sets `lead.stopping`, and waits up to the member's `drain_limit` for the
-    work. A second cancellation does not wait.
+    work before it cancels that. A second cancellation does not wait.
 
     Args:
         work: An async function.
@@ -39,8 +41,8 @@ async def while_leader(
             connected, this reconnects without a limit.
         RefusedError: The member refuses this client for good.
     """
-    path = socket_path(socket)
-    return await _contend(work, path, await connect(path, _connection.CONNECT_TIMEOUT))
+    connect = connector(socket)
+    return await contend(work, connect, await connect(_connection.CONNECT_TIMEOUT))
 
 
 @contextlib.asynccontextmanager
@@ -51,51 +53,47 @@ async def leading(
 
     Entering the block raises if there is no member. Leaving it lets the job in hand finish.
     """
-    path = socket_path(socket)
-    connection = await connect(path, _connection.CONNECT_TIMEOUT)
-    task = asyncio.create_task(_contend(work, path, connection), name="hustings.leading")
-    task.add_done_callback(_log_refusal)
+    connect = connector(socket)
+    link = await connect(_connection.CONNECT_TIMEOUT)
+    task = asyncio.create_task(contend(work, connect, link), name="hustings.leading")
+    # A task that is cancelled before its first step runs no `finally`.
+    task.add_done_callback(lambda _: link.close())
+    task.add_done_callback(log_refusal)
     try:
         yield
     finally:
         task.cancel()
         await asyncio.wait([task])
-        connection.close()
 
 
-def _log_refusal(task: asyncio.Task[object]) -> None:
+def log_refusal(task: asyncio.Task[object]) -> None:
     if not task.cancelled() and (error := task.exception()) is not None:
         log.error("this process will not lead", exc_info=error)
 
 
-async def _contend(
-    work: Callable[[Leadership], Awaitable[T]], path: str, connection: Connection
-) -> T:
+async def contend(work: Callable[[Leadership], Awaitable[T]], connect: Connect, link: Link) -> T:
     pause = _connection.RETRY_MIN
     while True:
-        try:
+        with contextlib.closing(link):
             try:
-                lease = await connection.lead()
+                lease = await link.lead()
             except asyncio.CancelledError:
                 # A grant may be on its way.
-                connection.release()
+                link.release()
                 raise
-            finished = None if lease is None else await _hold(work, connection, lease)
-        finally:
-            connection.close()
-        if finished is not None:
-            return finished.result()
+            if lease is not None and (finished := await _hold(work, link, lease)) is not None:
+                return finished.result()
         if lease is None:
             await asyncio.sleep(pause)
         pause = _connection.RETRY_MIN if lease else min(2 * pause, _connection.RETRY_MAX)
-        connection = await connect(path, None)
+        link = await connect(None)
 
 
 async def _hold(
-    work: Callable[[Leadership], Awaitable[T]], connection: Connection, lease: Lease
+    work: Callable[[Leadership], Awaitable[T]], link: Link, lease: Lease
 ) -> asyncio.Task[T] | None:
     """Runs the work, and releases once it has ended. Returns its task if it finished by itself."""
-    lead, was_asked = Leadership(lease), True
+    lead, was_asked, fence = Leadership(lease), True, lease.grant["fence"]
 
     async def run() -> T:
         nonlocal was_asked
@@ -106,21 +104,23 @@ async def _hold(
             was_asked = lease.is_stopping
 
     task = asyncio.create_task(run(), name="hustings.work")
-    connection.on_lost = task.cancel
+    lease.on_lost = task.cancel
     try:
         await asyncio.wait([task])
     except asyncio.CancelledError:
-        lease.is_stopping = True
-        lease.notify()
+        lease.stop()
         await asyncio.wait([task], timeout=lease.grant["drain_limit_ms"] / 1000)
-        task.cancel()
-        await asyncio.wait([task])
+        if task.cancel():
+            log.warning("the work with fence %d did not end within the drain_limit", fence)
+            await asyncio.wait([task], timeout=CLEANUP_MAX)
+        # `asyncio.run` cancels all tasks at its end, possibly the work first. That is no failure.
+        was_asked = True
         raise
     finally:
         # Work that still runs is not released: the member then waits for its lease.
         if task.done():
             error = _failure(task, lease, was_asked)
-            connection.release(error, finished=not was_asked)
+            link.release(error, finished=not was_asked)
     return None if was_asked or error is not None else task
 
 
@@ -132,7 +132,7 @@ def _failure(task: asyncio.Task[T], lease: Lease, was_asked: bool) -> str | None
     if task.cancelled():
         return None if was_asked else "the work was cancelled"
     error = task.exception()
-    if error is None or lease.is_lost and isinstance(error, LeadershipLost):
+    if error is None or (lease.is_lost and isinstance(error, LeadershipLost)):
         return None
     log.error("the work with fence %d failed", fence, exc_info=error)
     return f"{type(error).__name__}: {error}"

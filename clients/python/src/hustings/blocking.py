@@ -1,4 +1,6 @@
-"""The same for code without asyncio. A thread of this package renews the lease.
+"""Runs work in a thread of one process, for code without asyncio. Another thread renews the lease.
+
+For example:
 
     def work(lead: hustings.blocking.Leadership) -> None:
         while lead.sleep(10):
@@ -7,7 +9,7 @@
     hustings.blocking.while_leader(work)
 
 Nothing can cancel a thread. After a lost leadership the work runs on until it reads
-`lead.stopping`, or calls `lead.sleep` or `lead.confirm`. Until then only the fence stops its writes.
+`lead.stopping`, or calls `lead.sleep` or `lead.confirm`. Only the fence stops its writes meanwhile.
 """
 
 from __future__ import annotations
@@ -15,15 +17,15 @@ from __future__ import annotations
 import asyncio
 import atexit
 import contextlib
+import inspect
 import os
 import threading
-from collections.abc import Callable
-from concurrent.futures import CancelledError, Future
-from queue import SimpleQueue
-from typing import Generic, TypeVar
+from collections.abc import Callable, Generator
+from concurrent.futures import Future
+from queue import Empty, SimpleQueue
+from typing import Any, Generic, TypeVar
 
 from . import _connection, _leadership, _work
-from ._errors import LeadershipLost
 
 __all__ = ["Background", "Leadership", "start", "while_leader"]
 
@@ -31,28 +33,27 @@ T = TypeVar("T")
 
 
 class Leadership(_leadership.BaseLeadership):
-    """The argument of the work."""
-
-    def __init__(self, lead: _leadership.Leadership) -> None:
-        super().__init__(lead._lease)
-        self._lead, self._loop = lead, asyncio.get_running_loop()
+    """The argument of the work. Any thread may use it."""
 
     def confirm(self) -> None:
-        """Returns when the lease is known to hold.
+        """Returns when the lease is known to hold: at once, unless this process was blocked.
 
         Raises:
             LeadershipLost: The leadership has ended.
         """
-        if self._lease.is_lost:
-            raise LeadershipLost(f"the leadership with fence {self.fence} has ended")
-        if not self._lease.holds():
-            asyncio.run_coroutine_threadsafe(self._lead.confirm(), self._loop).result()
+        self._wait(self._lease.confirm())
 
     def sleep(self, seconds: float) -> bool:
         """Waits and then confirms the lease. Returns False, at once, if the work should stop."""
-        if self.stopping:
-            return False
-        return asyncio.run_coroutine_threadsafe(self._lead.sleep(seconds), self._loop).result()
+        self._wait(self._lease.sleep(seconds))
+        return not self.stopping
+
+    def _wait(self, timeouts: Generator[float, None, None]) -> None:
+        changes: SimpleQueue[None] = SimpleQueue()
+        with self._lease.watch(lambda: changes.put(None)), contextlib.closing(timeouts):
+            for timeout in timeouts:
+                with contextlib.suppress(Empty):
+                    changes.get(timeout=timeout)
 
 
 def while_leader(
@@ -63,7 +64,11 @@ def while_leader(
     It returns and raises as `hustings.while_leader` does. KeyboardInterrupt and SystemExit
     release the leadership, and propagate.
     """
-    return _Runner(work, socket).run()
+    runner = _Runner(work, socket)
+    with runner.leaving_if_interrupted():
+        runner.connect()
+        runner.serve()
+    return runner.task.result()
 
 
 def start(
@@ -71,17 +76,22 @@ def start(
 ) -> Background:
     """Runs `while_leader(work)` in a new thread, until `stop` or the interpreter's exit.
 
+    A child that is forked later has no such thread, and does not lead.
+
     Raises:
         NoSocketError: There is no member.
     """
-    return Background(_Runner(work, socket))
+    runner = _Runner(work, socket)
+    with runner.leaving_if_interrupted():
+        runner.connect()
+        return Background(runner)
 
 
 class Background:
     """The result of `start`. As a context manager, it stops at the end of the block."""
 
     def __init__(self, runner: _Runner[object]) -> None:
-        self._runner, self._pid = runner, os.getpid()
+        self._runner = runner
         self._thread = threading.Thread(target=self._run, name="hustings.work", daemon=True)
         self._thread.start()
         atexit.register(self.stop)
@@ -89,10 +99,7 @@ class Background:
     def stop(self) -> None:
         """Sets `lead.stopping`, and waits for the work to return, up to the `drain_limit`."""
         atexit.unregister(self.stop)
-        if os.getpid() == self._pid:
-            self._runner.stop()
-            if threading.current_thread() is not self._thread:
-                self._thread.join(self._runner.drain_limit)
+        self._runner.stop(wait=threading.current_thread() is not self._thread)
 
     def __enter__(self) -> Background:
         return self
@@ -101,86 +108,99 @@ class Background:
         self.stop()
 
     def _run(self) -> None:
-        with contextlib.suppress(CancelledError):
-            self._runner.run()
+        with self._runner.leaving_if_interrupted():
+            self._runner.serve()
+        _work.log_refusal(self._runner.task)
 
 
 class _Runner(Generic[T]):
-    """An event loop in its own thread, which passes each leadership to the thread of `run`."""
+    """Runs the asyncio client in a thread, which passes each leadership to the thread of `serve`."""
 
     def __init__(
         self, work: Callable[[Leadership], T], socket: str | os.PathLike[str] | None
     ) -> None:
-        self.drain_limit = _connection.RETRY_MAX
-        self._work, self._path = work, _connection.socket_path(socket)
-        self._jobs: SimpleQueue[tuple[Leadership, Future[T]] | None] = SimpleQueue()
-        self._started: Future[asyncio.Task[T]] = Future()
-        self._ended: Future[T] = Future()
-        self._is_stopped = False
-        self._thread = threading.Thread(target=self._renew, name="hustings.lease", daemon=True)
-        self._thread.start()
-        self._task = self._started.result()
+        if inspect.iscoroutinefunction(work):
+            raise TypeError(
+                "the work is an async function: use `await hustings.while_leader(work)`"
+            )
+        connect = _connection.connector(socket)
+        self._work, self._pid, self._is_stopping = work, os.getpid(), False
+        self._jobs: SimpleQueue[tuple[Leadership, Future[Future[T]]] | None] = SimpleQueue()
+        self._tried, self._ended = threading.Event(), threading.Event()
+        self._is_connected = False
+        self._loop = asyncio.new_event_loop()
+        self._abandoned: asyncio.Future[None] = self._loop.create_future()
+        self.task = self._loop.create_task(self._contend(connect))
+        threading.Thread(target=self._run_loop, name="hustings.lease", daemon=True).start()
 
-    def run(self) -> T:
-        outcome: Future[T] | None = None
+    def connect(self) -> None:
+        self._tried.wait()
+        if not self._is_connected:
+            self.task.result()
+
+    def serve(self) -> None:
+        """Runs the work in this thread until `task` is done."""
+        while (job := self._jobs.get()) is not None:
+            lead, ended = job
+            # The outcome is wrapped, because an asyncio future cannot hold every exception.
+            outcome: Future[T] = Future()
+            try:
+                outcome.set_result(self._work(lead))
+            except Exception as error:  # noqa: BLE001 - the lease thread reports it
+                outcome.set_exception(error)
+            if os.getpid() != self._pid:
+                raise SystemExit("a forked child returned from the work: end it with os._exit")
+            ended.set_result(outcome)
+
+    def stop(self, wait: bool) -> None:
+        # A second cancellation would not wait for the work.
+        if not self._is_stopping:
+            self._is_stopping = True
+            self._post(self.task.cancel)
+        if wait and os.getpid() == self._pid:
+            self._ended.wait()
+
+    @contextlib.contextmanager
+    def leaving_if_interrupted(self) -> Generator[None, None, None]:
+        """Gives back the leadership in hand, and any that is on its way, if the block raises."""
         try:
-            while (job := self._jobs.get()) is not None:
-                lead, outcome = job
-                try:
-                    outcome.set_result(self._work(lead))
-                except Exception as error:
-                    outcome.set_exception(error)
+            yield
         except BaseException:
-            self.stop()
-            self._abandon(outcome)
+            self.stop(wait=False)
+            self._post(self._abandoned.cancel)
+            self.stop(wait=True)
             raise
-        return self._ended.result()
 
-    def stop(self) -> None:
-        if not self._is_stopped:
-            self._is_stopped = True
-            # The loop is closed if the work has finished.
-            with contextlib.suppress(RuntimeError):
-                self._task.get_loop().call_soon_threadsafe(self._task.cancel)
+    def _post(self, callback: Callable[[], object]) -> None:
+        # The loop is closed once `task` and the work have ended.
+        with contextlib.suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(callback)
 
-    def _abandon(self, outcome: Future[T] | None) -> None:
-        """Gives back the leadership in hand and any that is on its way."""
-        while self._thread.is_alive():
-            if outcome is not None:
-                outcome.cancel()
-            job = self._jobs.get()
-            if job is None:
-                return
-            outcome = job[1]
-
-    def _renew(self) -> None:
-        try:
-            self._ended.set_result(asyncio.run(self._contend()))
-        except asyncio.CancelledError:
-            self._ended.cancel()
-        except Exception as error:
-            (self._ended if self._started.done() else self._started).set_exception(error)
-        finally:
+    def _run_loop(self) -> None:
+        with contextlib.closing(self._loop):
+            self._loop.run_until_complete(asyncio.wait([self.task]))
+            self._tried.set()
+            self._ended.set()
             self._jobs.put(None)
+            # Work that has outlasted the drain limit.
+            if overdue := asyncio.all_tasks(self._loop):
+                self._loop.run_until_complete(asyncio.wait(overdue))
 
-    async def _contend(self) -> T:
-        connection = await _connection.connect(self._path, _connection.CONNECT_TIMEOUT)
-        task = asyncio.create_task(_work._contend(self._pass_on, self._path, connection))
-        self._started.set_result(task)
-        try:
-            return await task
-        finally:
-            connection.close()
+    async def _contend(self, connect: _connection.Connect) -> T:
+        link = await connect(_connection.CONNECT_TIMEOUT)
+        self._is_connected = True
+        self._tried.set()
+        return await _work.contend(self._pass_on, connect, link)
 
     async def _pass_on(self, lead: _leadership.Leadership) -> T:
-        self.drain_limit = lead._lease.grant["drain_limit_ms"] / 1000
-        outcome: Future[T] = Future()
-        ended = asyncio.wrap_future(outcome)
-        self._jobs.put((Leadership(lead), outcome))
-        # The leadership is not released before the thread's work has ended.
+        job: Future[Future[T]] = Future()
+        ended = asyncio.wrap_future(job)
+        self._jobs.put((Leadership(lead._lease), job))
+        # Cancellation cannot end the thread's work, and leadership is not released before its end.
+        either: list[asyncio.Future[Any]] = [ended, self._abandoned]
         while not ended.done():
+            if self._abandoned.done():
+                raise asyncio.CancelledError
             with contextlib.suppress(asyncio.CancelledError):
-                await asyncio.wait([ended])
-        if ended.cancelled():
-            lead._lease.is_stopping = True
-        return ended.result()
+                await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
+        return ended.result().result()
