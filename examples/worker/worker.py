@@ -1,21 +1,21 @@
 r"""A worker that runs on the leader only, and writes to SQLite under its fence.
 
-    pip install -r examples/worker/requirements.txt
+    pip install ./clients/python -r examples/worker/requirements.txt
     export OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf
     export OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318
     hustings run --id a --listen 127.0.0.1:7001 --data data/a \
         --peer b=127.0.0.1:7002 --peer c=127.0.0.1:7003 \
         -- python3 examples/worker/worker.py reports.db
 
-Start b and c likewise. Each report is a trace that links to the election.
+Start b and c likewise. Each report is a trace that links to the election. Without a collector, set
+OTEL_SDK_DISABLED=true.
 """
 
 import os
 import signal
 import sqlite3
 import sys
-from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, suppress
 from itertools import count
 from queue import Empty, SimpleQueue
 
@@ -25,36 +25,18 @@ from opentelemetry.sdk.resources import Resource
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor
 
+import hustings
+
 INTERVAL_SECONDS = 0.5
-
-TABLES = """
-CREATE TABLE IF NOT EXISTS raft_fence (resource TEXT PRIMARY KEY, newest BIGINT NOT NULL);
-CREATE TABLE IF NOT EXISTS reports (id INTEGER PRIMARY KEY, node TEXT, fence BIGINT, trace TEXT);
+TABLE = """
+CREATE TABLE IF NOT EXISTS reports (id INTEGER PRIMARY KEY, node TEXT, fence BIGINT, trace TEXT)
 """
-# Changes no row if a newer leader has written.
-ENTER = """
-INSERT INTO raft_fence (resource, newest) VALUES ('reports', ?)
-ON CONFLICT (resource) DO UPDATE SET newest = excluded.newest WHERE newest <= excluded.newest
-"""
-
-
-class OutdatedFence(Exception):
-    """A newer leader has written, so this worker must stop."""
-
-
-@contextmanager
-def fenced(database: sqlite3.Connection, fence: int) -> Iterator[None]:
-    """Checks the fence in the block's transaction, so that no newer leader comes between."""
-    with database:
-        database.execute("BEGIN IMMEDIATE")
-        if database.execute(ENTER, (fence,)).rowcount == 0:
-            raise OutdatedFence(f"fence {fence} was refused: a newer leader has written")
-        yield
 
 
 def write_report(database: sqlite3.Connection, number: int, node: str, fence: int) -> None:
     trace_id = trace.format_trace_id(trace.get_current_span().get_span_context().trace_id)
-    with fenced(database, fence):
+    # The token comes from HUSTINGS_FENCE.
+    with hustings.fence.transaction(database, "reports"):
         database.execute("INSERT INTO reports VALUES (?, ?, ?, ?)", (number, node, fence, trace_id))
 
 
@@ -72,8 +54,8 @@ def work(database: sqlite3.Connection, tracer: trace.Tracer, node: str, fence: i
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda received, _: signals.put(received))
     # Enter the fence before the first read, or the former leader could still write the next report.
-    with fenced(database, fence):
-        (last,) = database.execute("SELECT coalesce(max(id), 0) FROM reports").fetchone()
+    hustings.fence.enter(database, "reports")
+    (last,) = database.execute("SELECT coalesce(max(id), 0) FROM reports").fetchone()
     for report in count(last + 1):
         # The link is on the step, because Jaeger calls a trace incomplete if its root has one.
         with (
@@ -95,9 +77,9 @@ def main() -> None:
     provider.add_span_processor(BatchSpanProcessor(OTLPSpanExporter()))
     try:
         with closing(sqlite3.connect(sys.argv[1], isolation_level=None)) as database:
-            database.executescript(TABLES)
+            database.execute(TABLE)
             work(database, provider.get_tracer("worker"), node, fence)
-    except OutdatedFence as error:
+    except hustings.fence.FenceRefused as error:
         sys.exit(str(error))
     finally:
         provider.shutdown()

@@ -16,6 +16,7 @@ use crate::support::process::find;
 use crate::support::waiting::{poll, wait_for};
 
 const WORKER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/worker/worker.py");
+const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/clients/python/src");
 /// A Python with the example's requirements, which `.ci/install` puts on PATH.
 const PYTHON: &str = "worker-python";
 
@@ -36,6 +37,7 @@ fn each_report_leads_to_its_election_and_an_old_fence_is_refused() {
         ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf"),
         ("OTEL_EXPORTER_OTLP_ENDPOINT", &endpoint),
         ("OTEL_METRICS_EXPORTER", "none"),
+        ("PYTHONPATH", PACKAGE),
     ];
     let mut supervisors = [0, 1, 2].map(|member| {
         let mut command = Supervisor::command(member, &addresses, folder.path());

@@ -43,6 +43,10 @@ fn fence_of(group: &str, number: u64) -> Fence {
     Fence::from_carrier("planner", group, [("baggage", baggage)]).expect("a fence")
 }
 
+fn words(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
 /// `write` follows the recipe on empty tables, and says whether it could; `run` runs a statement.
 fn wrong_fences_lock_nobody_out(mut write: impl FnMut(Fence) -> bool, run: impl Fn(&str)) {
     for wrong in [u64::MAX, 1_800_000_000_000, FENCE_JUMP_MAX + 1] {
@@ -65,7 +69,6 @@ fn wrong_fences_lock_nobody_out(mut write: impl FnMut(Fence) -> bool, run: impl 
 
 #[test]
 fn the_guide_shows_the_statements_that_are_tested() {
-    let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let guide = words(GUIDE);
     let mut rest = &*guide;
     for statement in [
@@ -81,14 +84,9 @@ fn the_guide_shows_the_statements_that_are_tested() {
         let found = rest.split_once(&format!("{};", words(statement)));
         rest = found.unwrap_or_else(|| panic!("missing or out of order: {statement}")).1;
     }
-    for (name, statement) in [
-        ("LIMITS", &*Fence::postgres_limits_sql(FENCE_WAIT_MAX)),
-        ("LOCK", &Fence::postgres_lock_sql(FENCE_WAIT_MAX)),
-        ("ENTER", Fence::ENTER_SQL),
-    ] {
-        let in_python = format!(r#"{name} = """ {} """"#, words(statement));
-        assert!(guide.contains(&in_python), "missing: {in_python}");
+    let lock = Fence::postgres_lock_sql(FENCE_WAIT_MAX);
+    for statement in [&lock, Fence::BIND_SQL, Fence::ENTER_SQL] {
         let parameters: String = statement.split('$').skip(1).map(|rest| &rest[..1]).collect();
-        assert!("123".starts_with(&parameters), "%s cannot replace the parameters of {name}");
+        assert!("123".starts_with(&parameters), "%s cannot replace the parameters of {statement}");
     }
 }

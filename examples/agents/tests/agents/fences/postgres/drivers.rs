@@ -1,4 +1,4 @@
-//! The recipe with real drivers, whose processes are frozen. Python runs the guide's own code.
+//! The recipe with real drivers, whose processes are frozen. Python uses `hustings.fence`.
 //!
 //! A client connects, prints `ready` and waits for a line. After `stall`, it enters the fence, prints
 //! `stalled` and waits in the transaction. Otherwise it reads the next job, prints `read`, waits for
@@ -13,11 +13,12 @@ use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use hustings::elector::{FENCE_WAIT_MAX, Fence};
 use rustix::process::Signal;
 
 use super::server::{DIRECT, POOLED, Server, Session};
 use super::server_after;
-use crate::fences::{GUIDE, signal};
+use crate::fences::{fence, fence_of, signal, words};
 use crate::support::process::{child_running, current_test, find, this_binary};
 use crate::support::waiting::poll;
 
@@ -27,6 +28,7 @@ const DRIVERS: &[&str] = &[
     #[cfg(feature = "tokio-postgres")]
     "tokio-postgres",
 ];
+const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/python/src");
 const FAILOVER_MAX: Duration = Duration::from_secs(5);
 
 /// No unique key, so that only the fence keeps a job from being committed twice.
@@ -34,6 +36,42 @@ const JOBS: &str = "CREATE TABLE jobs (resource TEXT, job BIGINT, token BIGINT);
     CREATE INDEX ON jobs (resource, job)";
 const NEXT: &str = "SELECT coalesce(max(job), 0) + 1 FROM jobs WHERE resource = $1";
 const INSERT: &str = "INSERT INTO jobs VALUES ($1, $2, $3) RETURNING job";
+
+#[test]
+#[ignore = "needs worker-python"]
+fn the_python_package_has_the_same_statements_and_group_keys() {
+    let mut same = vec![
+        ("_TABLE".to_owned(), Fence::TABLE_SQL.to_owned()),
+        ("_GROUP_TABLE".to_owned(), Fence::GROUP_TABLE_SQL.to_owned()),
+        ("_POSTGRES_TABLES".to_owned(), Fence::POSTGRES_TABLES_SQL.to_owned()),
+        ("_BIND".to_owned(), Fence::BIND_SQL.to_owned()),
+        ("_ENTER".to_owned(), Fence::ENTER_SQL.to_owned()),
+        ("_WAIT_MAX".to_owned(), format!("{:?}", FENCE_WAIT_MAX.as_secs_f64())),
+    ];
+    for wait_max in [FENCE_WAIT_MAX, Duration::from_millis(7501)] {
+        let seconds = wait_max.as_secs_f64();
+        same.push((format!("_timed(_LIMITS, {seconds})"), Fence::postgres_limits_sql(wait_max)));
+        same.push((format!("_timed(_LOCK, {seconds})"), Fence::postgres_lock_sql(wait_max)));
+    }
+    let keys = ["main", "search", "a", "b"].map(|group| (group, fence_of(group, 1).group_key()));
+    assert!(keys.iter().any(|(_, key)| *key < 0) && keys.iter().any(|(_, key)| *key > 0));
+    for (group, key) in keys {
+        same.push((format!("_group_key('planner', '{group}')"), key.to_string()));
+    }
+    let script = "import sys, hustings\n\
+        for expression in sys.argv[1:]: print(eval(expression, vars(hustings.fence)), end='\\0')";
+    let output = python(script).args(same.iter().map(|it| &it.0)).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let printed = String::from_utf8(output.stdout).unwrap();
+    let in_python: Vec<String> = printed.split_terminator('\0').map(words).collect();
+    assert_eq!(in_python, same.iter().map(|it| words(&it.1)).collect::<Vec<_>>());
+}
+
+fn python(script: &str) -> Command {
+    let mut python = Command::new(find("worker-python"));
+    python.env("PYTHONPATH", PACKAGE).args(["-c", script]);
+    python
+}
 
 #[test]
 #[ignore = "needs PostgreSQL, pgbouncer and worker-python"]
@@ -75,21 +113,12 @@ struct Leaders<'a> {
     driver: &'a str,
     port: &'a str,
     resource: String,
-    folder: tempfile::TempDir,
 }
 
 impl<'a> Leaders<'a> {
     fn new(server: &'a Server, test: &'a str, driver: &'a str, port: &'a str) -> Leaders<'a> {
-        let folder = tempfile::tempdir().unwrap();
-        let blocks = GUIDE.split("```python\n").skip(1).filter_map(|rest| rest.split("```").next());
-        let is_needed = |block: &&str| {
-            !block.contains("import ") || block.contains(&format!("import {driver}"))
-        };
-        let recipe: String = blocks.filter(is_needed).collect();
-        std::fs::write(folder.path().join("recipe.py"), recipe).unwrap();
-        std::fs::write(folder.path().join("client.py"), include_str!("drivers/client.py")).unwrap();
         let resource = format!("{driver} {}", if port == POOLED { "pooled" } else { "direct" });
-        Leaders { server, test, driver, port, resource, folder }
+        Leaders { server, test, driver, port, resource }
     }
 
     /// The first leader stalls at the worst moment, and `freezes` more at random moments.
@@ -114,6 +143,10 @@ impl<'a> Leaders<'a> {
             assert_eq!(self.of_jobs("count(*) - count(DISTINCT job)"), "0", "{}", self.resource);
             assert!(old.process.try_wait().unwrap().is_some_and(|status| status.success()));
         }
+        // Writers in either language bind the resource to the same group.
+        let bound =
+            format!("SELECT group_key FROM raft_fence_group WHERE resource = '{}'", self.resource);
+        assert_eq!(self.server.query(&bound), fence(1).group_key().to_string());
         waits.sort();
         let (median, longest) = (waits[waits.len() / 2], waits[waits.len() - 1]);
         println!("{}: median {median:.2?}, longest {longest:.2?}", self.resource);
@@ -149,8 +182,8 @@ impl<'a> Leaders<'a> {
         let mut client = if self.driver == "tokio-postgres" {
             child_running(&this_binary(), &[], self.test)
         } else {
-            let mut python = Command::new(find("worker-python"));
-            python.arg(self.folder.path().join("client.py")).arg(self.driver);
+            let mut python = python(include_str!("drivers/client.py"));
+            python.arg(self.driver);
             python
         };
         // The Python drivers send other messages once they have cached a statement.
@@ -160,6 +193,8 @@ impl<'a> Leaders<'a> {
             ("PGUSER", "app"),
             ("PGDATABASE", "postgres"),
             ("RESOURCE", &self.resource),
+            ("HUSTINGS_CLUSTER", "planner"),
+            ("HUSTINGS_GROUP", "main"),
             ("HUSTINGS_FENCE", &token.to_string()),
             ("PREPARES", &prepares.to_string()),
             ("NEXT", NEXT),

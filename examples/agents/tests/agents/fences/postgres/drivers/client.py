@@ -1,40 +1,45 @@
-"""A leader for drivers.rs, which describes the protocol. `recipe` is the guide's code."""
+"""A leader for drivers.rs, which describes the protocol."""
+
+from __future__ import annotations
 
 import asyncio
+import importlib
 import os
 import sys
 
-import recipe
+from hustings import fence
 
 RESOURCE, TOKEN = os.environ["RESOURCE"], int(os.environ["HUSTINGS_FENCE"])
 NEXT, INSERT = os.environ["NEXT"], os.environ["INSERT"]
 PREPARES = os.environ["PREPARES"] == "true"
+# Each start imports only the driver that it uses.
+driver = importlib.import_module(sys.argv[1])
 
 
 class Psycopg:
     async def connect(self) -> None:
         threshold = 5 if PREPARES else None
-        self.db = recipe.psycopg.connect(autocommit=True, prepare_threshold=threshold)
+        self.db = driver.connect(autocommit=True, prepare_threshold=threshold)
 
     async def run(self, statement: str, *parameters: object) -> int:
-        with recipe.fenced(self.db, RESOURCE, TOKEN):
-            return recipe.psycopg.RawCursor(self.db).execute(statement, parameters).fetchone()[0]
+        with fence.transaction(self.db, RESOURCE):
+            return driver.RawCursor(self.db).execute(statement, parameters).fetchone()[0]
 
     async def stall(self) -> None:
-        with recipe.fenced(self.db, RESOURCE, TOKEN):
+        with fence.transaction(self.db, RESOURCE):
             ask("stalled")
 
 
 class Asyncpg:
     async def connect(self) -> None:
-        self.db = await recipe.asyncpg.connect(statement_cache_size=100 if PREPARES else 0)
+        self.db = await driver.connect(statement_cache_size=100 if PREPARES else 0)
 
     async def run(self, statement: str, *parameters: object) -> int:
-        async with recipe.fenced(self.db, RESOURCE, TOKEN):
+        async with fence.transaction_async(self.db, RESOURCE):
             return await self.db.fetchval(statement, *parameters)
 
     async def stall(self) -> None:
-        async with recipe.fenced(self.db, RESOURCE, TOKEN):
+        async with fence.transaction_async(self.db, RESOURCE):
             # This sends no Sync, so the server does not count the session as idle.
             await self.db.prepare("SELECT 1")
             ask("stalled")
@@ -56,7 +61,7 @@ async def lead(client: Psycopg | Asyncpg) -> None:
     while True:
         try:
             await client.run(INSERT, RESOURCE, await client.run(NEXT, RESOURCE), TOKEN)
-        except recipe.OutdatedFence:
+        except fence.FenceRefused:
             return
         except Exception:  # noqa: BLE001 - an ended session has many names
             await client.connect()

@@ -1,0 +1,95 @@
+"""`lead.span`, compared with what a real member exports."""
+
+import json
+import sys
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+import pytest
+from support import wait_for
+
+import hustings
+
+
+@pytest.fixture
+def collector():
+    """The variables that make a member export, and the spans that it has exported."""
+    spans = []
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_POST(self):
+            body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            for resource in body.get("resourceSpans", []):
+                spans.extend(span for scope in resource["scopeSpans"] for span in scope["spans"])
+            self.send_response(200)
+            self.end_headers()
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever).start()
+        variables = {
+            "OTEL_EXPORTER_OTLP_ENDPOINT": f"http://127.0.0.1:{server.server_port}",
+            "OTEL_EXPORTER_OTLP_PROTOCOL": "http/json",
+            "OTEL_METRICS_EXPORTER": "none",
+        }
+        yield variables, spans
+        server.shutdown()
+
+
+@pytest.fixture
+def recorded(monkeypatch):
+    from opentelemetry import trace
+    from opentelemetry.sdk.trace import TracerProvider
+    from opentelemetry.sdk.trace.export import SimpleSpanProcessor
+    from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+
+    exporter, provider = InMemorySpanExporter(), TracerProvider()
+    provider.add_span_processor(SimpleSpanProcessor(exporter))
+    # The global provider can be set only once in a process.
+    monkeypatch.setattr(trace, "get_tracer_provider", lambda: provider)
+    return exporter.get_finished_spans
+
+
+def job(lead):
+    with lead.span("job"), lead.span("step"):
+        return lead
+
+
+def test_a_span_links_to_the_election(collector, start_member, recorded):
+    variables, exported = collector
+    member = start_member("--group", "search", env=variables)
+    lead = hustings.blocking.while_leader(job)
+    member.stop()
+    step, parent = recorded()
+    assert step.parent.span_id == parent.context.span_id
+    (link,) = step.links
+    target = f"{link.context.span_id:016x}"
+    (election,) = wait_for("the election", lambda: [s for s in exported if s["spanId"] == target])
+    assert election["name"] == "raft.election.won"
+    assert lead.traceparent == f"00-{election['traceId']}-{target}-01"
+    texts = {it["key"]: it["value"].get("stringValue") for it in election["attributes"]}
+    assert step.attributes == {
+        "raft.node.id": texts["raft.node.id"],
+        "raft.fence": lead.fence,
+        "raft.election.id": texts["raft.election.id"],
+        "raft.link.authorized_by": election["traceId"],
+    }
+    assert link.attributes == {
+        "raft.link.type": "authorized_by",
+        "raft.term": lead.fence,
+        "raft.election.id": f"planner/search/{lead.fence}",
+    }
+
+
+def test_without_an_exported_election_a_span_has_no_link(member, recorded):
+    lead = hustings.blocking.while_leader(job)
+    assert lead.traceparent is None
+    assert [(span.links, span.attributes["raft.fence"]) for span in recorded()] == 2 * [
+        ((), lead.fence)
+    ]
+
+
+def test_without_opentelemetry_the_block_runs(member, recorded, monkeypatch):
+    monkeypatch.delitem(sys.modules, "hustings._tracing", raising=False)
+    monkeypatch.setitem(sys.modules, "opentelemetry", None)
+    assert hustings.blocking.while_leader(job).node == "a"
+    assert not recorded()
