@@ -1,0 +1,148 @@
+// One connection to the member: it waits for one leadership, and renews its lease.
+
+import net from "node:net";
+
+import { CLOCK_LAG_MAX, now } from "./clock.js";
+import { HustingsError } from "./errors.js";
+import { Lease, TIMER_MAX } from "./lease.js";
+import * as protocol from "./protocol.js";
+
+/** After this process was blocked, the member gets this long to confirm the lease. */
+const GRACE_MS = 500;
+const LINE_MAX = 65_536;
+
+/** Why a connection brought no leadership. Another attempt may. */
+export interface Setback {
+  cause: string;
+  /** Set if the attempt failed to connect. */
+  error?: NodeJS.ErrnoException;
+}
+
+/** Has at most one request under way, apart from the release. */
+export class Connection {
+  /** Rejects if trying again cannot help. */
+  readonly granted: Promise<Lease | Setback>;
+  #settle!: (outcome: Lease | Setback) => void;
+  #refuse!: (error: HustingsError) => void;
+  readonly #path: string;
+  readonly #socket: net.Socket;
+  #lease: Lease | undefined;
+  #unread = "";
+  #sent: number | undefined;
+  /** The end of the lease, or of the grace. */
+  #cancelAt = Infinity;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(path: string) {
+    this.granted = new Promise((resolve, reject) => {
+      [this.#settle, this.#refuse] = [resolve, reject];
+    });
+    this.#path = path;
+    this.#socket = net.createConnection({ path }).setEncoding("utf8");
+    this.#socket.on("connect", () => {
+      // A member that refuses the connection closes it, and a write would then discard the refusal.
+      afterPoll(() => {
+        this.#send(protocol.LEAD);
+      });
+    });
+    this.#socket.on("data", (data: string) => {
+      this.#receive(data);
+    });
+    this.#socket.on("error", (error: NodeJS.ErrnoException) => {
+      if (error.syscall === "connect") this.#settle({ cause: error.message, error });
+    });
+    this.#socket.on("close", () => {
+      this.#settle({ cause: "the member closed the connection" });
+      if (this.#lease === undefined || this.#lease.signal.aborted) return;
+      // The job in hand gets the rest of the lease. No answer can come, so there is no grace.
+      this.#lease.stop();
+      this.#cancelAt = this.#lease.validUntil;
+      this.#watch();
+    });
+  }
+
+  /** Tells the member that the work has ended, or that this client waits no more, and closes. */
+  release(error?: string, finished = false): void {
+    // Node writes to a Unix socket before `write` returns, unless the socket's buffer is full.
+    if (this.#sent !== undefined) this.#send(protocol.releaseLine(error, finished));
+    this.#socket.destroy();
+    this.#end("the work has returned");
+  }
+
+  #send(line: string): void {
+    if (!this.#socket.writable) return;
+    this.#sent = now();
+    this.#socket.write(line);
+  }
+
+  #receive(data: string): void {
+    const lines = (this.#unread + data).split("\n");
+    this.#unread = lines.pop() ?? "";
+    try {
+      if (this.#unread.length > LINE_MAX) throw new RangeError("a line is too long");
+      for (const line of lines) this.#take(JSON.parse(line) as protocol.Answer);
+    } catch (cause) {
+      const problem = `cannot use the answer on ${this.#path} (${String(cause)})`;
+      const remedy = "Check that it is the socket of a hustings member";
+      this.#refuse(new HustingsError("REFUSED", `${problem}. ${remedy}`, { cause }));
+      this.#end(problem);
+    }
+  }
+
+  #take(answer: protocol.Answer): void {
+    const state = protocol.text(answer, "state");
+    if (state === "leading") {
+      this.#extend(answer);
+    } else if (state === "refused") {
+      const cause = `the member refuses this client: ${protocol.text(answer, "message")}`;
+      const isTemporary = answer.error === "shutting_down" || answer.error === "too_many_clients";
+      if (!isTemporary) this.#refuse(new HustingsError("REFUSED", cause));
+      this.#end(cause);
+    } else {
+      this.#end(`the member answered "${state}"`);
+    }
+  }
+
+  #extend(answer: protocol.Answer): void {
+    if (this.#sent === undefined) throw new RangeError("nothing was asked");
+    const validUntil = this.#sent + protocol.integer(answer, "lease_ms") - CLOCK_LAG_MAX;
+    const lease = (this.#lease ??= new Lease(protocol.grantOf(answer)));
+    if (lease.signal.aborted) return;
+    this.#send(lease.hasProgress ? protocol.RENEW_WITH_PROGRESS : protocol.RENEW);
+    lease.hasProgress = false;
+
+    const [asked, hadEnded] = [this.#sent, this.#sent >= lease.validUntil];
+    lease.validUntil = Math.max(lease.validUntil, validUntil);
+    // Only a blocked process reads an answer after the work was due to be cancelled.
+    const wasBlocked = asked >= Math.min(this.#cancelAt, lease.validUntil);
+    this.#cancelAt = Math.max(lease.validUntil, wasBlocked ? asked + GRACE_MS : -Infinity);
+    if (this.#timer === undefined || hadEnded) this.#watch();
+    if (answer.stop === true) lease.stop();
+    else if (hadEnded) lease.notify();
+    this.#settle(lease);
+  }
+
+  /** Ends the leadership at `#cancelAt`, which may move on meanwhile. */
+  #watch(): void {
+    clearTimeout(this.#timer);
+    const check = () => {
+      if (this.#lease?.signal.aborted) return;
+      if (now() < this.#cancelAt) this.#watch();
+      else this.#end("its lease was not renewed in time");
+    };
+    // After a blocked event loop, timers run before the answer that waits in the socket is read.
+    const delay = Math.min(Math.max(this.#cancelAt - now(), 0), TIMER_MAX);
+    this.#timer = setTimeout(afterPoll, delay, check);
+  }
+
+  #end(cause: string): void {
+    clearTimeout(this.#timer);
+    this.#settle({ cause });
+    this.#lease?.lose(cause);
+  }
+}
+
+/** Calls back once the event loop has read its sockets, whichever phase it is in now. */
+function afterPoll(callback: () => void): void {
+  setImmediate(() => setImmediate(callback));
+}

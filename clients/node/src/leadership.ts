@@ -1,0 +1,80 @@
+import { inspect } from "node:util";
+
+import { now } from "./clock.js";
+import type { Lease } from "./lease.js";
+import { inLinkedSpan } from "./tracing.js";
+
+/** One leadership: the argument of the work. */
+export interface Leadership {
+  /** The fencing token, higher for each new leadership. Check it with every write. */
+  readonly fence: number;
+  /** The name of the local member. */
+  readonly node: string;
+  /** The W3C trace context of the election, if elections are exported. */
+  readonly traceparent: string | undefined;
+  /** Whether the work should finish the job in hand and return. */
+  readonly stopping: boolean;
+  /** Aborts when the leadership has ended. Pass it to `fetch` and to other slow calls. */
+  readonly signal: AbortSignal;
+  /**
+   * Waits for `ms` milliseconds, and then confirms the lease. Resolves to false, at once, if the
+   * work should stop. `sleep(Infinity)` waits for that.
+   */
+  readonly sleep: (ms: number) => Promise<boolean>;
+  /** Reports progress. With a `work_timeout`, call it after each step. */
+  readonly alive: () => void;
+  /**
+   * Resolves when the lease is known to hold: at once, unless this process was blocked. Rejects
+   * with `LEADERSHIP_LOST` if the leadership has ended.
+   *
+   * Call it between a slow step and its effect. The process can still be paused right after it, so
+   * only the fence protects a write.
+   */
+  readonly confirm: () => Promise<void>;
+  /**
+   * Calls `body` in an OpenTelemetry span that links to the election. Without the package
+   * `@opentelemetry/api`, it only calls `body`.
+   */
+  readonly span: <T>(name: string, body: () => T | PromiseLike<T>) => Promise<T>;
+}
+
+export function leadershipOf(lease: Lease): Leadership {
+  const { fence, node, traceparent } = lease.grant;
+  return Object.freeze<Leadership>({
+    fence,
+    node,
+    traceparent,
+    get stopping() {
+      return lease.isStopping;
+    },
+    signal: lease.signal,
+    sleep: (ms) => sleep(lease, ms),
+    alive: () => {
+      lease.hasProgress = true;
+    },
+    confirm: () => confirm(lease),
+    span: (name, body) => inLinkedSpan(name, lease.grant, body),
+  });
+}
+
+async function confirm(lease: Lease): Promise<void> {
+  while (!lease.holds()) {
+    lease.signal.throwIfAborted();
+    await lease.changed();
+  }
+}
+
+async function sleep(lease: Lease, ms: unknown): Promise<boolean> {
+  if (typeof ms !== "number" || Number.isNaN(ms)) {
+    throw new TypeError(`sleep takes a number of milliseconds, and got ${inspect(ms)}`);
+  }
+  const until = now() + ms;
+  // Even a sleep of 0 lets the event loop renew the lease.
+  await new Promise((resolve) => setImmediate(resolve));
+  while (!lease.isStopping) {
+    const left = until - now();
+    if (left <= 0 && lease.holds()) return true;
+    await lease.changed(left > 0 ? left : Infinity);
+  }
+  return false;
+}
