@@ -1,6 +1,7 @@
 // One connection to the member: it waits for one leadership, and renews its lease.
 
 import net from "node:net";
+import { StringDecoder } from "node:string_decoder";
 
 import { CLOCK_LAG_MAX, now } from "./clock.js";
 import { HustingsError } from "./errors.js";
@@ -38,15 +39,18 @@ export class Connection {
       [this.#settle, this.#refuse] = [resolve, reject];
     });
     this.#path = path;
-    this.#socket = net.createConnection({ path }).setEncoding("utf8");
+    // `onread` takes half the CPU time of a stream's "data" events.
+    const [buffer, decoder] = [Buffer.alloc(4096), new StringDecoder()];
+    const callback = (length: number) => {
+      this.#receive(decoder.write(buffer.subarray(0, length)));
+      return true;
+    };
+    this.#socket = net.createConnection({ path, onread: { buffer, callback } });
     this.#socket.on("connect", () => {
       // A member that refuses the connection closes it, and a write would then discard the refusal.
       afterPoll(() => {
         this.#send(protocol.LEAD);
       });
-    });
-    this.#socket.on("data", (data: string) => {
-      this.#receive(data);
     });
     this.#socket.on("error", (error: NodeJS.ErrnoException) => {
       if (error.syscall === "connect") this.#settle({ cause: error.message, error });
