@@ -13,8 +13,10 @@ mod cli {
     mod live;
     mod members;
     mod output;
+    mod recording;
     #[cfg(feature = "agent")]
     mod released;
     mod settings;
     mod tempo;
+    mod windows;
 }

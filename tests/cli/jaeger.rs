@@ -1,4 +1,5 @@
-//! `--jaeger` against a stub of Jaeger 2.21, which has only the v3 API for searches.
+//! `--jaeger` against a stub of Jaeger 2.21, which has only the v3 API for searches. A test in
+//! `windows.rs` compares its searches with those of the real Jaeger.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,14 +10,16 @@ use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
 use super::commands::ask;
-use super::tempo::{RECORDED, list};
+use super::recording::{Span, load};
+use super::tempo::RECORDED;
 use crate::support::samples;
 
 const SAMPLE: &str = "otlp.jsonl.gz";
+const UNLIMITED: Limits = Limits { depth: usize::MAX, is_cassandra: false };
 
 #[tokio::test]
 async fn jaeger_without_the_old_routes_gives_the_same_answers_as_the_file() {
-    let url = format!("http://me:secret@{}", serve().await);
+    let url = format!("http://me:secret@{}", serve(load(SAMPLE), UNLIMITED).await);
     let file = samples::path(SAMPLE).display().to_string();
     for (command, expected) in
         [("terms", "demo/main"), ("check", "  holds       S1"), ("stats", "473")]
@@ -29,10 +32,9 @@ async fn jaeger_without_the_old_routes_gives_the_same_answers_as_the_file() {
 
 #[tokio::test]
 async fn a_trace_is_found_by_its_id_and_its_link_has_no_credentials() {
-    let address = serve().await;
-    let spans = spans();
-    let won = spans.iter().rfind(|(_, span)| span["name"] == "raft.election.won");
-    let id = won.expect("an election").1["traceId"].as_str().expect("an id");
+    let spans = load(SAMPLE);
+    let address = serve(spans.clone(), UNLIMITED).await;
+    let id = &spans.iter().rfind(|span| span.name == "raft.election.won").expect("one").trace;
     let (status, out, err) =
         ask(&["why", id, "--jaeger", &format!("http://me:secret@{address}")]).await;
     assert!(status == 0 && out.contains(&format!("http://{address}/trace/{id}")), "{out}{err}");
@@ -42,33 +44,71 @@ async fn a_trace_is_found_by_its_id_and_its_link_has_no_credentials() {
     assert!(status == 2 && err.contains("401") && !err.contains("wrong"), "{err}");
 }
 
-/// Each span of the sample, with its service.
-fn spans() -> Vec<(String, Value)> {
-    let mut spans = Vec::new();
-    for line in samples::plain(SAMPLE).lines() {
-        for batch in list(&serde_json::from_str::<Value>(line).expect("JSON")["resourceSpans"]) {
-            let attributes = list(&batch["resource"]["attributes"]);
-            let name = attributes.iter().find(|it| it["key"] == "service.name").expect("a service");
-            let service = name["value"]["stringValue"].as_str().expect("text");
-            let all = list(&batch["scopeSpans"]).into_iter().flat_map(|it| list(&it["spans"]));
-            spans.extend(all.map(|span| (service.to_owned(), span)));
-        }
-    }
-    spans
+#[tokio::test]
+async fn a_proxy_is_used_only_for_its_scheme() {
+    let address = serve(load(SAMPLE), UNLIMITED).await;
+    let terms = async |variable: &str| {
+        let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_hustings"));
+        command.args(["terms", "--jaeger", &format!("me:secret@{address}")]).args(RECORDED);
+        // As a proxy, the stub refuses every request.
+        let output = command.env_clear().env(variable, &address).output().await.expect("it runs");
+        (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
+    };
+    assert_eq!(terms("HTTPS_PROXY").await, (Some(0), String::new()));
+    let (status, err) = terms("http_proxy").await;
+    assert!(status == Some(2) && err.contains("through the proxy in http_proxy"), "{err}");
 }
 
-/// Serves until the test ends, and returns `host:port`.
-async fn serve() -> String {
-    let spans = Arc::new(spans());
+/// Five calls of a model in each trace use up Cassandra's index entries before a page is full.
+#[tokio::test]
+async fn a_page_that_cassandra_cuts_off_is_completed() {
+    let call = |at: u64| {
+        let text = |key, value| json!({ "key": key, "value": { "stringValue": value } });
+        let time = |offset: u64| ((1_797_765_000 + at) * 1_000_000_000 + offset).to_string();
+        let span = json!({
+            "traceId": format!("{:032x}", at / 5 + 1), "spanId": format!("{:016x}", at + 1),
+            "name": "chat small", "startTimeUnixNano": time(0), "endTimeUnixNano": time(9),
+            "attributes": [text("gen_ai.operation.name", "chat"), text("gen_ai.agent.name", "a")],
+        });
+        Span::new("writer", span)
+    };
+    let costs = async |limits| {
+        let url = format!("me:secret@{}", serve((0..200).map(call).collect(), limits).await);
+        ask(&[&["costs", "--jaeger", &url][..], &RECORDED].concat()).await
+    };
+    let whole = costs(UNLIMITED).await;
+    assert!(whole.0 == 0 && whole.1.contains("200"), "{whole:?}");
+    assert_eq!(costs(Limits { depth: 20, is_cassandra: true }).await, whole);
+}
+
+/// How the store behind the stub limits a search.
+#[derive(Clone, Copy)]
+pub(super) struct Limits {
+    /// A search for more traces is refused.
+    pub(super) depth: usize,
+    /// It rounds starts to microseconds, excludes the ends of a range, and reads three spans for each
+    /// trace that is asked for.
+    pub(super) is_cassandra: bool,
+}
+
+struct Stub {
+    /// The newest first, each with its text.
+    spans: Vec<(Span, String)>,
+    limits: Limits,
+}
+
+type Query<'q> = BTreeMap<&'q str, std::borrow::Cow<'q, str>>;
+
+/// Serves until the test ends, to `me:secret`, and returns `host:port`.
+pub(super) async fn serve(mut spans: Vec<Span>, limits: Limits) -> String {
+    spans.sort_by_key(|span| std::cmp::Reverse(span.start));
+    let texts: Vec<String> = spans.iter().map(Span::batch).collect();
+    let stub = Arc::new(Stub { spans: spans.into_iter().zip(texts).collect(), limits });
     let routes = Router::new().fallback(async move |uri: Uri, headers: HeaderMap| {
         if headers.get("authorization").is_none_or(|it| it != "Basic bWU6c2VjcmV0") {
-            return (StatusCode::UNAUTHORIZED, String::new());
+            return Err((StatusCode::UNAUTHORIZED, ""));
         }
-        match answer(&spans, &uri) {
-            Some(body) if body["error"].is_null() => (StatusCode::OK, body.to_string()),
-            Some(error) => (StatusCode::NOT_FOUND, error.to_string()),
-            None => (StatusCode::NOT_FOUND, "404 page not found".to_owned()),
-        }
+        stub.answer(&uri)
     });
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound").to_string();
@@ -76,39 +116,73 @@ async fn serve() -> String {
     address
 }
 
-fn answer(spans: &[(String, Value)], uri: &Uri) -> Option<Value> {
-    let pairs = uri.query().unwrap_or_default().split('&').filter_map(|it| it.split_once('='));
-    let query: BTreeMap<_, _> =
-        pairs.map(|(name, value)| (name, percent_decode_str(value).decode_utf8_lossy())).collect();
-    let of = |service: &str| {
-        let service = &query[service];
-        spans.iter().filter(move |span| span.0 == *service).map(|span| &span.1)
-    };
-    let ids: BTreeSet<&str> = match uri.path().strip_prefix("/api/v3/")? {
-        "services" => {
-            let services: BTreeSet<&String> = spans.iter().map(|span| &span.0).collect();
-            return Some(json!({ "services": services }));
+impl Stub {
+    fn answer(&self, uri: &Uri) -> Result<String, (StatusCode, &'static str)> {
+        const NO_ROUTE: (StatusCode, &str) = (StatusCode::NOT_FOUND, "404 page not found");
+        let pairs = uri.query().unwrap_or_default().split('&').filter_map(|it| it.split_once('='));
+        let query: Query<'_> =
+            pairs.map(|(name, it)| (name, percent_decode_str(it).decode_utf8_lossy())).collect();
+        let spans = self.spans.iter().map(|(span, _)| span);
+        let ids = match uri.path().strip_prefix("/api/v3/").ok_or(NO_ROUTE)? {
+            "services" => {
+                let services: BTreeSet<&String> = spans.map(|span| &span.service).collect();
+                return Ok(json!({ "services": services }).to_string());
+            }
+            "operations" => {
+                let own = spans.filter(|span| span.service == query["service"]);
+                let names: BTreeSet<&String> = own.map(|span| &span.name).collect();
+                let operations: Value = names.iter().map(|name| json!({ "name": name })).collect();
+                return Ok(json!({ "operations": operations }).to_string());
+            }
+            "traces" => {
+                let depth = query["query.search_depth"].parse().expect("a number");
+                if depth > self.limits.depth {
+                    let error = "search depth must be greater than 0 and less than max traces";
+                    return Err((StatusCode::INTERNAL_SERVER_ERROR, error));
+                }
+                self.search(&query, depth)
+            }
+            path => {
+                assert_eq!(query["raw_traces"], "true");
+                [path.strip_prefix("traces/").ok_or(NO_ROUTE)?].into()
+            }
+        };
+        let found = self.spans.iter().filter(|(span, _)| ids.contains(span.trace.as_str()));
+        match found.map(|(_, text)| text.as_str()).collect::<Vec<_>>().join(",").as_str() {
+            "" => Err((StatusCode::NOT_FOUND, r#"{"error":{"httpCode":404}}"#)),
+            batches => Ok(format!(r#"{{"result":{{"resourceSpans":[{batches}]}}}}"#)),
         }
-        "operations" => {
-            let operations = of("service").map(|span| json!({ "name": span["name"] }));
-            return Some(json!({ "operations": operations.collect::<Value>() }));
+    }
+
+    /// The newest traces with a span that starts in the range and meets all other conditions.
+    fn search(&self, query: &Query<'_>, depth: usize) -> BTreeSet<&str> {
+        assert_eq!(query["query.raw_traces"], "true");
+        assert!(!query.contains_key("query.attributes"), "Cassandra would lose older traces");
+        let [from, until] = ["query.start_time_min", "query.start_time_max"].map(|name| {
+            let time: jiff::Timestamp = query[name].parse().expect("RFC 3339");
+            u64::try_from(time.as_nanosecond()).expect("after 1970")
+        });
+        let lasting = query.get("query.duration_min").map(|it| humantime::parse_duration(it));
+        let lasting = lasting.transpose().expect("a duration").unwrap_or_default().as_nanos();
+        let (service, operation) =
+            (&query["query.service_name"], query.get("query.operation_name"));
+        let is_in_range = |start: u64| match self.limits.is_cassandra {
+            true => from / 1000 < start / 1000 && start / 1000 < until / 1000,
+            false => (from..=until).contains(&start),
+        };
+        let found = self.spans.iter().map(|(span, _)| span).filter(|span| {
+            is_in_range(span.start)
+                && u128::from(span.end - span.start) >= lasting
+                && span.service == *service
+                && operation.is_none_or(|operation| span.name == *operation)
+        });
+        let is_cut = self.limits.is_cassandra && lasting == 0;
+        let mut ids = BTreeSet::new();
+        for span in found.take(if is_cut { 3 * depth } else { usize::MAX }) {
+            if ids.len() < depth {
+                ids.insert(span.trace.as_str());
+            }
         }
-        "traces" => {
-            assert_eq!(query["query.raw_traces"], "true");
-            let operation = &*query["query.operation_name"];
-            let found = of("query.service_name").filter(|span| span["name"] == operation);
-            found.filter_map(|span| span["traceId"].as_str()).collect()
-        }
-        path => {
-            assert_eq!(query["raw_traces"], "true");
-            [path.strip_prefix("traces/")?].into()
-        }
-    };
-    let found = spans.iter().filter(|span| ids.iter().any(|id| span.1["traceId"] == *id));
-    let batches: Vec<Value> =
-        found.map(|(_, span)| json!({ "scopeSpans": [{ "spans": [span] }] })).collect();
-    Some(match batches.is_empty() {
-        true => json!({ "error": { "httpCode": 404, "message": "No traces found" } }),
-        false => json!({ "result": { "resourceSpans": batches } }),
-    })
+        ids
+    }
 }

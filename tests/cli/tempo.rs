@@ -1,26 +1,29 @@
 //! `--tempo` against a stub of Tempo's documented HTTP API, which serves traces recorded from a real
-//! Tempo. Of TraceQL it knows only what the command sends for elections.
+//! Tempo. Of TraceQL it knows only what the command sends.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::http::{HeaderMap, StatusCode, Uri};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
 use super::commands::ask;
+use super::recording::{Span, export, list, spans_of};
 use crate::support::samples;
 
 /// The samples were recorded in this range.
 pub(super) const RECORDED: [&str; 4] =
     ["--since", "2026-12-20T11:00:00Z", "--until", "2026-12-20T12:00:00Z"];
-const TENANT: [&str; 2] = ["--header", "X-Scope-OrgID: agents"];
+pub(super) const TENANT: [&str; 2] = ["--header", "X-Scope-OrgID: agents"];
 /// The route for one trace, and the sample with its answers. An older Tempo has no v2.
 const V1: (&str, &str) = ("/api/traces/", "tempo-v1.jsonl.gz");
 const V2: (&str, &str) = ("/api/v2/traces/", "tempo-v2.jsonl.gz");
 /// The conditions of the search for all but signs of life and plain heartbeats.
-const OTHERS: &str = r#"name != "raft.alive" && name != "raft.heartbeat.request" && (name != "raft.heartbeat" || span.raft.heartbeat.gap != nil) }"#;
+const OTHERS: &str = r#"name != "raft.alive" && name != "raft.heartbeat.request" && (name != "raft.heartbeat" || span.raft.heartbeat.gap != nil)"#;
 
 #[tokio::test]
 async fn tempo_gives_the_same_answers_as_its_recorded_traces() {
@@ -81,7 +84,8 @@ async fn a_sign_of_life_from_a_search_reads_like_its_span() {
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&file, &line).expect("it is written");
     // No trace can be asked for by its id.
-    let url = Stub { route: "/nowhere/", traces: vec![Trace::parse(&line)] }.listen().await;
+    let url =
+        Stub { route: "/nowhere/", traces: vec![Trace::parse(&line)], limit: 1000 }.listen().await;
     let answer = ask(&[&["merge", "--tempo", &url][..], &RECORDED, &TENANT].concat()).await;
     assert!(answer.0 == 0 && answer.1.contains("b#1"), "{answer:?}");
     assert_eq!(answer, ask(&["merge", file.path().to_str().expect("UTF-8")]).await);
@@ -90,26 +94,40 @@ async fn a_sign_of_life_from_a_search_reads_like_its_span() {
     assert!(err.contains("Tempo 3 hides the last 30 s"), "{err}");
 }
 
-struct Stub {
+pub(super) struct Stub {
     route: &'static str,
     traces: Vec<Trace>,
+    /// A search for more traces is refused.
+    limit: usize,
 }
 
 struct Trace {
     id: u128,
-    unix_seconds: u64,
     body: String,
-    spans: Vec<Value>,
+    spans: Vec<Span>,
 }
 
 impl Stub {
     /// Serves until the test ends, and returns the URL.
     async fn serve((route, sample): (&'static str, &str)) -> String {
         let traces = samples::plain(sample).lines().map(Trace::parse).collect();
-        Stub { route, traces }.listen().await
+        Stub { route, traces, limit: 1000 }.listen().await
     }
 
-    async fn listen(self) -> String {
+    pub(super) fn of(spans: &[Span], limit: usize) -> Stub {
+        let mut traces: BTreeMap<u128, Vec<Span>> = BTreeMap::new();
+        for span in spans {
+            traces.entry(id_of(&span.trace)).or_default().push(span.clone());
+        }
+        let trace = |(id, spans): (u128, Vec<Span>)| Trace {
+            id,
+            body: format!(r#"{{"trace":{}}}"#, export(&spans)),
+            spans,
+        };
+        Stub { route: V2.0, traces: traces.into_iter().map(trace).collect(), limit }
+    }
+
+    pub(super) async fn listen(self) -> String {
         let stub = Arc::new(self);
         let routes = Router::new()
             .fallback(async move |uri: Uri, headers: HeaderMap| stub.answer(&uri, &headers));
@@ -119,82 +137,129 @@ impl Stub {
         url
     }
 
-    fn answer(&self, uri: &Uri, headers: &HeaderMap) -> Result<String, StatusCode> {
+    fn answer(&self, uri: &Uri, headers: &HeaderMap) -> Result<String, (StatusCode, &'static str)> {
+        const NOT_FOUND: (StatusCode, &str) = (StatusCode::NOT_FOUND, "");
         if headers.get("x-scope-orgid").is_none_or(|tenant| tenant != "agents") {
-            return Err(StatusCode::UNAUTHORIZED);
+            return Err((StatusCode::UNAUTHORIZED, ""));
         }
         if uri.path() == "/api/search" {
-            return self.search(uri.query().unwrap_or_default()).ok_or(StatusCode::BAD_REQUEST);
+            let found = self.search(uri.query().unwrap_or_default());
+            return found.map_err(|error| (StatusCode::BAD_REQUEST, error));
         }
-        let id = uri.path().strip_prefix(self.route).ok_or(StatusCode::NOT_FOUND)?;
-        let id = u128::from_str_radix(id, 16).map_err(|_| StatusCode::BAD_REQUEST)?;
+        let id = id_of(uri.path().strip_prefix(self.route).ok_or(NOT_FOUND)?);
         let trace = self.traces.iter().find(|trace| trace.id == id);
-        trace.map(|trace| trace.body.clone()).ok_or(StatusCode::NOT_FOUND)
+        trace.map(|trace| trace.body.clone()).ok_or(NOT_FOUND)
     }
 
-    /// `start` and `end` are Unix seconds, and `limit` defaults to 20.
-    fn search(&self, query: &str) -> Option<String> {
+    /// Selects spans by their start. `start` and `end` are Unix seconds.
+    fn search(&self, query: &str) -> Result<String, &'static str> {
         let query: BTreeMap<_, _> =
             query.split('&').filter_map(|pair| pair.split_once('=')).collect();
-        let seconds = |name| query.get(name)?.parse::<u32>().ok().map(u64::from);
-        let range = seconds("start")?..=seconds("end")?;
-        let limit = query.get("limit").unwrap_or(&"20").parse().ok()?;
-        let traceql = percent_decode_str(query.get("q")?).decode_utf8().ok()?;
-        let (cluster, rest) =
-            traceql.strip_prefix("{ span.raft.cluster.id ")?.split_once(" && ")?;
-        let is_cluster = cluster == "!= nil" || cluster.strip_prefix("= ")? == r#""demo""#;
-        let selected = rest.strip_prefix(r#"name = "raft.alive" } | select("#);
-        let selected = selected.and_then(|selected| selected.strip_suffix(')'));
-        if selected.is_none() && rest != OTHERS {
-            return None;
+        let [start, end, limit] =
+            ["start", "end", "limit"].map(|name| query[name].parse::<u64>().expect("a number"));
+        if end - start > 168 * 3600 {
+            return Err("range specified by start and end exceeds 168h0m0s");
         }
-        let found = self.traces.iter().filter(|it| is_cluster && range.contains(&it.unix_seconds));
-        let found: Value = found.filter_map(|trace| trace.found(selected)).take(limit).collect();
-        Some(json!({ "traces": found, "metrics": {} }).to_string())
+        if limit as usize > self.limit {
+            return Err("limit exceeds max limit");
+        }
+        let traceql = percent_decode_str(query["q"]).decode_utf8_lossy();
+        let search = Search::parse(&traceql).ok_or("invalid TraceQL query")?;
+        let range = start * 1_000_000_000..=end * 1_000_000_000;
+        let is_found = |span: &&Span| range.contains(&span.start) && search.matches(span);
+        let found = self.traces.iter().filter_map(|trace| {
+            let spans: Vec<&Span> = trace.spans.iter().filter(is_found).collect();
+            let first: Value = spans.iter().take(3).map(|span| search.listed(span)).collect();
+            // Tempo leaves out the leading zeros of an id.
+            let (id, matched) = (format!("{:x}", trace.id), spans.len());
+            (matched > 0).then(
+                || json!({ "traceID": id, "spanSets": [{ "spans": first, "matched": matched }] }),
+            )
+        });
+        let found: Value = found.take(limit as usize).collect();
+        Ok(json!({ "traces": found, "metrics": { "completedJobs": 1, "totalJobs": 1 } })
+            .to_string())
     }
 }
 
 impl Trace {
     fn parse(body: &str) -> Trace {
-        const BASE64: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-        let answer: Value = serde_json::from_str(body).expect("JSON");
-        let batches = answer.get("batches").unwrap_or(&answer["trace"]["resourceSpans"]);
-        let field = |name| batches[0]["scopeSpans"][0]["spans"][0][name].as_str().expect(name);
-        let digits = field("traceId").chars().filter_map(|digit| BASE64.find(digit));
-        let bits = digits.map(|digit| format!("{digit:06b}")).collect::<Vec<_>>().concat();
-        let nanos: u64 = field("startTimeUnixNano").parse().expect("a number");
-        let scopes = list(batches).into_iter().flat_map(|batch| list(&batch["scopeSpans"]));
-        Trace {
-            id: u128::from_str_radix(&bits[..128], 2).expect("16 bytes"),
-            unix_seconds: nanos / 1_000_000_000,
-            body: body.to_owned(),
-            spans: scopes.flat_map(|scope| list(&scope["spans"])).collect(),
-        }
-    }
-
-    /// As a search lists it: for signs of life with the selected attributes, or else by [`OTHERS`].
-    fn found(&self, selected: Option<&str>) -> Option<Value> {
-        // Tempo leaves out the leading zeros of an id.
-        let id = format!("{:x}", self.id);
-        let Some(selected) = selected else {
-            let is_other = |span: &Value| match span["name"].as_str() {
-                Some("raft.alive" | "raft.heartbeat.request") => false,
-                Some("raft.heartbeat") => span.to_string().contains("raft.heartbeat.gap"),
-                _ => true,
-            };
-            return self.spans.iter().any(is_other).then(|| json!({ "traceID": id }));
-        };
-        let span = self.spans.iter().find(|span| span["name"] == "raft.alive")?;
-        let mut attributes = list(&span["attributes"]);
-        let keys: Vec<&str> =
-            selected.split(", ").filter_map(|it| it.strip_prefix("span.")).collect();
-        attributes.retain(|it| keys.iter().any(|key| it["key"] == *key));
-        let start = &span["startTimeUnixNano"];
-        let span = json!({ "spanID": "8", "startTimeUnixNano": start, "attributes": attributes });
-        Some(json!({ "traceID": id, "spanSets": [{ "spans": [span], "matched": 1 }] }))
+        let spans = spans_of(body);
+        Trace { id: id_of(&spans[0].trace), body: body.to_owned(), spans }
     }
 }
 
-pub(super) fn list(value: &Value) -> Vec<Value> {
-    value.as_array().cloned().unwrap_or_default()
+/// A TraceQL query.
+#[derive(Default)]
+struct Search<'q> {
+    /// A span has one of these attributes.
+    any_of: Vec<&'q str>,
+    cluster: Option<&'q str>,
+    is_of_others: bool,
+    /// The attributes to return of signs of life.
+    selected: Option<Vec<&'q str>>,
+    lasting_s: u64,
+}
+
+impl<'q> Search<'q> {
+    fn parse(traceql: &'q str) -> Option<Search<'q>> {
+        let (conditions, pipe) = traceql.strip_prefix("{ ")?.split_once(" }")?;
+        let (conditions, lasting) =
+            conditions.split_once(" && duration >= ").unwrap_or((conditions, "0s"));
+        let mut search =
+            Search { lasting_s: lasting.strip_suffix('s')?.parse().ok()?, ..Search::default() };
+        let key = |condition: &'q str| condition.strip_prefix("span.")?.strip_suffix(" != nil");
+        if let Some(any) = conditions.strip_prefix('(') {
+            search.any_of = any.strip_suffix(')')?.split(" || ").map(key).collect::<Option<_>>()?;
+            return Some(search);
+        }
+        let (cluster, rest) =
+            conditions.strip_prefix("span.raft.cluster.id ")?.split_once(" && ")?;
+        search.any_of = vec!["raft.cluster.id"];
+        if cluster != "!= nil" {
+            search.cluster = Some(cluster.strip_prefix("= \"")?.strip_suffix('"')?);
+        }
+        search.is_of_others = rest == OTHERS;
+        if rest == r#"name = "raft.alive""# {
+            let keys = pipe.strip_prefix(" | select(")?.strip_suffix(')')?.split(", ");
+            search.selected = keys.map(|key| key.strip_prefix("span.")).collect();
+        }
+        (search.is_of_others || search.selected.is_some()).then_some(search)
+    }
+
+    fn matches(&self, span: &Span) -> bool {
+        let is_other = match span.name.as_str() {
+            "raft.alive" | "raft.heartbeat.request" => false,
+            "raft.heartbeat" => span.attribute("raft.heartbeat.gap").is_some(),
+            _ => true,
+        };
+        span.end - span.start >= self.lasting_s * 1_000_000_000
+            && self.any_of.iter().any(|key| span.attribute(key).is_some())
+            && self
+                .cluster
+                .is_none_or(|name| span.attribute("raft.cluster.id") == Some(&json!(name)))
+            && (is_other || !self.is_of_others)
+            && (span.name == "raft.alive" || self.selected.is_none())
+    }
+
+    fn listed(&self, span: &Span) -> Value {
+        let is_selected =
+            |pair: &&Value| self.selected.iter().flatten().any(|key| pair["key"] == *key);
+        let attributes: Vec<&Value> =
+            list(&span.json["attributes"]).iter().filter(is_selected).collect();
+        json!({
+            "spanID": format!("{:x}", id_of(span.json["spanId"].as_str().expect("an id"))),
+            "startTimeUnixNano": span.start.to_string(),
+            "durationNanos": (span.end - span.start).to_string(),
+            "attributes": attributes,
+        })
+    }
+}
+
+/// The number of an id. Tempo's own answers have it in base64.
+fn id_of(id: &str) -> u128 {
+    u128::from_str_radix(id, 16).unwrap_or_else(|_| {
+        let bytes = STANDARD.decode(id).expect("an id");
+        bytes.iter().fold(0, |id, byte| id << 8 | u128::from(*byte))
+    })
 }

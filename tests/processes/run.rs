@@ -74,6 +74,20 @@ fn traceparent_names_the_election_which_is_exported_at_exit() {
 }
 
 #[test]
+fn an_endpoint_for_metrics_alone_exports_no_spans() {
+    let (collector, mut cluster) = (Collector::start(), Cluster::of(&[]));
+    let mut member = cluster.member(Command::new(HUSTINGS), "a");
+    member.env("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT", collector.endpoint()).env("RUST_LOG", "info");
+    cluster.spawn("a", with_script(&mut member, "note start; work"));
+    cluster.note("start", 0);
+    signal(cluster.pid("a"), Signal::TERM);
+    assert_eq!(cluster.exit_code("a"), Some(0));
+    let log = cluster.log("a");
+    assert!(log.contains(&format!("metrics go to {}", collector.endpoint())), "{log}");
+    assert!(!log.contains("localhost:4317") && !log.contains("are not exported"), "{log}");
+}
+
+#[test]
 fn exit_0_keeps_the_member_and_its_leadership_until_a_transfer() {
     let cluster = Cluster::three(&[], "sleep 600 & note start $!; await go");
     let first = cluster.settle();

@@ -8,6 +8,7 @@ mod crew;
 mod failing;
 mod jaeger;
 mod measure;
+mod metrics;
 mod outage;
 mod receiver;
 mod reserved;

@@ -95,15 +95,18 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
 
 /// Reads everything, or says why nothing can be told.
 fn histories(input: &Input, around: Option<u128>) -> Result<Vec<History>, String> {
-    read(input, around, Histories::lean())
+    let mut histories = Histories::lean();
+    // Jaeger gives these only with all heartbeats, and the answer must not depend on the source.
+    input.records(around, &mut |record| match record.fact {
+        hustings::trace::Fact::HeartbeatGap { .. } => {}
+        _ => histories.add(record),
+    })?;
+    found(histories)
 }
 
-fn read(
-    input: &Input,
-    around: Option<u128>,
-    mut histories: Histories,
-) -> Result<Vec<History>, String> {
-    input.records(around, &mut |record| histories.add(record))?;
+fn read(input: &Input) -> Result<Vec<History>, String> {
+    let mut histories = Histories::default();
+    input.records(None, &mut |record| histories.add(record))?;
     found(histories)
 }
 
@@ -184,7 +187,7 @@ fn explain_each(histories: &[History], wanted: Wanted) -> Result<Vec<Review>, St
 }
 
 fn merge(asked: &Asked, out: &mut dyn Write) -> io::Result<Verdict> {
-    let histories = match read(&asked.input, None, Histories::default()) {
+    let histories = match read(&asked.input) {
         Ok(histories) => histories,
         Err(reason) => return unusable(out, &reason),
     };
@@ -264,7 +267,7 @@ fn term_rows(history: &History) -> Vec<(Moment, [String; 8])> {
 }
 
 fn state(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict> {
-    let read = read(&arguments.asked.input, None, Histories::default()).and_then(|histories| {
+    let read = read(&arguments.asked.input).and_then(|histories| {
         let at =
             |text: &Option<String>| text.as_ref().map(|text| moment(text, &histories)).transpose();
         let (one, other) = (at(&arguments.at)?, at(&arguments.diff)?);

@@ -140,7 +140,7 @@ impl Input {
         take: &mut dyn FnMut(Record),
     ) -> Result<Vec<Act>, String> {
         let mut reading = Reading::new(self, Reader::new().with_acts())?;
-        reading.subjects.push(Subject::HeartbeatGaps(self.cluster.as_deref()));
+        reading.subjects.push(Subject::HeartbeatGaps);
         let mut flaws = Flaws::default();
         reading.records(None, &mut |read| read.map_or_else(|flaw| flaws.note(flaw), &mut *take))?;
         let nothing = (reading.taken == 0).then(|| reading.no_events());
@@ -337,9 +337,11 @@ impl Input {
         Ok(Range { from: self.window()?.since.unwrap_or(until.before(SINCE_DEFAULT)), until })
     }
 
-    /// A backend that is asked for a time selects whole traces by itself.
+    /// A backend returns whole traces, also beyond the range that it was asked for.
     fn window_of_acts(&self, trace: Option<u128>) -> Result<Window, String> {
-        if self.files.is_empty() && trace.is_none() { Ok(Window::default()) } else { self.window() }
+        let Range { from, until } = self.range()?;
+        let asked = Window { since: Some(from), until: Some(until) };
+        if self.files.is_empty() && trace.is_none() { Ok(asked) } else { self.window() }
     }
 }
 
@@ -412,15 +414,15 @@ impl<'r> Reading<'r> {
         };
         *seen = files::read(&input.paths(), reader, &mut |read| take(selection, read));
         seen.extend(fetched);
-        // A backend that is asked for a time selects whole traces by itself.
-        let window = selection.window;
-        selection.window = around.map_or_else(Window::default, |_| window);
         let asked = subjects.iter().try_for_each(|subject| {
-            input.stores.read(*subject, input.range()?, around, &mut |store, answer| {
-                reader.read(store, answer, &mut |read| take(selection, read));
+            input.stores.read(*subject, input.range()?, around, &mut |store, range, answer| {
+                // A backend returns whole traces, also beyond the range that it was asked for.
+                reader.read(store, answer, &mut |read| match read {
+                    Ok(Record { wall: Some(wall), .. }) if !range.contains(wall) => {}
+                    read => take(selection, read),
+                });
             })
         });
-        selection.window = window;
         progress.finish_and_clear();
         asked
     }
@@ -508,7 +510,7 @@ impl Stores {
         subject: Subject<'_>,
         range: Range,
         trace: Option<u128>,
-        each: &mut dyn FnMut(&str, &[u8]),
+        each: &mut dyn FnMut(&str, Range, &[u8]),
     ) -> Result<(), String> {
         let client = Client::new(&self.header)?;
         for store in self.asked() {
@@ -518,7 +520,7 @@ impl Stores {
                 None => range,
             };
             store.search(&client, subject, range, &mut |answer| {
-                each(store.url(), answer);
+                each(store.url(), range, answer);
             })?;
         }
         Ok(())

@@ -3,12 +3,15 @@
 //! An answer that is not whole is an error: what follows from a part of the traces would look as if it
 //! followed from all.
 
+use std::time::Duration;
+
 use hustings::trace::explain::Moment;
 
 mod address;
 mod client;
 mod jaeger;
 mod paging;
+mod proxy;
 mod tempo;
 
 use address::Address;
@@ -26,6 +29,20 @@ pub(crate) struct Range {
     pub(crate) until: Moment,
 }
 
+impl Range {
+    /// Whether a wall-clock time is in it. Both ends count, as with `--since` and `--until`.
+    pub(crate) fn contains(self, wall: u64) -> bool {
+        (self.from.0..=self.until.0).contains(&wall)
+    }
+}
+
+/// The spans that start in a range and last at least so long.
+#[derive(Debug, Clone, Copy)]
+struct Starts {
+    range: Range,
+    lasting: Option<Duration>,
+}
+
 /// Which traces to look for.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Subject<'a> {
@@ -33,9 +50,34 @@ pub(crate) enum Subject<'a> {
     Elections(Option<&'a str>),
     /// The heartbeats that ended a gap, where `Elections` lacks them: Jaeger cannot search for them,
     /// so this costs all heartbeats.
-    HeartbeatGaps(Option<&'a str>),
+    HeartbeatGaps,
     /// Those of what agents did.
     Agents,
+}
+
+impl Subject<'_> {
+    /// The searches for all spans that overlap `range`. A backend selects spans by their start, and
+    /// an earlier span reaches the range only if it is long: so further back, only long spans are
+    /// asked for.
+    ///
+    /// A day is far more than members need. Every release backdates the span of a leadership or of a
+    /// leaderless period by at most an hour, and ends any other after ten minutes without an event.
+    fn overlapping(self, range: Range) -> Vec<Starts> {
+        const DAY: u64 = 24 * 60;
+        let minutes: &[u64] = match self {
+            Subject::Elections(_) | Subject::HeartbeatGaps => &[1, DAY],
+            // Long tasks are common, and their traces large.
+            Subject::Agents => &[5, 60, DAY],
+        };
+        let length = |minutes: u64| Duration::from_secs(minutes * 60);
+        let before = |minutes| range.from.before(length(minutes));
+        let all = Starts { range: Range { from: before(minutes[0]), ..range }, lasting: None };
+        let long = minutes.windows(2).map(|pair| Starts {
+            range: Range { from: before(pair[1]), until: before(pair[0]) },
+            lasting: Some(length(pair[0])),
+        });
+        [all].into_iter().chain(long).filter(|it| it.range.from < it.range.until).collect()
+    }
 }
 
 /// A backend, by its address.
@@ -68,7 +110,8 @@ impl Store {
         }
     }
 
-    /// All traces of that kind in that time. Traces of other clusters may be among them.
+    /// All traces of that kind with a span that overlaps the range. They are whole, and traces of other
+    /// clusters and times may be among them.
     pub(crate) fn search(
         &self,
         client: &Client,

@@ -1,10 +1,12 @@
 //! Exports spans and metrics over gRPC or HTTP, from a thread that nothing waits for.
 
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::thread::{self, JoinHandle};
 
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
 use super::settings::{Route, Unusable};
 
@@ -22,11 +24,18 @@ pub(super) use spans::{Lane, Outbox};
 use client::Transport;
 use news::News;
 
+/// The instrumentation scope of the exporter's own count of losses.
+pub(super) const OWN_SCOPE: &str = "hustings.exporter";
+
 /// The destination of one signal, with its certificates loaded.
 #[derive(Debug)]
 pub(super) struct Destination {
     pub(super) route: Route,
     pub(super) news: News,
+    /// Cancelled when the shutdown begins: metrics then get their last attempt.
+    pub(super) closing: CancellationToken,
+    /// The delta points of the exports that are under way.
+    pub(super) unsettled: AtomicU64,
     transport: Transport,
 }
 
@@ -34,7 +43,8 @@ impl Destination {
     /// `signal` is its name in log lines.
     pub(super) fn of(signal: &'static str, route: Route) -> Result<Arc<Destination>, Unusable> {
         let transport = Transport::of(&route)?;
-        Ok(Arc::new(Destination { news: News::new(signal, &route), route, transport }))
+        let (news, (closing, unsettled)) = (News::new(signal, &route), Default::default());
+        Ok(Arc::new(Destination { route, news, closing, unsettled, transport }))
     }
 }
 

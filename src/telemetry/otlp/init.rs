@@ -30,6 +30,7 @@ pub struct Init {
     /// In place of the variables `OTEL_EXPORTER_OTLP_*` with these ends.
     settings: Secret<BTreeMap<&'static str, String>>,
     subscriber: bool,
+    default_endpoint: bool,
 }
 
 impl Init {
@@ -40,6 +41,7 @@ impl Init {
             endpoint: None,
             settings: Secret(BTreeMap::new()),
             subscriber: true,
+            default_endpoint: true,
         }
     }
 
@@ -95,6 +97,15 @@ impl Init {
     /// Leaves `tracing` alone: the application installs a subscriber of its own.
     pub fn without_subscriber(mut self) -> Init {
         self.subscriber = false;
+        self
+    }
+
+    /// For `hustings run`, and not part of the API: a signal without an endpoint is not exported,
+    /// unless `OTEL_TRACES_EXPORTER` or `OTEL_METRICS_EXPORTER` asks for it.
+    #[cfg(feature = "cli")]
+    #[doc(hidden)]
+    pub fn without_default_endpoint(mut self) -> Init {
+        self.default_endpoint = false;
         self
     }
 }
@@ -211,14 +222,18 @@ pub struct Exporter {
 ///
 /// A collector that is away, slow or silent delays nothing. Spans wait in a queue of 8 MiB and are
 /// retried. When it is full, heartbeats and the application's spans are dropped first, then signs of
-/// life, and elections last. Every loss is logged, and counted in `raft.telemetry.dropped`.
+/// life, and elections last. Delta metrics are retried too. Every loss is logged, and counted in
+/// `raft.telemetry.dropped`.
 ///
 /// # Errors
 /// [`InitError`]; nothing was installed.
 pub fn init(service: impl Into<Init>) -> Result<Exporter, InitError> {
     let init = service.into();
     let endpoint = init.endpoint.as_ref().map(|endpoint| endpoint.0.as_str());
-    let resolved = Resolved::from(init.service.clone(), endpoint, |name| init.variable(name))?;
+    let mut resolved = Resolved::from(init.service.clone(), endpoint, |name| init.variable(name))?;
+    if !init.default_endpoint {
+        resolved.drop_default_routes();
+    }
     let live = Live::register(Providers::start(&resolved)?, resolved.off);
     let mut guard = Exporter { live: Some(live), resolved };
     guard.install(init.subscriber);

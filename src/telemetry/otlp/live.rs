@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use super::providers::Providers;
+use super::settings::Off;
 use crate::telemetry::SpansBuilder;
 
 /// Oldest first. The last one that exports spans has installed the global provider.
@@ -11,15 +12,11 @@ static STARTED: Mutex<Vec<Weak<Live>>> = Mutex::new(Vec::new());
 /// An exporter until its shutdown.
 pub(super) struct Live {
     pub(super) providers: Option<Arc<Providers>>,
-    /// The setting that switches the export of spans off.
-    off: Option<&'static str>,
+    off: Option<Off>,
 }
 
 impl Live {
-    pub(super) fn register(
-        providers: Option<Arc<Providers>>,
-        off: Option<&'static str>,
-    ) -> Arc<Live> {
+    pub(super) fn register(providers: Option<Arc<Providers>>, off: Option<Off>) -> Arc<Live> {
         let live = Arc::new(Live { providers, off });
         let mut started = started();
         started.retain(|earlier| earlier.strong_count() > 0);
@@ -28,8 +25,13 @@ impl Live {
     }
 
     fn problem(&self) -> Option<String> {
-        let off = self.off.map(|setting| format!("export is switched off by {setting}"));
-        off.or_else(|| self.providers.as_ref()?.traces.as_ref()?.0.problem())
+        match self.off {
+            Some(Off::By(setting)) => Some(format!("export is switched off by {setting}")),
+            Some(Off::NoEndpoint) => {
+                Some("only metrics have an endpoint: set OTEL_EXPORTER_OTLP_TRACES_ENDPOINT".into())
+            }
+            None => self.providers.as_ref()?.traces.as_ref()?.0.problem(),
+        }
     }
 }
 
@@ -48,10 +50,12 @@ pub(crate) fn export_problem(are_recorded: bool) -> Option<String> {
 }
 
 /// What [`Exporter::spans_for`](super::Exporter::spans_for) gives for the newest live exporter of spans.
+/// One that only lacks their endpoint counts, so that a member's metrics keep their resource.
 pub(crate) fn default_spans(cluster: &str, node: &str) -> Option<SpansBuilder> {
     let started = started().clone();
-    let mut all = started.iter().rev().filter_map(|live| live.upgrade()?.providers.clone());
-    let providers = all.find(|providers| providers.traces.is_some())?;
+    let all = started.iter().rev().filter_map(Weak::upgrade);
+    let mut all = all.filter(|live| !matches!(live.off, Some(Off::By(_))));
+    let providers = all.find_map(|live| live.providers.clone())?;
     Some(Providers::spans_for(Some(providers), cluster, node))
 }
 

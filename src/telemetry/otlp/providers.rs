@@ -1,6 +1,7 @@
 //! The providers of one exporter: one of each signal for the application, and one for each node.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -9,10 +10,11 @@ use opentelemetry::KeyValue;
 use opentelemetry::metrics::MeterProvider as _;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::metrics::SdkMeterProvider;
+use opentelemetry_sdk::resource::TelemetryResourceDetector;
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 
 use super::InitError;
-use super::export::{Courier, Destination, Lane, Outbox};
+use super::export::{Courier, Destination, Lane, OWN_SCOPE, Outbox};
 use super::settings::{Attributes, Resolved};
 use crate::message::Identity;
 use crate::telemetry::Metrics;
@@ -49,10 +51,10 @@ impl Providers {
             return Ok(None);
         }
         let courier = Courier::start()?;
-        let resource = resource(settings.service.of_application(process));
+        let resource = resource(settings, settings.service.of_application(process));
         let meters = metrics.as_ref().map(|to| {
             let provider = courier.meters(to, resource.clone(), settings);
-            let meter = provider.meter("hustings.exporter");
+            let meter = provider.meter(OWN_SCOPE);
             let dropped = meter.u64_counter("raft.telemetry.dropped").with_unit("{item}").build();
             traces.iter().chain([to]).for_each(|to| to.news.count_in(dropped.clone()));
             (Arc::clone(to), provider)
@@ -99,6 +101,7 @@ impl Providers {
             }
             outbox.flush(SPANS_FIRST);
         }
+        self.meters.iter().for_each(|(to, _)| to.closing.cancel());
         let application = self.meters.iter().map(|(_, provider)| provider.clone());
         let (done, finished) = mpsc::channel();
         let mut meters = 0;
@@ -114,7 +117,7 @@ impl Providers {
             outbox.close();
         }
         let failed = (0..meters).filter(|_| finished.recv_timeout(rest()) != Ok(true)).count();
-        self.meters.iter().for_each(|(to, _)| to.news.close(0));
+        self.meters.iter().for_each(|(to, _)| to.news.close(to.unsettled.load(Ordering::Relaxed)));
         failed == 0 && self.lost() == before
     }
 
@@ -138,7 +141,7 @@ impl Providers {
     }
 
     fn resource_of(&self, (cluster, node): &(String, String)) -> Resource {
-        resource(self.settings.service.of_node(cluster, node))
+        resource(&self.settings, self.settings.service.of_node(cluster, node))
     }
 
     fn nodes(&self) -> MutexGuard<'_, Nodes> {
@@ -146,9 +149,14 @@ impl Providers {
     }
 }
 
-fn resource(attributes: Attributes) -> Resource {
-    let attributes = attributes.into_iter().map(|(key, value)| KeyValue::new(key, value));
-    Resource::builder().with_attributes(attributes).build()
+/// Without the SDK's detector of `OTEL_RESOURCE_ATTRIBUTES`, which does not percent-decode.
+fn resource(settings: &Resolved, attributes: Attributes) -> Resource {
+    let of_environment = settings.service.of_environment.iter().cloned();
+    Resource::builder_empty()
+        .with_detector(Box::new(TelemetryResourceDetector))
+        .with_attributes(of_environment.map(|(key, value)| KeyValue::new(key, value)))
+        .with_attributes(attributes.into_iter().map(|(key, value)| KeyValue::new(key, value)))
+        .build()
 }
 
 /// `planner-0:1`: tells a person which replica it is, and two on one machine apart.

@@ -32,14 +32,23 @@ pub struct Resolved {
     pub(super) metrics: Option<Route>,
     pub(super) service: Service,
     pub(super) propagators: Vec<Propagation>,
-    /// The setting that switches the export of spans off.
-    pub(super) off: Option<&'static str>,
+    /// Why no spans are exported.
+    pub(super) off: Option<Off>,
     pub(super) tracing: Tracing,
     pub(super) temporality: Temporality,
     /// Milliseconds between two exports of metrics, where it is said.
     interval: Option<u64>,
     /// What was asked for and cannot be had, and why nothing is exported.
     pub(super) notes: Vec<String>,
+}
+
+/// Why no spans are exported.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Off {
+    /// This setting switches the export off.
+    By(&'static str),
+    /// Only metrics have an endpoint.
+    NoEndpoint,
 }
 
 /// The propagators that are built in.
@@ -93,6 +102,16 @@ impl Resolved {
         [&self.traces, &self.metrics].iter().all(|route| route.as_ref().is_some_and(|r| r.shared))
     }
 
+    /// Exports no signal to localhost unless a setting asks for it.
+    pub(super) fn drop_default_routes(&mut self) {
+        if self.traces.take_if(|route| route.is_default).is_some() {
+            self.off = Some(Off::NoEndpoint);
+        }
+        if self.metrics.take_if(|route| route.is_default).is_some() {
+            self.interval = None;
+        }
+    }
+
     pub(super) fn from(
         service: Service,
         endpoint: Option<&str>,
@@ -123,13 +142,13 @@ impl Resolved {
         }
         let off = if disabled { "OTEL_SDK_DISABLED=true" } else { "OTEL_TRACES_EXPORTER=none" };
         Ok(Resolved {
-            off: traces.is_none().then_some(off),
+            off: traces.is_none().then_some(Off::By(off)),
             tracing,
             temporality,
             interval: interval.filter(|_| metrics.is_some()),
             traces,
             metrics,
-            service: service.resolved(&env),
+            service: service.resolved(&mut env),
             propagators: propagators(&mut env),
             notes: env.into_notes(),
         })

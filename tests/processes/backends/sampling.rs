@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use hustings::telemetry::ElectionSampler;
+use hustings::telemetry::{ElectionSampler, registry};
 use opentelemetry::trace::{
     SpanContext, SpanId, SpanKind, TraceContextExt, TraceFlags, TraceId, TraceState,
 };
@@ -34,7 +34,7 @@ fn the_election_sampler_keeps_the_evidence() {
     let sampler = ElectionSampler::new(others).heartbeats(0.0);
     let is_kept = |span: &&Value| {
         let trace = TraceId::from_hex(text(&span["traceId"])).expect("an id");
-        let parent = SpanId::from_hex(text(&span["parentSpanId"])).expect("an id");
+        let parent = SpanId::from_hex(span["parentSpanId"].as_str().unwrap_or("0")).expect("an id");
         let parent = SpanContext::new(trace, parent, TraceFlags::default(), true, TraceState::NONE);
         let parent = Context::new().with_remote_span_context(parent);
         let attributes = list(&span["attributes"]).map(|it| text(&it["key"]).to_owned());
@@ -48,6 +48,7 @@ fn the_election_sampler_keeps_the_evidence() {
         let kept: Vec<Value> = all.iter().filter(is_kept).cloned().collect();
         assert_same_answers(incident, &all, &kept);
     }
+    assert_eq!(registered().iter().find(|span| !is_kept(span)), None);
 }
 
 /// Each incident is followed by more traces of the application than the collector can hold.
@@ -59,9 +60,12 @@ fn the_collector_keeps_the_evidence_in_a_burst_of_other_traces() {
     for all in &recordings {
         all.chunks(10).for_each(|spans| send(&otlp, spans));
     }
+    send(&otlp, &registered());
     send(&otlp, &(1..=12_000).map(|trace| span("GET", trace, 1)).collect::<Vec<_>>());
     let exported = flush(&collector, &otlp, 20_000);
     assert!(exported.iter().all(|span| span["name"] != "GET"));
+    let is_kept = |span: &Value| exported.iter().any(|it| it["traceId"] == span["traceId"]);
+    assert_eq!(registered().iter().find(|span| !is_kept(span)), None);
     for (incident, all) in INCIDENTS.iter().zip(&recordings) {
         let traces: BTreeSet<&str> = all.iter().map(|span| text(&span["traceId"])).collect();
         let kept = exported.iter().filter(|span| traces.contains(text(&span["traceId"])));
@@ -112,6 +116,13 @@ fn answer(command: &str, spans: &[Value]) -> Vec<Value> {
 
 fn recorded(incident: &str) -> Vec<Value> {
     spans_of(&samples::plain(&format!("incidents/{incident}.spans.gz")))
+}
+
+/// A trace for each kind of span but heartbeats, since the recordings lack newer kinds.
+fn registered() -> Vec<Value> {
+    let names = registry::SPANS.iter().map(|span| span.name);
+    let names = names.filter(|name| !name.starts_with("raft.heartbeat"));
+    names.zip(30_000..).map(|(name, trace)| span(name, trace, 1)).collect()
 }
 
 /// Skips a line that is still being written.

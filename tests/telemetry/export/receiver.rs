@@ -57,6 +57,8 @@ pub(crate) enum Mode {
     Rejecting(i64),
     /// Refuses requests for spans with more bytes.
     Limited(usize),
+    /// Refuses every request for good, with a reason.
+    Invalid,
 }
 
 /// What becomes of a signal that is not taken.
@@ -85,6 +87,10 @@ struct Got {
     metrics: Vec<String>,
     /// The newest count of spans that could not be exported, by group; "" for the application.
     lost: BTreeMap<String, i64>,
+    /// All values of each counter, added up.
+    sums: BTreeMap<String, i64>,
+    /// The text attributes of the newest resource of spans.
+    resource: BTreeMap<String, String>,
 }
 
 type Store = Arc<Mutex<Got>>;
@@ -147,6 +153,15 @@ impl Receiver {
     /// The spans that each group counted as lost in exports.
     pub(crate) fn lost(&self) -> BTreeMap<String, i64> {
         lock(&self.store).lost.clone()
+    }
+
+    /// All values of a counter, added up: its total, if they are deltas.
+    pub(crate) fn sum(&self, counter: &str) -> i64 {
+        lock(&self.store).sums.get(counter).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn resource(&self) -> BTreeMap<String, String> {
+        lock(&self.store).resource.clone()
     }
 
     fn start(grpc: bool, authority: Option<&Authority>) -> Receiver {
@@ -245,6 +260,7 @@ async fn take(
             let status = Status::resource_exhausted("grpc: received message larger than max");
             return Ok(failure(grpc, &status, Response::builder().status(413)));
         }
+        Mode::Invalid => return Ok(invalid(grpc)),
         _ => {}
     }
     let mut got = lock(&store);
@@ -291,6 +307,16 @@ fn unavailable(grpc: bool, seconds: u64) -> Response<Answer> {
     failure(grpc, &status, Response::builder().status(503).header("retry-after", seconds))
 }
 
+fn invalid(grpc: bool) -> Response<Answer> {
+    const REASON: &str = "the project is unknown";
+    if grpc {
+        return failure(grpc, &Status::invalid_argument(REASON), Response::builder());
+    }
+    let status = tonic_types::Status { code: 3, message: REASON.to_owned(), details: Vec::new() };
+    let response = Response::builder().status(400).header("content-type", "application/x-protobuf");
+    response.body(Answer::of(None, status.encode_to_vec())).expect("a response")
+}
+
 fn failure(
     grpc: bool,
     by_grpc: &Status,
@@ -309,11 +335,12 @@ impl Got {
         for resource in request.resource_spans {
             let attributes =
                 resource.resource.map(|resource| resource.attributes).unwrap_or_default();
-            let service = attributes.into_iter().find(|pair| pair.key == "service.name");
-            let service = match service.and_then(|pair| pair.value?.value) {
-                Some(Value::StringValue(text)) => text,
-                other => panic!("a service has a name: {other:?}"),
-            };
+            let texts = attributes.into_iter().filter_map(|pair| match pair.value?.value? {
+                Value::StringValue(text) => Some((pair.key, text)),
+                _ => None,
+            });
+            self.resource = texts.collect();
+            let service = self.resource["service.name"].clone();
             let spans = resource.scope_spans.into_iter().flat_map(|scope| scope.spans);
             for span in spans {
                 self.spans.push((service.clone(), span.name.clone()));
@@ -326,9 +353,14 @@ impl Got {
         let scopes = request.resource_metrics.iter().flat_map(|resource| &resource.scope_metrics);
         for metric in scopes.flat_map(|scope| &scope.metrics) {
             self.metrics.push(metric.name.clone());
-            if let ("raft.telemetry.dropped", Some(Data::Sum(sum))) = (&*metric.name, &metric.data)
-            {
-                sum.data_points.iter().for_each(|point| self.lose(point));
+            let Some(Data::Sum(sum)) = &metric.data else { continue };
+            for point in &sum.data_points {
+                if let Some(AsInt(value)) = point.value {
+                    *self.sums.entry(metric.name.clone()).or_default() += value;
+                }
+                if metric.name == "raft.telemetry.dropped" {
+                    self.lose(point);
+                }
             }
         }
     }

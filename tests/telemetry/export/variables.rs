@@ -110,6 +110,27 @@ fn long_attribute_values_are_cut() {
 }
 
 #[test]
+fn resource_attributes_are_percent_decoded() {
+    if exported() {
+        return;
+    }
+    let receiver = Receiver::grpc(None);
+    let endpoint = format!("http://{}", receiver.address());
+    let attributes = "service.version=1.2%2Bbuild,a%3Db=c%2Cd%20e,share=5%,bad=%ff,bare";
+    let log = run(&[(ENDPOINT, &endpoint), ("OTEL_RESOURCE_ATTRIBUTES", attributes)]);
+    let mut resource = receiver.resource();
+    assert_eq!(resource["telemetry.sdk.language"], "rust");
+    resource.retain(|key, _| !key.starts_with("telemetry.") && key != "service.instance.id");
+    let pairs: Vec<String> =
+        resource.iter().map(|(key, value)| format!("{key}: {value}")).collect();
+    let expected =
+        ["a=b: c,d e", "service.name: planner", "service.version: 1.2+build", "share: 5%"];
+    assert_eq!(pairs, expected);
+    let warnings = warnings(&log).concat();
+    assert!(warnings.contains("`bad=%ff` is not") && warnings.contains("`bare` is not"), "{log}");
+}
+
+#[test]
 fn a_mistyped_metrics_path_is_a_warning() {
     if exported() {
         return;

@@ -191,13 +191,14 @@ fn log_to_stderr() -> Result<(), String> {
     Ok(())
 }
 
-/// Without an endpoint nothing is exported, not even to localhost.
+/// A signal without an endpoint is not exported, not even to localhost.
 fn exporter() -> Result<Option<Exporter>, String> {
     let is_set = |name| {
         std::env::var_os(name)
             .is_some_and(|value| !value.as_encoded_bytes().trim_ascii().is_empty())
     };
-    let init = || telemetry::init(Init::new("hustings").without_subscriber());
+    let init =
+        || telemetry::init(Init::new("hustings").without_subscriber().without_default_endpoint());
     ENDPOINTS.into_iter().any(is_set).then(init).transpose().map_err(|error| error.to_string())
 }
 

@@ -5,10 +5,13 @@ use std::io::Read;
 use std::time::Duration;
 
 use hustings::trace::printable;
+use reqwest::Url;
 use serde::de::DeserializeOwned;
-use ureq::http::StatusCode;
+use ureq::Body;
+use ureq::http::{Response, StatusCode};
 
 use super::address::Address;
+use super::proxy::{Proxy, proxy};
 
 /// A backend that is slower has another trouble.
 const ANSWER_MAX: Duration = Duration::from_secs(60);
@@ -20,6 +23,8 @@ const ATTEMPTS: u32 = 5;
 const BACKOFF: Duration = Duration::from_millis(250);
 /// All waits for one request together.
 const WAITS_MAX: Duration = Duration::from_secs(60);
+/// How many redirects one request follows.
+const REDIRECTS_MAX: usize = 10;
 
 /// Asks for JSON.
 pub(crate) struct Client {
@@ -36,6 +41,7 @@ pub(super) struct Backend<'a> {
 }
 
 pub(super) struct Answer {
+    /// What errors begin with.
     url: String,
     pub(super) status: StatusCode,
     pub(super) body: Vec<u8>,
@@ -54,7 +60,10 @@ impl Client {
         };
         let config = ureq::Agent::config_builder()
             .timeout_global(Some(ANSWER_MAX))
-            .http_status_as_error(false);
+            .http_status_as_error(false)
+            // ureq would take one proxy for every scheme, and `--header` to any origin.
+            .proxy(None)
+            .max_redirects(0);
         #[cfg(feature = "tls")]
         let config = config.tls_config(tls());
         let headers = headers.iter().map(split).collect::<Result<_, _>>()?;
@@ -86,45 +95,88 @@ impl Backend<'_> {
         }
     }
 
+    /// Follows redirects. Only the backend's own origin gets `--header` and credentials.
     fn ask_once(self, path: &str, attempts: u32) -> Result<Answer, String> {
-        let Backend { client, address } = self;
         // Errors leave out the query: it is long, and not the user's.
-        let url = format!("{}{}", address.url, path.split('?').next().unwrap_or_default());
-        let failed = |error: &dyn Display| printable(&format!("{url}: {error}")).into_owned();
-        let request = client.agent.get(format!("{}{path}", address.url));
-        let mut request = request.header("accept", "application/json");
-        for (name, value) in &client.headers {
-            request = request.header(name, value);
+        let shown = format!("{}{}", self.address.url, path.split('?').next().unwrap_or_default());
+        let failed = |url: &str, error: &dyn Display| printable(&format!("{url}: {error}")).into();
+        let mut target = Url::parse(&format!("{}{path}", self.address.url))
+            .map_err(|error| -> String { failed(&shown, &error) })?;
+        let origin = target.origin();
+        for _ in 0..=REDIRECTS_MAX {
+            let is_own = target.origin() == origin;
+            let url = match is_own {
+                true => shown.clone(),
+                false => format!(
+                    "{shown} (redirected to {}, which gets no --header and no credentials)",
+                    target.origin().ascii_serialization()
+                ),
+            };
+            let response = self.get(&target, is_own).map_err(|error| failed(&url, &error))?;
+            let header = |name| response.headers().get(name)?.to_str().ok();
+            if let Some(location) =
+                header("location").filter(|_| response.status().is_redirection())
+            {
+                let invalid = |error| failed(&url, &format_args!("invalid redirect: {error}"));
+                target = target.join(location).map_err(invalid)?;
+                continue;
+            }
+            let (status, retry_after) =
+                (response.status(), header("retry-after").and_then(wait_of));
+            let body = read(response).map_err(|error| failed(&url, &error))?;
+            return Ok(Answer { url, status, body, retry_after, attempts });
         }
-        // The header wins, as it does with curl.
-        let is_given = client.headers.iter().any(|it| it.0.eq_ignore_ascii_case("authorization"));
-        if let Some(authorization) = address.authorization.as_ref().filter(|_| !is_given) {
-            request = request.header("authorization", authorization);
-        }
-        let response = request.call().map_err(|error| failed(&error))?;
-        let status = response.status();
-        let retry_after = response.headers().get("retry-after");
-        let retry_after = retry_after.and_then(|value| wait_of(value.to_str().ok()?));
-        let (mut from, mut body) = (response.into_body().into_reader().take(LEN_MAX), Vec::new());
-        from.read_to_end(&mut body).map_err(|error| failed(&error))?;
-        if body.len() as u64 == LEN_MAX {
-            return Err(failed(&format_args!("the response exceeds {LEN_MAX} bytes")));
-        }
-        Ok(Answer { url, status, body, retry_after, attempts })
+        Err(failed(&shown, &format_args!("more than {REDIRECTS_MAX} redirects")))
     }
+
+    fn get(self, url: &Url, with_secrets: bool) -> Result<Response<Body>, String> {
+        let Backend { client, address } = self;
+        let mut request = client.agent.get(url.as_str()).header("accept", "application/json");
+        if with_secrets {
+            for (name, value) in &client.headers {
+                request = request.header(name, value);
+            }
+            // The header wins, as it does with curl.
+            let is_given =
+                client.headers.iter().any(|it| it.0.eq_ignore_ascii_case("authorization"));
+            if let Some(authorization) = address.authorization.as_ref().filter(|_| !is_given) {
+                request = request.header("authorization", authorization);
+            }
+        }
+        let env = |name: &str| std::env::var(name).ok();
+        let Some(Proxy { variable, proxy }) = proxy(url, env)? else {
+            let is_ignored = url.scheme() == "http" && env("http_proxy").is_none();
+            let is_ignored = is_ignored && env("HTTP_PROXY").is_some_and(|it| !it.is_empty());
+            let hint = if is_ignored { " (HTTP_PROXY is not used: set http_proxy)" } else { "" };
+            return request.call().map_err(|error| format!("{error}{hint}"));
+        };
+        request.config().proxy(Some(proxy)).build().call().map_err(|error| {
+            format!(
+                "{error} (through the proxy in {variable}, which must allow CONNECT; for a direct \
+                 connection, list the backend in no_proxy)"
+            )
+        })
+    }
+}
+
+fn read(response: Response<Body>) -> Result<Vec<u8>, String> {
+    let (mut from, mut body) = (response.into_body().into_reader().take(LEN_MAX), Vec::new());
+    from.read_to_end(&mut body).map_err(|error| error.to_string())?;
+    if body.len() as u64 == LEN_MAX {
+        return Err(format!("the response exceeds {LEN_MAX} bytes"));
+    }
+    Ok(body)
 }
 
 impl Answer {
     /// An error, unless the status is one of success.
     pub(super) fn success(self) -> Result<Answer, String> {
-        if self.status.is_success() { Ok(self) } else { Err(self.refusal()) }
+        self.check().map(|()| self)
     }
 
     /// What a successful answer says.
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, String> {
-        if !self.status.is_success() {
-            return Err(self.refusal());
-        }
+        self.check()?;
         serde_json::from_slice(&self.body).map_err(|error| self.unknown(&error))
     }
 
@@ -141,6 +193,14 @@ impl Answer {
         self.error(&format_args!("partial response: {reason}"))
     }
 
+    fn check(&self) -> Result<(), String> {
+        match self.status {
+            StatusCode::PARTIAL_CONTENT => Err(self.partial(&self.status)),
+            status if status.is_success() => Ok(()),
+            _ => Err(self.refusal()),
+        }
+    }
+
     fn refusal(&self) -> String {
         let text = String::from_utf8_lossy(&self.body);
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -151,7 +211,7 @@ impl Answer {
         }
     }
 
-    fn error(&self, text: &dyn Display) -> String {
+    pub(super) fn error(&self, text: &dyn Display) -> String {
         printable(&format!("{}: {text}", self.url)).into_owned()
     }
 

@@ -5,27 +5,28 @@ use std::time::Duration;
 
 use hustings::trace::explain::Moment;
 use serde::Deserialize;
+use serde_json::Value;
 use serde_json::value::RawValue;
-use serde_json::{Value, json};
 
 use super::address::escaped;
 use super::client::{Answer, Backend};
 use super::paging::{Page, Pager};
-use super::{HEARTBEAT, Range, Subject};
+use super::{HEARTBEAT, Range, SIGN_OF_LIFE, Starts, Subject};
 
 /// Jaeger counts in microseconds; more traces than a page in one millisecond are none of elections.
 const LEAST: Duration = Duration::from_millis(1);
 /// In the error, with status 500, of a store that allows only a smaller page.
 pub(super) const TOO_DEEP: &str = "search depth";
 
-/// Spans that always have a parent on the same member. A search for the parent finds their trace.
-pub(super) const CHILDREN: [&str; 5] = [
-    "raft.pre_vote.request",
-    "raft.vote.request",
-    "raft.heartbeat.request",
-    "raft.establish",
-    "raft.detect",
-];
+/// Cassandra reads this many index entries for each trace that is asked for, the newest first. Each
+/// span has an entry, so a page can be cut off although it has fewer traces than its limit.
+const ENTRIES_PER_TRACE: usize = 3;
+
+/// Spans from which no record is read.
+const WITHOUT_RECORDS: [&str; 2] = ["raft.heartbeat.request", "raft.detect"];
+/// How the names of spans without a length begin.
+const INSTANTS: [&str; 5] =
+    [SIGN_OF_LIFE, "raft.peer.", "raft.condition", "raft.work.", "raft.handover"];
 /// How the names of spans of agents begin, and how they end with OpenLLMetry and OpenInference.
 const AGENT_PREFIXES: [&str; 7] =
     ["task.", "invoke_agent", "execute_tool", "chat ", "generate_content", "call_llm", "agent run"];
@@ -83,7 +84,36 @@ struct Span {
     trace_id: String,
     #[serde(alias = "spanID")]
     span_id: String,
+    /// This and the times are read from v3 only: v1 moves spans to make up for clock skew.
+    name: Option<String>,
     start_time_unix_nano: Option<String>,
+    end_time_unix_nano: Option<String>,
+}
+
+/// One search in a service.
+#[derive(Clone, Copy)]
+struct Search<'s> {
+    /// `None` is any.
+    operation: Option<&'s str>,
+    starts: Starts,
+}
+
+/// Reads the pages of all searches for one range.
+struct Pages<'p> {
+    api: Api,
+    /// Traces that end before this are left out.
+    from: Moment,
+    known: HashSet<(String, String)>,
+    each: &'p mut dyn FnMut(&[u8]),
+}
+
+/// What a page has of one trace, in nanoseconds.
+#[derive(Default)]
+struct Extent {
+    start: Option<u64>,
+    end: u64,
+    /// The newest start of a span that the search matches.
+    matched: Option<u64>,
 }
 
 pub(super) fn trace(backend: Backend<'_>, id: u128) -> Result<Vec<u8>, String> {
@@ -101,14 +131,14 @@ pub(super) fn search(
     each: &mut dyn FnMut(&[u8]),
 ) -> Result<(), String> {
     let (api, services) = services(backend)?;
-    let (mut pager, mut known) = (Pager::new(LEAST), HashSet::new());
+    let mut pager = Pager::new(LEAST);
+    let mut pages = Pages { api, from: range.from, known: HashSet::new(), each };
     for service in services {
         let operations = names(&backend.ask(&api.operations(&service))?)?;
-        for operation in searches(subject, &operations) {
-            let filter = api.filter(&service, operation, subject);
-            pager.run(vec![range], |range, limit| {
-                let answer = backend.ask(&api.search(&filter, range, limit))?;
-                read_page(api, answer, limit, &mut known, each)
+        for search in searches(subject, range, &operations) {
+            pager.run(vec![search.starts.range], |range, limit| {
+                let search = Search { starts: Starts { range, ..search.starts }, ..search };
+                pages.read(backend.ask(&api.search(&service, search, limit))?, search, limit)
             })?;
         }
     }
@@ -145,64 +175,112 @@ fn whole<T>(answer: &Answer, listed: Listed<T>) -> Result<Vec<T>, String> {
     }
 }
 
-/// The operations of a service to search for; `None` is any. Jaeger cannot exclude one.
-fn searches<'o>(subject: Subject<'_>, operations: &'o BTreeSet<String>) -> Vec<Option<&'o str>> {
+/// The searches in a service with these operations. Jaeger cannot exclude one.
+///
+/// None names the cluster: Cassandra would intersect the newest entries of two indexes, and lose the
+/// older traces without a sign.
+fn searches<'o>(
+    subject: Subject<'_>,
+    range: Range,
+    operations: &'o BTreeSet<String>,
+) -> Vec<Search<'o>> {
     let mut names = operations.iter().map(String::as_str);
+    let is_of_members = names.clone().all(|name| name.starts_with("raft."));
     let is_of_agent = |name: &str| {
         AGENT_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
             || AGENT_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
     };
-    let is_of_election =
-        |name: &&str| name.starts_with("raft.") && *name != HEARTBEAT && !CHILDREN.contains(name);
-    match subject {
+    let is_of_election = |name: &&str| {
+        name.starts_with("raft.") && *name != HEARTBEAT && !WITHOUT_RECORDS.contains(name)
+    };
+    let wanted: Vec<Option<&str>> = match subject {
         Subject::Elections(_) => names.filter(is_of_election).map(Some).collect(),
-        Subject::HeartbeatGaps(_) => names.filter(|name| *name == HEARTBEAT).map(Some).collect(),
+        Subject::HeartbeatGaps => names.filter(|name| *name == HEARTBEAT).map(Some).collect(),
         Subject::Agents => names.any(is_of_agent).then_some(None).into_iter().collect(),
+    };
+    let (instants, others): (Vec<_>, Vec<_>) = wanted.into_iter().partition(|name| {
+        name.is_some_and(|name| INSTANTS.iter().any(|prefix| name.starts_with(prefix)))
+    });
+    let starts = Starts { range, lasting: None };
+    let mut searches =
+        Vec::from_iter(instants.into_iter().map(|operation| Search { operation, starts }));
+    for starts in subject.overlapping(range) {
+        // One search finds all long spans, where it would fetch no traces of an application.
+        let is_one = starts.lasting.is_some() && is_of_members && others.len() > 1;
+        let operations = if is_one { &[None][..] } else { &others };
+        searches.extend(operations.iter().map(|&operation| Search { operation, starts }));
+    }
+    searches
+}
+
+impl Pages<'_> {
+    /// Gives away the spans of a page that no earlier page had, unless it is full.
+    fn read(&mut self, answer: Answer, search: Search<'_>, limit: usize) -> Result<Page, String> {
+        // v3 says so with 404. The 404 of a proxy is an error.
+        if answer.status == 404 && answer.complains_of("\"httpCode\"") {
+            return Ok(Page::Whole);
+        }
+        let is_too_deep = answer.complains_of(TOO_DEEP);
+        let answer = match answer.success() {
+            Err(error) if is_too_deep => return Ok(Page::TooLarge(error)),
+            answer => answer?,
+        };
+        let (mut batches, mut matches) = (Vec::new(), Vec::new());
+        let mut traces: BTreeMap<String, Extent> = BTreeMap::new();
+        for text in self.api.batches(&answer)? {
+            let batch: Batch =
+                serde_json::from_str(text.get()).map_err(|it| answer.unknown(&it))?;
+            let mut ids = Vec::new();
+            for span in batch.scopes.into_iter().flat_map(|scope| scope.spans).chain(batch.spans) {
+                let [start, end] = [span.start_time_unix_nano, span.end_time_unix_nano]
+                    .map(|time| time.and_then(|time| time.parse().ok()));
+                let matched = start.filter(|start| search.matches(span.name.as_deref(), *start));
+                let trace = traces.entry(span.trace_id.clone()).or_default();
+                trace.start = trace.start.or(start);
+                trace.end = trace.end.max(end.unwrap_or(u64::MAX));
+                trace.matched = trace.matched.max(matched);
+                matches.extend(matched);
+                ids.push((span.trace_id, span.span_id));
+            }
+            batches.push((text.get(), ids));
+        }
+        let cut = cut_off(matches, &traces, limit);
+        if traces.len() >= limit || cut >= Some(search.starts.range.until) {
+            return Ok(Page::Full(traces.into_values().filter_map(|trace| trace.start).collect()));
+        }
+        let mut new = Vec::new();
+        for (text, ids) in batches {
+            let before = self.known.len();
+            self.known.extend(ids.into_iter().filter(|(id, _)| traces[id].end >= self.from.0));
+            new.extend((self.known.len() > before).then_some(text));
+        }
+        if !new.is_empty() {
+            let list = if self.api == Api::V3 { "resourceSpans" } else { "data" };
+            (self.each)(format!("{{\"{list}\":[{}]}}", new.join(",")).as_bytes());
+        }
+        Ok(cut.map_or(Page::Whole, Page::Since))
     }
 }
 
-/// Gives away the spans of a whole page that no earlier page had.
-fn read_page(
-    api: Api,
-    answer: Answer,
+impl Search<'_> {
+    /// Whether a span has an entry in the index that Cassandra reads in the order of time.
+    fn matches(self, name: Option<&str>, start: u64) -> bool {
+        self.starts.lasting.is_none()
+            && self.starts.range.contains(start)
+            && (self.operation.is_none() || self.operation == name)
+    }
+}
+
+/// The latest time at which a page can have been [cut off](ENTRIES_PER_TRACE): the last entry that
+/// was read, and every trace of the page had one.
+fn cut_off(
+    mut matches: Vec<u64>,
+    traces: &BTreeMap<String, Extent>,
     limit: usize,
-    known: &mut HashSet<(String, String)>,
-    each: &mut dyn FnMut(&[u8]),
-) -> Result<Page, String> {
-    // v3 says so with 404. The 404 of a proxy is an error.
-    if answer.status == 404 && answer.complains_of("\"httpCode\"") {
-        return Ok(Page::Whole);
-    }
-    let is_too_deep = answer.complains_of(TOO_DEEP);
-    let answer = match answer.success() {
-        Err(error) if is_too_deep => return Ok(Page::TooLarge(error)),
-        answer => answer?,
-    };
-    let (mut batches, mut starts) = (Vec::new(), BTreeMap::new());
-    for text in api.batches(&answer)? {
-        let batch: Batch = serde_json::from_str(text.get()).map_err(|it| answer.unknown(&it))?;
-        let mut ids = Vec::new();
-        for span in batch.scopes.into_iter().flat_map(|scope| scope.spans).chain(batch.spans) {
-            let start = span.start_time_unix_nano.and_then(|start| start.parse().ok());
-            starts.entry(span.trace_id.clone()).or_insert(start);
-            ids.push((span.trace_id, span.span_id));
-        }
-        batches.push((text.get(), ids));
-    }
-    if starts.len() >= limit {
-        return Ok(Page::Full(starts.into_values().flatten().collect()));
-    }
-    let mut new = Vec::new();
-    for (text, ids) in batches {
-        let before = known.len();
-        known.extend(ids);
-        new.extend((known.len() > before).then_some(text));
-    }
-    if !new.is_empty() {
-        let list = if api == Api::V3 { "resourceSpans" } else { "data" };
-        each(format!("{{\"{list}\":[{}]}}", new.join(",")).as_bytes());
-    }
-    Ok(Page::Whole)
+) -> Option<Moment> {
+    let last_read = matches.len().checked_sub(ENTRIES_PER_TRACE * limit)?;
+    let last_read = *matches.select_nth_unstable(last_read).1;
+    Some(Moment(traces.values().filter_map(|trace| trace.matched).fold(last_read, u64::min)))
 }
 
 impl Api {
@@ -213,24 +291,19 @@ impl Api {
         }
     }
 
-    /// The parameters of a search that all its pages share. Jaeger 2.12 ignores `query.attributes`.
-    fn filter(self, service: &str, operation: Option<&str>, subject: Subject<'_>) -> String {
-        let tags = match subject {
-            Subject::Elections(cluster) | Subject::HeartbeatGaps(cluster) => {
-                cluster.map(|cluster| json!({ "raft.cluster.id": cluster }).to_string())
-            }
-            Subject::Agents => None,
-        };
+    fn search(self, service: &str, search: Search<'_>, limit: usize) -> String {
+        let Search { operation, starts: Starts { range, lasting } } = search;
+        let lasting = lasting.map(|lasting| format!("{}s", lasting.as_secs()));
         let names = match self {
-            Api::V3 => ["query.service_name", "query.operation_name", "query.attributes"],
-            Api::V1 => ["service", "operation", "tags"],
+            Api::V3 => ["query.service_name", "query.operation_name", "query.duration_min"],
+            Api::V1 => ["service", "operation", "minDuration"],
         };
-        let pairs = names.into_iter().zip([Some(service), operation, tags.as_deref()]);
+        let pairs = names.into_iter().zip([Some(service), operation, lasting.as_deref()]);
         let pairs = pairs.filter_map(|(name, value)| Some(format!("{name}={}", escaped(value?))));
-        pairs.collect::<Vec<_>>().join("&")
-    }
-
-    fn search(self, filter: &str, Range { from, until }: Range, limit: usize) -> String {
+        let filter = pairs.collect::<Vec<_>>().join("&");
+        // Most stores round to microseconds, and Cassandra excludes both ends of a range.
+        let margin = Duration::from_micros(1);
+        let (from, until) = (range.from.before(margin), range.until.after(margin));
         match self {
             // Without `raw_traces` Jaeger moves spans to make up for clock skew, and v3 does not say
             // by how much. `num_traces` is the older name of `search_depth`.

@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use hustings::trace::explain::Moment;
+
 use super::Range;
 
 /// How many traces are asked for at once, unless the backend allows fewer.
@@ -14,9 +16,11 @@ const PARTS_MAX: u32 = 64;
 pub(super) enum Page {
     /// It held every trace of its range, and was used.
     Whole,
+    /// It was used, but may lack traces from before this time.
+    Since(Moment),
     /// It was full. Has the start of each trace, in nanoseconds, as far as it is known.
     Full(Vec<u64>),
-    /// The backend allows only a shorter range.
+    /// The backend allows, or finishes, only a shorter range.
     TooLong(String),
     /// The backend allows only a smaller page.
     TooLarge(String),
@@ -45,6 +49,10 @@ impl Pager {
             let (len, limit) = (range.until.since(range.from), self.limit);
             let parts = match search(range, limit)? {
                 Page::Whole => continue,
+                Page::Since(until) => {
+                    ranges.push(Range { until, ..range });
+                    continue;
+                }
                 Page::Full(_) if len <= self.least => {
                     return Err(format!(
                         "{}: more than {limit} traces start at this time, which exceeds the search limit; export them to a file",

@@ -7,12 +7,13 @@ use std::sync::Once;
 use std::time::{Duration, SystemTime};
 
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
 use super::address::escaped;
 use super::client::Backend;
 use super::paging::{Page, Pager};
-use super::{HEARTBEAT, Range, SIGN_OF_LIFE, Subject};
+use super::{HEARTBEAT, Range, SIGN_OF_LIFE, Starts, Subject};
 
 /// Tempo counts in seconds.
 const LEAST: Duration = Duration::from_secs(1);
@@ -43,14 +44,26 @@ pub(super) const SELECTED: [&str; 18] = [
     "raft.conditions",
 ];
 
-const AGENTS: &str = "{ span.gen_ai.operation.name != nil || span.agent.task.id != nil \
+const AGENTS: &str = "(span.gen_ai.operation.name != nil || span.agent.task.id != nil \
     || span.gen_ai.system != nil || span.traceloop.span.kind != nil \
-    || span.openinference.span.kind != nil }";
+    || span.openinference.span.kind != nil)";
 
 #[derive(Deserialize)]
 struct Found {
     #[serde(default)]
     traces: Vec<Trace>,
+    #[serde(default)]
+    metrics: Jobs,
+}
+
+/// Tempo divides a search into jobs, and leaves some undone if it ends early.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Jobs {
+    #[serde(deserialize_with = "number")]
+    completed_jobs: u64,
+    #[serde(deserialize_with = "number")]
+    total_jobs: u64,
 }
 
 #[derive(Deserialize)]
@@ -59,7 +72,7 @@ struct Trace {
     /// Tempo leaves out leading zeros.
     #[serde(rename = "traceID", deserialize_with = "hexadecimal")]
     id: u128,
-    #[serde(default, deserialize_with = "nanos")]
+    #[serde(default, deserialize_with = "number")]
     start_time_unix_nano: u64,
     #[serde(default)]
     span_sets: Vec<SpanSet>,
@@ -71,6 +84,9 @@ struct Trace {
 struct SpanSet {
     #[serde(default)]
     spans: Vec<Span>,
+    /// How many spans match. `spans` has the first few.
+    #[serde(default, deserialize_with = "number")]
+    matched: u64,
 }
 
 #[derive(Deserialize)]
@@ -78,21 +94,23 @@ struct SpanSet {
 struct Span {
     #[serde(rename = "spanID", deserialize_with = "hexadecimal")]
     id: u128,
-    #[serde(deserialize_with = "nanos")]
+    #[serde(deserialize_with = "number")]
     start_time_unix_nano: u64,
-    #[serde(default, deserialize_with = "nanos")]
+    #[serde(default, deserialize_with = "number")]
     duration_nanos: u64,
     #[serde(default)]
     attributes: Vec<Value>,
 }
 
-/// Whether a trace is whole.
-#[derive(Deserialize)]
-struct Status {
-    #[serde(default)]
+/// The answer for one trace, in either version.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Fetched {
     status: String,
-    #[serde(default)]
     message: String,
+    trace: Option<Box<Fetched>>,
+    #[serde(alias = "resourceSpans")]
+    batches: Vec<IgnoredAny>,
 }
 
 pub(super) fn search(
@@ -102,25 +120,30 @@ pub(super) fn search(
     each: &mut dyn FnMut(&[u8]),
 ) -> Result<(), String> {
     note_cutoff(range);
-    let mut fetch = |found: Vec<Trace>| {
-        found.iter().try_for_each(|found| trace(backend, found.id).map(|trace| each(&trace)))
-    };
     let cluster = match subject {
         Subject::Elections(None) => "span.raft.cluster.id != nil".to_owned(),
         Subject::Elections(Some(cluster)) => format!("span.raft.cluster.id = {}", json!(cluster)),
-        Subject::HeartbeatGaps(_) => return Ok(()),
-        Subject::Agents => return find(backend, AGENTS, range, &mut fetch),
+        Subject::HeartbeatGaps => return Ok(()),
+        Subject::Agents => return fetch(backend, AGENTS, subject, range, each),
     };
     let others = format!(
-        "{{ {cluster} && name != \"{SIGN_OF_LIFE}\" && name != \"{HEARTBEAT}.request\" \
-         && (name != \"{HEARTBEAT}\" || span.raft.heartbeat.gap != nil) }}"
+        "{cluster} && name != \"{SIGN_OF_LIFE}\" && name != \"{HEARTBEAT}.request\" \
+         && (name != \"{HEARTBEAT}\" || span.raft.heartbeat.gap != nil)"
     );
-    find(backend, &others, range, &mut fetch)?;
+    fetch(backend, &others, subject, range, each)?;
 
     let selected: Vec<String> = SELECTED.iter().map(|name| format!("span.{name}")).collect();
     let signs =
         format!("{{ {cluster} && name = \"{SIGN_OF_LIFE}\" }} | select({})", selected.join(", "));
-    find(backend, &signs, range, &mut |found| {
+    let mut known = HashSet::new();
+    find(backend, &signs, range, &mut |mut found| {
+        if let Some(Trace { id, .. }) = found.iter().find(|trace| trace.spans().is_empty()) {
+            let url = &backend.address.url;
+            return Err(format!(
+                "{url}/api/search: partial response: no spans for trace {id:032x}"
+            ));
+        }
+        found.retain(|trace| known.insert(trace.id));
         let spans: Vec<Value> = found.iter().flat_map(Trace::signs_of_life).collect();
         let export = json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": spans }] }] });
         each(export.to_string().as_bytes());
@@ -128,28 +151,52 @@ pub(super) fn search(
     })
 }
 
-/// Gives away each trace that a query finds, once.
+/// Gives away, once, each trace with a span that meets the condition and overlaps the range.
+fn fetch(
+    backend: Backend<'_>,
+    condition: &str,
+    subject: Subject<'_>,
+    wanted: Range,
+    each: &mut dyn FnMut(&[u8]),
+) -> Result<(), String> {
+    let mut known = HashSet::new();
+    for Starts { range, lasting } in subject.overlapping(wanted) {
+        let lasting = lasting.map(|lasting| format!(" && duration >= {}s", lasting.as_secs()));
+        let query = format!("{{ {condition}{} }}", lasting.unwrap_or_default());
+        find(backend, &query, range, &mut |found| {
+            let found = found.iter().filter(|it| !it.ends_before(wanted) && known.insert(it.id));
+            found.map(|it| trace(backend, it.id)).try_for_each(|trace| trace.map(|it| each(&it)))
+        })?;
+    }
+    Ok(())
+}
+
+/// Gives away each page of a query. A trace can be in several.
 fn find(
     backend: Backend<'_>,
     query: &str,
     range: Range,
     take: &mut dyn FnMut(Vec<Trace>) -> Result<(), String>,
 ) -> Result<(), String> {
-    let (query, mut known) = (escaped(query), HashSet::new());
+    let query = escaped(query);
     Pager::new(LEAST).run(range.shorter_than(RANGE_MAX), |range, limit| {
         let (start, end) = (range.from.0 / 1_000_000_000, range.until.0.div_ceil(1_000_000_000));
         let answer =
             backend.ask(&format!("/api/search?q={query}&start={start}&end={end}&limit={limit}"))?;
-        let mut traces = match answer.json::<Found>() {
+        let Found { traces, metrics: Jobs { completed_jobs, total_jobs } } = match answer.json() {
             Err(error) if answer.complains_of("end exceeds") => return Ok(Page::TooLong(error)),
             Err(error) if answer.complains_of("max limit") => return Ok(Page::TooLarge(error)),
-            found => found?.traces,
+            found => found?,
         };
         if traces.len() >= limit {
             let starts = traces.iter().map(|trace| trace.start_time_unix_nano);
             return Ok(Page::Full(starts.filter(|start| *start > 0).collect()));
         }
-        traces.retain(|trace| known.insert(trace.id));
+        if completed_jobs < total_jobs {
+            return Ok(Page::TooLong(answer.partial(&format_args!(
+                "Tempo completed {completed_jobs} of {total_jobs} search jobs; check its queriers"
+            ))));
+        }
         if !traces.is_empty() {
             take(traces)?;
         }
@@ -163,28 +210,53 @@ pub(super) fn trace(backend: Backend<'_>, id: u128) -> Result<Vec<u8>, String> {
         unknown if unknown.status == 404 => backend.ask(&format!("/api/traces/{id:032x}"))?,
         answer => answer,
     };
-    let Status { status, message } = answer.json()?;
+    let Fetched { status, message, trace, batches } = answer.json()?;
     if status == "PARTIAL" {
         return Err(answer.partial(&message));
+    }
+    // For a trace that it lacks, v2 answers 200.
+    if trace.map_or(batches, |trace| trace.batches).is_empty() {
+        return Err(answer.error(
+            &"Tempo has no spans of this trace: it is unknown, has expired, or cannot be read yet; \
+              try again, or read the members' journals",
+        ));
     }
     Ok(answer.body)
 }
 
 impl Trace {
+    fn span_set(&self) -> Option<&SpanSet> {
+        self.span_sets.first().or(self.span_set.as_ref())
+    }
+
+    fn spans(&self) -> &[Span] {
+        self.span_set().map_or(&[], |set| &set.spans)
+    }
+
+    /// Whether the search shows that no span that it matched reaches the range.
+    fn ends_before(&self, range: Range) -> bool {
+        self.span_set().is_some_and(|set| set.matched == set.spans.len() as u64)
+            && self.spans().iter().map(Span::end).max().is_some_and(|end| end < range.from.0)
+    }
+
     /// The spans that the search returned, as OTLP.
     fn signs_of_life(&self) -> impl Iterator<Item = Value> {
-        let set = self.span_sets.first().or(self.span_set.as_ref());
-        set.into_iter().flat_map(|set| &set.spans).map(|span| {
-            let end = span.start_time_unix_nano.saturating_add(span.duration_nanos);
+        self.spans().iter().map(|span| {
             json!({
                 "traceId": format!("{:032x}", self.id),
                 "spanId": format!("{:016x}", span.id),
                 "name": SIGN_OF_LIFE,
                 "startTimeUnixNano": span.start_time_unix_nano.to_string(),
-                "endTimeUnixNano": end.to_string(),
+                "endTimeUnixNano": span.end().to_string(),
                 "attributes": span.attributes,
             })
         })
+    }
+}
+
+impl Span {
+    fn end(&self) -> u64 {
+        self.start_time_unix_nano.saturating_add(self.duration_nanos)
     }
 }
 
@@ -207,8 +279,8 @@ fn hexadecimal<'de, D: serde::Deserializer<'de>>(from: D) -> Result<u128, D::Err
 }
 
 /// Protobuf's JSON allows a 64-bit number as text.
-fn nanos<'de, D: serde::Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
+fn number<'de, D: serde::Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
     let value = Value::deserialize(from)?;
-    let nanos = value.as_u64().or_else(|| value.as_str()?.parse().ok());
-    nanos.ok_or_else(|| serde::de::Error::custom(format_args!("{value} is not a valid time")))
+    let number = value.as_u64().or_else(|| value.as_str()?.parse().ok());
+    number.ok_or_else(|| serde::de::Error::custom(format_args!("{value} is not a number")))
 }

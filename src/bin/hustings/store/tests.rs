@@ -127,7 +127,7 @@ fn jaeger_with_a_day(depth_max: u64) -> Server {
             time.as_second().unsigned_abs()
         };
         let range = second("query.start_time_min")..=second("query.start_time_max");
-        let is_asked = parameter(path, "query.operation_name") == SIGN_OF_LIFE;
+        let is_asked = path.contains("operation_name=raft.alive&");
         let seconds =
             (1000..1000 + DAY).rev().step_by(5).filter(|at| is_asked && range.contains(at));
         let batch = |at: u64| {
@@ -152,7 +152,7 @@ fn jaeger_gives_a_day_of_signs_of_life_once_and_in_few_requests() {
     assert!(requests.len() <= 30, "{}", requests.len());
     assert!(!requests.concat().contains("heartbeat"));
 
-    search(&Store::jaeger(&server.url), Subject::HeartbeatGaps(None), 60).0.expect("answers");
+    search(&Store::jaeger(&server.url), Subject::HeartbeatGaps, 60).0.expect("answers");
     assert!(server.requests().concat().contains("operation_name=raft%2Eheartbeat&"));
 }
 
@@ -173,7 +173,7 @@ fn without_v3_all_pages_of_v1_are_read() {
             "/api/services/demo/operations" => ok(&json!({ "data": ["raft.election.won"] })),
             path => {
                 assert_eq!(parameter(path, "service"), "demo");
-                assert_eq!(parameter(path, "tags"), r#"{"raft.cluster.id":"x"}"#);
+                assert!(!path.contains("tags"), "the cluster is selected locally");
                 let micros = number(path, "start")..=number(path, "end");
                 let found =
                     (10_000..13_000).map(|at| at * 100_000).filter(|at| micros.contains(at));
@@ -223,13 +223,63 @@ fn an_answer_that_is_not_whole_is_named() {
     let partly = search(&Store::jaeger(&server.url), ELECTIONS, 60).0.expect_err("a part only");
     assert!(partly.contains("partial response") && partly.contains("shard 3"), "{partly}");
 
-    let server = serve(|path| match path.starts_with("/api/search") {
-        true => ok(&json!({ "traces": [{ "traceID": "1" }] })),
-        false => ok(&json!({ "status": "PARTIAL", "message": "max size" })),
+    for (status, trace, expected) in [
+        ("200 OK", r#"{"status":"PARTIAL","message":"max size"}"#, "1: partial response: max size"),
+        ("206 X", r#"{"batches":[{}]}"#, "1: partial response: 206"),
+        ("200 OK", r#"{"trace":{},"metrics":{}}"#, "1: Tempo has no spans of this trace"),
+        ("200 OK", "{}", "1: Tempo has no spans of this trace"),
+        // The trace is whole, but the search for signs of life lists it without any.
+        ("200 OK", r#"{"batches":[{}]}"#, "/api/search: partial response: no spans for trace"),
+    ] {
+        let server = serve(move |path| match path.starts_with("/api/search") {
+            true => ok(&json!({ "traces": [{ "traceID": "1" }] })),
+            false => (status, trace.to_owned()),
+        });
+        let partly = search(&Store::tempo(&server.url), ELECTIONS, 60).0.expect_err(trace);
+        assert!(partly.contains(expected), "{partly}");
+    }
+}
+
+#[test]
+fn a_search_that_tempo_does_not_finish_is_repeated_in_parts_or_is_an_error() {
+    let finishing = |seconds_max: u64| {
+        let server = serve(move |path| {
+            if !path.starts_with("/api/search") {
+                return ok(&json!({ "batches": [path] }));
+            }
+            let (start, end) = (number(path, "start"), number(path, "end"));
+            let done = u64::from(end - start <= seconds_max);
+            let found = (start..=end).filter(|at| done == 1 && *at == 1030);
+            let found: Value = found.map(|at| json!({ "traceID": at.to_string() })).collect();
+            ok(&json!({ "traces": found, "metrics": { "completedJobs": done, "totalJobs": 1 } }))
+        });
+        search(&Store::tempo(&server.url), Subject::Agents, 60).0
+    };
+    assert_eq!(count(finishing(100).expect("answers"), "batches"), (1, 1));
+    let error = finishing(0).expect_err("never finished");
+    assert!(error.contains("partial response: Tempo completed 0 of 1 search jobs"), "{error}");
+}
+
+#[test]
+fn only_the_backends_own_origin_gets_headers_and_credentials() {
+    let other = serve(|_| ("401 Unauthorized", String::new()));
+    let away = &*format!("307 X\r\nLocation: {}/login", other.url).leak();
+    let server = serve(move |path| match path {
+        "/moved" => (away, String::new()),
+        path if path.starts_with("/loop") => ("302 X\r\nLocation: /loop", String::new()),
+        _ => ("301 X\r\nLocation: /moved", String::new()),
     });
-    let partly = search(&Store::tempo(&server.url), ELECTIONS, 60).0.expect_err("a part only");
-    let expected = format!("/api/v2/traces/{:032}: partial response: max size", 1);
-    assert!(partly.ends_with(&expected), "{partly}");
+    let client = Client::new(&["X-Api-Key: k".to_owned()]).expect("a header");
+    let ask = |url: &str| Store::tempo(url).trace(&client, 1).expect_err("no trace");
+    let error = ask(&server.url.replace("//", "//me:pw@"));
+    let expected = format!("(redirected to {}, which gets no --header", other.url);
+    assert!(error.contains(&expected) && error.contains("401"), "{error}");
+    let secrets = |server: &Server| {
+        ["\nx-api-key: k", "\nauthorization: "]
+            .map(|it| server.requests().concat().matches(it).count())
+    };
+    assert_eq!((secrets(&server), secrets(&other), other.requests().len()), ([2, 2], [0, 0], 1));
+    assert!(ask(&format!("{}/loop", server.url)).ends_with("more than 10 redirects"));
 }
 
 /// Tempo with a trace in each `every` seconds, and its limits on a search.
@@ -237,7 +287,7 @@ fn tempo(every: u64, seconds_max: u64, limit_max: u64) -> Server {
     serve(move |path| {
         if let Some(id) = path.strip_prefix("/api/v2/traces/") {
             assert_eq!(id.len(), 32);
-            return ok(&json!({ "trace": id }));
+            return ok(&json!({ "trace": { "resourceSpans": [id] } }));
         }
         let [start, end, limit] = ["start", "end", "limit"].map(|name| number(path, name));
         if end - start > seconds_max {
@@ -246,7 +296,8 @@ fn tempo(every: u64, seconds_max: u64, limit_max: u64) -> Server {
         if limit > limit_max {
             return ("400 Bad Request", format!("limit {limit} exceeds max limit {limit_max}"));
         }
-        let found = (start..=end).filter(|at| at % every == 0 && !path.contains("select("));
+        let is_asked = !path.contains("select(") && !path.contains("duration");
+        let found = (start.max(1000)..=end).filter(|at| at % every == 0 && is_asked);
         let found = found.take(limit as usize).map(|at| json!({ "traceID": format!("{at:x}") }));
         ok(&json!({ "traces": found.collect::<Value>() }))
     })
@@ -257,7 +308,7 @@ fn tempo_is_asked_within_its_limits_and_for_each_trace_once() {
     let server = tempo(DAY, 7 * DAY, u64::MAX);
     let found = search(&Store::tempo(&server.url), ELECTIONS, 8 * DAY).0.expect("answers");
     assert_eq!(count(found, "trace"), (8, 8));
-    assert_eq!(server.requests().len(), 8 + 2 * 2, "no search was refused");
+    assert_eq!(server.requests().len(), 8 + 2 * 2 + 1, "no search was refused");
 
     let server = tempo(1, 100, 20);
     let found = search(&Store::tempo(&server.url), ELECTIONS, 300).0.expect("answers");
@@ -308,13 +359,24 @@ fn the_names_in_queries_are_those_of_the_registry() {
     attributes.retain(|name| !["raft.election.id", "raft.event.sequence"].contains(name));
     assert_eq!(attributes, tempo::SELECTED.iter().collect());
     assert!(named(HEARTBEAT).any(|span| span.attributes.contains(&"raft.heartbeat.gap")));
-    for child in jaeger::CHILDREN {
-        let parents: Vec<&str> = named(child).map(|span| span.parent).collect();
-        assert!(
-            matches!(parents[..], [parent] if named(parent).count() > 0),
-            "{child}: {parents:?}"
-        );
-    }
+}
+
+#[cfg(feature = "telemetry")]
+#[test]
+fn jaeger_is_searched_for_every_span_with_records() {
+    let names = BTreeSet::from_iter(hustings::telemetry::registry::SPANS.iter().map(|it| it.name));
+    let operations = json!({ "operations": names });
+    let server = serve(move |path| match path.split('?').next() {
+        Some("/api/v3/services") => ok(&json!({ "services": ["demo/a"] })),
+        Some("/api/v3/operations") => ok(&operations),
+        _ => ok(&json!({ "result": {} })),
+    });
+    search(&Store::jaeger(&server.url), ELECTIONS, 60).0.expect("answers");
+    let requests = server.requests().concat().replace("%2E", ".").replace("%5F", "_");
+    let is_left_out = |name: &&str| !requests.contains(&format!("operation_name={name}&"));
+    let left_out: Vec<&str> = names.into_iter().filter(is_left_out).collect();
+    assert_eq!(left_out, ["raft.detect", HEARTBEAT, "raft.heartbeat.request"]);
+    assert_eq!(requests.matches("duration_min").count(), 1);
 }
 
 #[test]

@@ -22,7 +22,7 @@ pub(super) struct Accepted {
 }
 
 /// A request that the collector did not take.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Failure {
     pub(super) kind: Kind,
     pub(super) reason: String,
@@ -81,7 +81,6 @@ impl Failure {
 pub(super) fn of_http(response: &http::Response<Bytes>) -> Answer {
     let header = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
     let (status, body) = (response.status(), response.body());
-    let reason = format!("the collector answers {status}");
     let kind = match status.as_u16() {
         200..300 if header(CONTENT_TYPE).is_some_and(|kind| kind.starts_with("text/html")) => {
             if body.is_empty() {
@@ -103,7 +102,23 @@ pub(super) fn of_http(response: &http::Response<Bytes>) -> Answer {
         404 => Kind::NotFound,
         _ => Kind::Permanent,
     };
+    let message = message_of(header(CONTENT_TYPE).unwrap_or_default(), body);
+    let reason = match message.as_deref().map(str::trim) {
+        None | Some("") => format!("the collector answers {status}"),
+        Some(message) => format!("the collector answers {status}: {message}"),
+    };
     Err(Failure { kind, reason })
+}
+
+/// The reason in an error response: a `google.rpc.Status` as OTLP specifies, or plain text.
+fn message_of(content_type: &str, body: &[u8]) -> Option<String> {
+    if let Ok(status) = serde_json::from_slice::<Value>(body) {
+        return status.get("message").or(status.get("error"))?.as_str().map(str::to_owned);
+    }
+    if content_type.starts_with("text/plain") {
+        return Some(String::from_utf8_lossy(body).into_owned());
+    }
+    tonic_types::Status::decode(body).ok().map(|status| status.message)
 }
 
 /// Seconds, or a date.
@@ -185,6 +200,20 @@ mod tests {
         assert_eq!(retry_after(&date), Some(THROTTLE_MAX));
         let page = http(200, ("content-type", "text/html"), "<html>");
         assert_eq!(page.unwrap_err().kind, Kind::Permanent);
+    }
+
+    #[test]
+    fn the_reason_of_an_http_error_is_read_in_each_encoding() {
+        for (kind, body, message) in [
+            ("application/json", r#"{"code":3,"message":"no project"}"#, ": no project"),
+            ("application/x-protobuf", "\x08\x03\x12\x0ano project", ": no project"),
+            ("text/plain; charset=utf-8", "no project\n", ": no project"),
+            ("text/html", "<html>Bad Request</html>", ""),
+            ("application/x-protobuf", "", ""),
+        ] {
+            let reason = http(400, ("content-type", kind), body).unwrap_err().reason;
+            assert_eq!(reason, format!("the collector answers 400 Bad Request{message}"));
+        }
     }
 
     #[test]

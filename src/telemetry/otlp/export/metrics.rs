@@ -1,23 +1,26 @@
-//! Exports metrics. They are not queued: with cumulative temporality the next export has it all.
+//! Exports metrics. They need no queue: the next export repeats cumulative values, and the SDK adds up
+//! new deltas for as long as an export is retried.
 
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
-use opentelemetry_sdk::metrics::data::ResourceMetrics;
+use opentelemetry_sdk::metrics::data::{AggregatedMetrics, MetricData, ResourceMetrics};
 use opentelemetry_sdk::metrics::exporter::PushMetricExporter;
 use opentelemetry_sdk::metrics::{PeriodicReader, SdkMeterProvider, Temporality};
 use tokio::runtime::Handle;
 
 use super::answer::{Answer, Failure, Kind, backoff};
 use super::client::Client;
-use super::{Courier, Destination};
+use super::{Courier, Destination, OWN_SCOPE};
 use crate::telemetry::otlp::settings::Resolved;
 
+/// How often an export without deltas is retried.
 const RETRIES: u32 = 3;
 
 impl Courier {
@@ -34,6 +37,7 @@ impl Courier {
             closed: Arc::clone(&self.closed),
             temporality: settings.temporality,
             optional: settings.metrics_follow_traces(),
+            throttle: Mutex::default(),
         };
         let reader = PeriodicReader::builder(exporter).with_interval(settings.metrics_every());
         SdkMeterProvider::builder().with_resource(resource).with_reader(reader.build()).build()
@@ -49,30 +53,84 @@ struct Measurements {
     temporality: Temporality,
     /// Whether the collector may be one for traces only.
     optional: bool,
+    /// Until when the collector wants no request, and the failure with which it said so.
+    throttle: Mutex<Option<(Instant, Failure)>>,
 }
 
 impl Measurements {
-    async fn send(&self, metrics: &ResourceMetrics) -> Answer {
-        let began = Instant::now();
-        let mut failures = 0;
+    /// An export with delta points is retried until the shutdown, because no other repeats them.
+    async fn send(&self, metrics: &ResourceMetrics, deltas: usize) -> Answer {
+        let (to, began) = (&self.client.to, Instant::now());
+        let mut failures = 0_u32;
         loop {
-            let answer = self.client.metrics(metrics).await;
-            let Err(Failure { kind: Kind::Retryable(throttle), .. }) = answer else {
-                return answer;
-            };
-            failures += 1;
-            let pause = backoff(failures).max(throttle);
-            if failures > RETRIES || began.elapsed() + pause > self.client.to.route.timeout {
-                return answer;
+            if let Some((_, failure)) = self.throttle().clone().filter(|it| Instant::now() < it.0) {
+                return Err(failure);
             }
-            tokio::time::sleep(pause).await;
+            let (throttle, failure) = match self.client.metrics(metrics).await {
+                Err(failure @ Failure { kind: Kind::Retryable(throttle), .. }) => {
+                    (throttle, failure)
+                }
+                answer => return answer,
+            };
+            *self.throttle() = Some((Instant::now() + throttle, failure.clone()));
+            failures = failures.saturating_add(1);
+            let pause = backoff(failures).max(throttle);
+            if failures <= RETRIES && began.elapsed() + pause <= to.route.timeout {
+                tokio::time::sleep(pause).await;
+            } else if deltas > 0 && !to.closing.is_cancelled() {
+                to.news.failed(&failure.reason, 0, deltas);
+                to.closing.run_until_cancelled(tokio::time::sleep(pause)).await;
+            } else {
+                return Err(failure);
+            }
         }
     }
+
+    /// If the exporter's own count of losses was among the lost deltas, the next export has it again.
+    fn count_again(&self, metrics: &ResourceMetrics) {
+        let own = metrics.scope_metrics().filter(|scope| scope.scope().name() == OWN_SCOPE);
+        for metric in own.flat_map(|scope| scope.metrics()) {
+            if let AggregatedMetrics::U64(MetricData::Sum(sum)) = metric.data()
+                && sum.temporality() == Temporality::Delta
+            {
+                for point in sum.data_points() {
+                    let attributes: Vec<_> = point.attributes().cloned().collect();
+                    self.client.to.news.count_as(&attributes, point.value());
+                }
+            }
+        }
+    }
+
+    fn throttle(&self) -> MutexGuard<'_, Option<(Instant, Failure)>> {
+        self.throttle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// How many data points are lost if this export fails.
+fn delta_points(metrics: &ResourceMetrics) -> usize {
+    fn count<T>(data: &MetricData<T>) -> usize {
+        let (temporality, points) = match data {
+            MetricData::Gauge(_) => return 0,
+            MetricData::Sum(it) => (it.temporality(), it.data_points().count()),
+            MetricData::Histogram(it) => (it.temporality(), it.data_points().count()),
+            MetricData::ExponentialHistogram(it) => (it.temporality(), it.data_points().count()),
+        };
+        if temporality == Temporality::Delta { points } else { 0 }
+    }
+    let scopes = metrics.scope_metrics().filter(|scope| scope.scope().name() != OWN_SCOPE);
+    let points = scopes.flat_map(|scope| scope.metrics()).map(|metric| match metric.data() {
+        AggregatedMetrics::F64(data) => count(data),
+        AggregatedMetrics::U64(data) => count(data),
+        AggregatedMetrics::I64(data) => count(data),
+    });
+    points.sum()
 }
 
 impl PushMetricExporter for Measurements {
     async fn export(&self, metrics: &ResourceMetrics) -> OTelSdkResult {
-        let mut export = pin!(self.send(metrics));
+        let (Destination { news, unsettled, .. }, deltas) =
+            (&*self.client.to, delta_points(metrics));
+        let mut export = pin!(self.send(metrics, deltas));
         let answer = poll_fn(|context| {
             let closed = self.closed.read().unwrap_or_else(PoisonError::into_inner);
             if *closed {
@@ -81,8 +139,11 @@ impl PushMetricExporter for Measurements {
             let _inside = self.runtime.enter();
             export.as_mut().poll(context).map(Ok)
         });
-        let news = &self.client.to.news;
-        match answer.await? {
+        let deltas = deltas as u64;
+        unsettled.fetch_add(deltas, Ordering::Relaxed);
+        let answer = answer.await;
+        unsettled.fetch_sub(deltas, Ordering::Relaxed);
+        match answer? {
             Ok(mut accepted) => {
                 // No request has more, and sums must not overflow.
                 accepted.rejected = accepted.rejected.min(u32::MAX.into());
@@ -95,7 +156,9 @@ impl PushMetricExporter for Measurements {
                     reason += "; check the endpoint and its path (usually /v1/metrics over HTTP), \
                         or set OTEL_METRICS_EXPORTER=none";
                 }
-                news.failed(&reason, 0, 0);
+                self.count_again(metrics);
+                news.count("data_point", deltas);
+                news.failed(&reason, deltas, 0);
                 return Err(OTelSdkError::InternalFailure("the export failed".to_owned()));
             }
         }

@@ -69,8 +69,12 @@ impl News {
 
     /// Counts a loss that belongs to no group.
     pub(super) fn count(&self, item: &'static str, count: u64) {
+        self.count_as(&[KeyValue::new("raft.telemetry.item", item)], count);
+    }
+
+    pub(super) fn count_as(&self, attributes: &[KeyValue], count: u64) {
         if let Some(counter) = self.counter.get().filter(|_| count > 0) {
-            counter.add(count, &[KeyValue::new("raft.telemetry.item", item)]);
+            counter.add(count, attributes);
         }
     }
 

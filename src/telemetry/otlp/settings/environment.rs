@@ -67,14 +67,13 @@ impl<'a> Environment<'a> {
         (number > 0).then_some(number)
     }
 
-    /// `true` or `false`, where it is set and is one.
+    /// A boolean, where it is set. The specification reads every value but `true` as false.
     pub(super) fn truth(&mut self, name: &str) -> Option<bool> {
         let value = self.set(name)?;
-        let truth = value.to_ascii_lowercase().parse().ok();
-        if truth.is_none() {
-            self.note(format!("{name}={value} is neither true nor false: it is ignored"));
-        }
-        truth
+        Some(value.to_ascii_lowercase().parse().unwrap_or_else(|_| {
+            self.note(format!("{name}={value} is neither true nor false: false is used"));
+            false
+        }))
     }
 
     pub(super) fn into_notes(self) -> Vec<String> {

@@ -58,6 +58,8 @@ pub(in super::super) struct Route {
     pub(in super::super) uri: Secret<Uri>,
     /// Whether it comes from the endpoint for all signals.
     pub(super) shared: bool,
+    /// Whether it goes to localhost although no setting asks for this signal.
+    pub(super) is_default: bool,
     /// The endpoint as it was written, if it has no scheme and its being plaintext deserves a warning.
     unwittingly_plaintext: Option<String>,
     pub(in super::super) proxy: Option<Proxy>,
@@ -102,6 +104,9 @@ impl Route {
             protocol,
             endpoint,
             shared,
+            is_default: given.is_none()
+                && env.of_signal(signal.name(), "ENDPOINT").is_none()
+                && env.set(&format!("OTEL_{}_EXPORTER", signal.name())).is_none(),
             unwittingly_plaintext: schemeless.filter(|_| warns),
             proxy: proxy(&uri, protocol, env)?,
             timeout,

@@ -1,5 +1,7 @@
 //! Who exports, by the conventions for services.
 
+use percent_encoding::percent_decode_str;
+
 use super::Environment;
 
 /// What is said of the application: the environment has the last word on each.
@@ -11,6 +13,8 @@ pub(in super::super) struct Service {
     pub(in super::super) version: Option<String>,
     /// Whatever else is to be said of the application.
     pub(in super::super) more: Attributes,
+    /// `OTEL_RESOURCE_ATTRIBUTES`, decoded.
+    pub(in super::super) of_environment: Vec<(String, String)>,
     /// The environment has named it: elections bear that name, too.
     is_named: bool,
 }
@@ -25,22 +29,23 @@ impl Service {
             instance: None,
             version: None,
             more: Attributes::new(),
+            of_environment: Vec::new(),
             is_named: false,
         }
     }
 
-    pub(super) fn resolved(mut self, env: &Environment<'_>) -> Service {
-        let attributes = env.set("OTEL_RESOURCE_ATTRIBUTES").unwrap_or_default();
+    pub(super) fn resolved(mut self, env: &mut Environment<'_>) -> Service {
+        let attributes = resource_attributes(env);
         let attribute = |wanted: &str| {
-            let mut pairs = attributes.split(',').filter_map(|pair| pair.split_once('='));
-            let value = pairs.rfind(|(key, _)| key.trim() == wanted)?.1.trim();
-            (!value.is_empty()).then(|| value.to_owned())
+            let (_, value) = attributes.iter().rfind(|(key, _)| key == wanted)?;
+            (!value.is_empty()).then(|| value.clone())
         };
         if let Some(name) = env.set("OTEL_SERVICE_NAME").or_else(|| attribute("service.name")) {
             (self.name, self.is_named) = (name, true);
         }
         self.instance = attribute("service.instance.id").or(self.instance);
         self.version = attribute("service.version").or(self.version);
+        self.of_environment = attributes;
         self
     }
 
@@ -71,4 +76,21 @@ impl Service {
             .chain(version)
             .collect()
     }
+}
+
+fn resource_attributes(env: &mut Environment<'_>) -> Vec<(String, String)> {
+    const NAME: &str = "OTEL_RESOURCE_ATTRIBUTES";
+    let decode =
+        |text: &str| Some(percent_decode_str(text.trim()).decode_utf8().ok()?.into_owned());
+    let (list, mut attributes) = (env.set(NAME).unwrap_or_default(), Vec::new());
+    for entry in list.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
+        let pair = entry.split_once('=').filter(|(key, _)| !key.is_empty());
+        match pair.and_then(|(key, value)| decode(key).zip(decode(value))) {
+            Some(pair) => attributes.push(pair),
+            None => env.note(format!(
+                "{NAME}: `{entry}` is not key=value in percent-encoded UTF-8, and is ignored"
+            )),
+        }
+    }
+    attributes
 }

@@ -148,7 +148,30 @@ fn it_can_be_switched_off_and_says_by_what() {
     assert_eq!(resolved(&[("OTEL_METRICS_EXPORTER", "none")]).metrics_endpoint(), None);
     let unclear = resolved(&[("OTEL_SDK_DISABLED", "no")]);
     assert!(unclear.endpoint().is_some());
-    assert_eq!(unclear.notes, ["OTEL_SDK_DISABLED=no is neither true nor false: it is ignored"]);
+    assert_eq!(unclear.notes, ["OTEL_SDK_DISABLED=no is neither true nor false: false is used"]);
+}
+
+#[test]
+fn insecure_is_false_unless_it_is_true() {
+    let unclear = resolved(&[(ENDPOINT, "a:1"), ("OTEL_EXPORTER_OTLP_INSECURE", "no")]);
+    assert_eq!(unclear.endpoint(), Some("https://a:1"));
+    let note = "OTEL_EXPORTER_OTLP_INSECURE=no is neither true nor false: false is used";
+    assert_eq!(unclear.notes, [note]);
+}
+
+#[test]
+fn without_default_routes_a_signal_needs_an_endpoint_or_its_exporter_named() {
+    let endpoints = |variables: &[(&str, &str)]| {
+        let mut resolved = resolved(variables);
+        resolved.drop_default_routes();
+        [resolved.endpoint(), resolved.metrics_endpoint()].map(|it| it.unwrap_or("-")).join(" ")
+    };
+    let metrics = ("OTEL_EXPORTER_OTLP_METRICS_ENDPOINT", "http://m");
+    assert_eq!(endpoints(&[metrics]), "- http://m");
+    assert_eq!(endpoints(&[("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "http://t")]), "http://t -");
+    assert_eq!(endpoints(&[metrics, (ENDPOINT, "http://a")]), "http://a http://m");
+    let asked = ("OTEL_TRACES_EXPORTER", "otlp");
+    assert_eq!(endpoints(&[metrics, asked]), "http://localhost:4317 http://m");
 }
 
 #[test]

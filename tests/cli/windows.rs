@@ -1,0 +1,272 @@
+//! Every window of a recording gets the same answer from a file and from a backend.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+use serde_json::{Value, json};
+
+use super::commands::ask;
+use super::recording::{Span, export, list, load};
+use super::{jaeger, tempo};
+
+const SECOND: u64 = 1_000_000_000;
+const HOUR: u64 = 3600 * SECOND;
+/// All but the first are of earlier releases.
+const RECORDINGS: [&str; 7] = [
+    "incidents/work_fails.spans.gz",
+    "incidents/cut_leader.spans.gz",
+    "otlp.jsonl.gz",
+    "agents.jsonl.gz",
+    "incidents/pause_follower.spans.gz",
+    "incidents/crash_loop.spans.gz",
+    "incidents/power_loss.spans.gz",
+];
+const PAUSES: [u64; 5] = [21 * 24 * HOUR, 0, 90 * SECOND, 20 * HOUR, 500 * SECOND];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_window_reads_the_same_from_a_file_jaeger_and_tempo() {
+    compare_seeds(0..7).await;
+}
+
+mod long {
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "takes minutes"]
+    async fn a_window_reads_the_same_for_many_seeds() {
+        super::compare_seeds(7..147).await;
+    }
+}
+
+async fn compare_seeds(seeds: Range<u64>) {
+    for seed in seeds {
+        let random = &mut StdRng::seed_from_u64(seed);
+        let mut spans = load(RECORDINGS[seed as usize % RECORDINGS.len()]);
+        let resumed = pause(&mut spans, PAUSES[seed as usize % PAUSES.len()], random);
+        if random.random() {
+            share_service(&mut spans);
+        }
+        let limits = jaeger::Limits { depth: 20, is_cassandra: random.random() };
+        let jaeger = format!("http://me:secret@{}", jaeger::serve(spans.clone(), limits).await);
+        let tempo = tempo::Stub::of(&spans, 2 * burst(&spans) + 1).listen().await;
+        let backends =
+            [&["--jaeger", &jaeger][..], &[&["--tempo", &tempo][..], &tempo::TENANT].concat()];
+        let file = write(&spans);
+        // The first window begins within all spans that the pause has made long.
+        for since in [Some(resumed), None] {
+            let window = window(&spans, since, random);
+            let cluster = spans.iter().find_map(|span| span.attribute("raft.cluster.id")?.as_str());
+            let mut flags = flags(window);
+            flags.extend(cluster.filter(|_| random.random()).map(|it| format!("--cluster={it}")));
+            assert_same_answers(&file, &backends, &flags, &format!("seed {seed}")).await;
+        }
+    }
+}
+
+/// The failover after three weeks of one leadership, which a backend has by a start before the window.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_end_of_a_leadership_of_weeks_is_found() {
+    let (spans, [_, end]) = long_leadership();
+    let limits = jaeger::Limits { depth: 1000, is_cassandra: false };
+    let jaeger = format!("http://me:secret@{}", jaeger::serve(spans.clone(), limits).await);
+    let tempo = tempo::Stub::of(&spans, 1000).listen().await;
+    let window = flags([end - 2 * SECOND, end + 60 * SECOND]);
+    for backend in [["--jaeger", &jaeger], ["--tempo", &tempo]] {
+        let arguments = [&["merge", &window[0], &window[1]][..], &backend, &tempo::TENANT].concat();
+        let (status, out, err) = ask(&arguments).await;
+        assert!(status == 0 && out.contains("lease lapsed"), "{backend:?}: {out}{err}");
+    }
+}
+
+#[cfg(feature = "_test-deps")]
+mod real {
+    use super::super::recording::spans_of;
+    use super::*;
+    use crate::support::backends::servers;
+    use crate::support::waiting::poll;
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "needs jaeger"]
+    async fn jaeger_selects_like_its_stub_and_reads_a_cut_leadership_like_the_file() {
+        let (spans, [start, end]) = long_leadership();
+        let (_jaeger, real, [_, otlp]) = servers::jaeger();
+        let post = || ureq::post(format!("{otlp}/v1/traces")).content_type("application/json");
+        poll("Jaeger to take spans", || post().send(export(&spans)).ok());
+        let stored = |service: &&str| search(&real, service, "", [1, end + HOUR], 1000);
+        let services: BTreeSet<&str> = spans.iter().map(|span| span.service.as_str()).collect();
+        let count = || services.iter().flat_map(stored).collect::<BTreeSet<_>>().len();
+        poll("Jaeger to store all spans", || (count() == spans.len()).then_some(()));
+
+        let limits = jaeger::Limits { depth: 1000, is_cassandra: false };
+        let stub = format!("me:secret@{}", jaeger::serve(spans.clone(), limits).await);
+        let random = &mut StdRng::seed_from_u64(0);
+        for _ in 0..100 {
+            let Span { service, name, .. } = spans.choose(random).expect("spans");
+            let filters = [&format!("&query.operation_name={name}"), "&query.duration_min=1s", ""];
+            let (filter, window) = (filters.choose(random).unwrap(), window(&spans, None, random));
+            let found = |depth| [&real, &stub].map(|at| search(at, service, filter, window, depth));
+            let [of_real, of_stub] = found(1000);
+            assert_eq!(of_real, of_stub, "{service} {filter} {window:?}");
+            // Which traces a full page has is up to the store.
+            let traces = |spans: BTreeSet<(String, _)>| {
+                BTreeSet::from_iter(spans.into_iter().map(|it| it.0))
+            };
+            let [of_real, of_stub] = found(3).map(|spans| traces(spans).len());
+            assert_eq!(of_real, of_stub, "{service} {filter} {window:?}");
+        }
+
+        let file = write(&spans);
+        let (before, after) = (end - 2 * SECOND, end + 60 * SECOND);
+        for window in [[before, after], [start - 60 * SECOND, before], [start + SECOND, end]] {
+            assert_same_answers(&file, &[&["--jaeger", &real]], &flags(window), "Jaeger").await;
+        }
+    }
+
+    /// The ids of the trace and the span, of each span that a search returns.
+    fn search(
+        address: &str,
+        service: &str,
+        filter: &str,
+        window: [u64; 2],
+        depth: usize,
+    ) -> BTreeSet<(String, String)> {
+        let [from, until] = window.map(time);
+        let url = format!(
+            "http://{address}/api/v3/traces?query.service_name={service}{filter}\
+             &query.start_time_min={from}&query.start_time_max={until}\
+             &query.search_depth={depth}&query.num_traces={depth}&query.raw_traces=true"
+        );
+        let body = match ureq::get(url).call() {
+            Err(ureq::Error::StatusCode(404)) => return BTreeSet::new(),
+            answer => answer.expect("an answer").into_body().read_to_string().expect("text"),
+        };
+        spans_of(&body)
+            .into_iter()
+            .map(|span| (span.trace, span.json["spanId"].to_string()))
+            .collect()
+    }
+}
+
+async fn assert_same_answers(
+    file: &tempfile::NamedTempFile,
+    backends: &[&[&str]],
+    flags: &[String],
+    case: &str,
+) {
+    let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
+    let compare = async |command: &str| {
+        let answer =
+            async |source: &[&str]| ask(&[&[command, "--json"][..], source, &flags].concat()).await;
+        let file = [file.path().to_str().expect("UTF-8")];
+        let (status, out, _) = answer(&file[..]).await;
+        for backend in backends {
+            let found = answer(backend).await;
+            let case = format!("{case}: {command} {backend:?} {flags:?}: {}", found.2);
+            assert_eq!((found.0, found.1.as_str()), (status, out.as_str()), "{case}");
+        }
+    };
+    tokio::join!(compare("why"), compare("terms"), compare("stats"));
+}
+
+/// A recording whose first leadership lasts three weeks, with its start and its end.
+fn long_leadership() -> (Vec<Span>, [u64; 2]) {
+    let mut spans = load("incidents/cut_leader.spans.gz");
+    let leadership = spans.iter().find(|span| span.name == "raft.leadership.lease_lapsed");
+    let Span { start, end, .. } = *leadership.expect("a leadership");
+    shift(&mut spans, end - 3 * SECOND, PAUSES[0]);
+    (spans, [start, end + PAUSES[0]])
+}
+
+/// Lets so much time pass at a random moment, and returns a time just before it is over. Only a
+/// backdated span stays open for more than a day.
+fn pause(spans: &mut [Span], length: u64, random: &mut StdRng) -> u64 {
+    let is_possible = |at: &u64| {
+        let is_open = |span: &Span| (span.start..span.end).contains(at) && !is_backdated(span);
+        length < 24 * HOUR || !spans.iter().any(is_open)
+    };
+    let moments: Vec<u64> = times(spans).into_iter().filter(is_possible).collect();
+    let at = *moments.choose(random).expect("a moment");
+    shift(spans, at, length);
+    at + length
+}
+
+/// Moves everything after `at`. As in a member, a span is backdated by at most an hour.
+fn shift(spans: &mut [Span], at: u64, by: u64) {
+    let shift = |time: &mut Value| {
+        let nanos: u64 = time.as_str().and_then(|text| text.parse().ok()).expect("a time");
+        *time = json!((if nanos > at { nanos + by } else { nanos }).to_string());
+    };
+    for span in spans {
+        let mut json = span.json.take();
+        shift(&mut json["startTimeUnixNano"]);
+        shift(&mut json["endTimeUnixNano"]);
+        let events = json.get_mut("events").and_then(Value::as_array_mut).into_iter().flatten();
+        events.for_each(|event| shift(&mut event["timeUnixNano"]));
+        *span = Span::new(&span.service, json);
+        if is_backdated(span) {
+            span.start = span.start.max(span.end - HOUR);
+            span.json["startTimeUnixNano"] = json!(span.start.to_string());
+        }
+    }
+}
+
+fn is_backdated(span: &Span) -> bool {
+    span.name.starts_with("raft.leadership") || span.name.starts_with("raft.leaderless")
+}
+
+/// Puts all members into one service with an application, as with `OTEL_SERVICE_NAME`.
+fn share_service(spans: &mut Vec<Span>) {
+    let time = spans[0].start.to_string();
+    let request = json!({
+        "traceId": format!("{:032}", 1), "spanId": format!("{:016}", 1), "name": "GET /",
+        "startTimeUnixNano": time, "endTimeUnixNano": time,
+    });
+    spans.push(Span::new("", request));
+    spans.iter_mut().for_each(|span| "planner".clone_into(&mut span.service));
+}
+
+/// Each end is at a record, next to one, or up to a second away.
+fn window(spans: &[Span], since: Option<u64>, random: &mut StdRng) -> [u64; 2] {
+    let times = times(spans);
+    let mut after = |earliest: u64| {
+        let later = &times[times.partition_point(|time| *time < earliest)..];
+        let offsets = [-1, 0, 0, 1, random.random_range(-1_000_000_000..1_000_000_000)];
+        let time = *later.choose(random).unwrap_or(&earliest);
+        time.saturating_add_signed(*offsets.choose(random).expect("offsets")).max(earliest)
+    };
+    let since = since.unwrap_or_else(|| after(1));
+    [since, after(since + 1)]
+}
+
+/// The most traces with a span that starts within two seconds. Tempo cannot be asked for less time.
+fn burst(spans: &[Span]) -> usize {
+    let traces = |first: &Span| {
+        let near =
+            spans.iter().filter(|it| (first.start..=first.start + 2 * SECOND).contains(&it.start));
+        near.map(|span| &span.trace).collect::<BTreeSet<_>>().len()
+    };
+    spans.iter().map(traces).max().unwrap_or_default()
+}
+
+/// When a span starts or ends, or has an event.
+fn times(spans: &[Span]) -> Vec<u64> {
+    let events = spans.iter().flat_map(|span| list(&span.json["events"]));
+    let events = events.filter_map(|event| event["timeUnixNano"].as_str()?.parse().ok());
+    let ends = spans.iter().flat_map(|span| [span.start, span.end]);
+    Vec::from_iter(ends.chain(events).collect::<BTreeSet<u64>>())
+}
+
+fn flags([since, until]: [u64; 2]) -> Vec<String> {
+    vec![format!("--since={}", time(since)), format!("--until={}", time(until))]
+}
+
+fn time(nanos: u64) -> jiff::Timestamp {
+    jiff::Timestamp::UNIX_EPOCH + std::time::Duration::from_nanos(nanos)
+}
+
+fn write(spans: &[Span]) -> tempfile::NamedTempFile {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, export(spans)).expect("it is written");
+    file
+}

@@ -1,0 +1,89 @@
+//! Metrics, when the collector fails. Each test runs in a child that exports every 20 ms.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use hustings::telemetry::{Exporter, init};
+use opentelemetry::global;
+use opentelemetry::metrics::Counter;
+
+use super::receiver::{Mode, Receiver};
+use super::{By, to};
+use crate::support::waiting::wait_for;
+use crate::support::{log, process};
+
+const DROPPED: &str = "raft.telemetry.dropped";
+
+/// Runs `test` by gRPC and by HTTP, with a counter `tasks` to which 1 was added.
+fn by_both(temporality: &str, mode: Mode, test: impl Fn(&Receiver, Exporter, Counter<u64>)) {
+    if !process::is_child() {
+        let mut child = process::child();
+        child.env("OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE", temporality);
+        let done = child.env("OTEL_METRIC_EXPORT_INTERVAL", "20").output().expect("it runs");
+        return assert!(done.status.success(), "{done:?}");
+    }
+    log::start();
+    for by in [By::Grpc, By::Http] {
+        let receiver = by.receiver();
+        receiver.set(mode);
+        let exporter = init(to(&receiver.address(), by)).expect("it is set up");
+        let tasks = global::meter("test").u64_counter("tasks").build();
+        tasks.add(1, &[]);
+        test(&receiver, exporter, tasks);
+    }
+}
+
+fn is_logged(receiver: &Receiver, text: &str) -> bool {
+    log::all().lines().any(|line| line.contains(&receiver.address()) && line.contains(text))
+}
+
+#[test]
+fn deltas_arrive_after_an_outage() {
+    by_both("delta", Mode::Unavailable(0), |receiver, exporter, tasks| {
+        wait_for("the failure", || is_logged(receiver, "0 lost, 1 queued)"));
+        tasks.add(2, &[]);
+        receiver.set(Mode::Up);
+        assert!(exporter.shutdown(), "{}", log::all());
+        assert_eq!((receiver.sum("tasks"), receiver.sum(DROPPED)), (3, 0));
+    });
+}
+
+#[test]
+fn refused_deltas_are_counted_and_logged_with_the_collectors_reason() {
+    by_both("lowmemory", Mode::Invalid, |receiver, exporter, _| {
+        // The second and the third have the count of the first one's loss.
+        wait_for("three refusals", || receiver.posts().len() >= 3);
+        receiver.set(Mode::Up);
+        wait_for("the count", || receiver.sum(DROPPED) > 0);
+        exporter.shutdown();
+        assert_eq!((receiver.sum("tasks"), receiver.sum(DROPPED)), (0, 1));
+        assert!(is_logged(receiver, "were lost (1 since the start)"), "{}", log::all());
+        assert!(is_logged(receiver, "the project is unknown"), "{}", log::all());
+    });
+}
+
+#[test]
+fn deltas_that_wait_at_the_shutdown_are_logged_as_lost() {
+    by_both("delta", Mode::Unavailable(600), |receiver, exporter, _| {
+        wait_for("the failure", || is_logged(receiver, "1 queued)"));
+        assert!(!exporter.shutdown());
+        assert!(is_logged(receiver, "were lost (1 since the start)"), "{}", log::all());
+        assert_eq!(receiver.posts().len(), 1);
+    });
+}
+
+#[test]
+fn no_metrics_are_sent_for_as_long_as_the_collector_asks() {
+    by_both("cumulative", Mode::Unavailable(600), |receiver, exporter, _| {
+        let collections = Arc::new(AtomicU64::new(0));
+        let counted = Arc::clone(&collections);
+        global::meter("test")
+            .u64_observable_gauge("collections")
+            .with_callback(move |it| it.observe(counted.fetch_add(1, Ordering::Relaxed), &[]))
+            .build();
+        wait_for("five intervals", || collections.load(Ordering::Relaxed) > 5);
+        assert!(!exporter.shutdown());
+        assert_eq!(receiver.posts().len(), 1);
+        assert!(!is_logged(receiver, "were lost"), "{}", log::all());
+    });
+}
