@@ -1,12 +1,13 @@
 //! A durable task on SQLite. The leader runs three steps of 3 s each. If it is killed, the next leader
-//! repeats only the step in hand. After SIGTERM that step finishes, and nothing is repeated.
+//! repeats only the step in hand. After SIGTERM that step finishes, and nothing is repeated. A task
+//! whose name starts with `bad` fails three times, and then ends as failed.
 //!
 //! Start three replicas in one directory, each in its own terminal. Further arguments are new tasks:
 //!
 //! ```text
 //! cargo run --example task -F _sqlite 0
 //! cargo run --example task -F _sqlite 1
-//! cargo run --example task -F _sqlite 2 trip-44
+//! cargo run --example task -F _sqlite 2 bad-trip trip-44
 //! ```
 //!
 //! Spans go to `localhost:4317`, or to `OTEL_EXPORTER_OTLP_ENDPOINT`. With Jaeger there,
@@ -17,56 +18,72 @@
 
 use std::time::Duration;
 
-use hustings::agent::{Step, Task};
+use hustings::agent::Attempt::{Done, Failed, GaveUp};
+use hustings::agent::{Retry, Step, StepError, Task};
 use hustings::elector::Fence;
 use hustings::{BoxError, Elector, Leadership, telemetry};
-use rusqlite::{Connection, OptionalExtension, Transaction};
+use rusqlite::types::Null;
+use rusqlite::{Connection, Params};
+use serde_json::{from_str, to_string};
 use tokio::signal;
 
 const STEPS: [&str; 3] = ["research", "write", "review"];
 const TABLES: &str = "CREATE TABLE IF NOT EXISTS tasks (id PRIMARY KEY, task);
     CREATE TABLE IF NOT EXISTS answers (key PRIMARY KEY, id, answer)";
-const NEXT: &str = "SELECT task, (SELECT count(*) FROM answers WHERE id = tasks.id) AS done
-    FROM tasks WHERE done < 3";
+const OPEN: &str = "SELECT task, (SELECT count(*) FROM answers WHERE id = tasks.id) AS done
+    FROM tasks WHERE done < 3 AND task IS NOT NULL"; // NULL: the task has failed
+const ANSWER: &str = "INSERT OR IGNORE INTO answers VALUES (?, ?, ?)";
+const SAVE: &str = "UPDATE tasks SET task = ? WHERE id = ?";
 
 fn submit(db: &Connection, id: &str) -> Result<usize, BoxError> {
-    let task = serde_json::to_string(&Task::announce(id))?;
+    let task = to_string(&Task::announce(id))?;
     Ok(db.execute("INSERT OR IGNORE INTO tasks VALUES (?, ?)", (id, task))?)
 }
 
-async fn work(lead: Leadership, db: &Connection) -> Result<(), BoxError> {
-    enter(db, lead.fence())?.commit()?; // before the first read: no former leader writes after this
-    let mut ticker = lead.ticker(Duration::from_millis(100));
-    while ticker.tick().await.is_ok() {
-        let next = db.query_row(NEXT, (), |row| <(String, u8)>::try_from(row));
-        let Some((task, done)) = next.optional()? else { continue };
-        let task: Task = serde_json::from_str(&task)?;
-        task.take_over(&lead);
-        for name in &STEPS[done.into()..] {
-            let step = async |step| commit(db, task.id(), &step, &ask_model(&step).await?);
-            task.run(&lead, name, step).await?;
+async fn work(lead: &Leadership, db: &Connection) -> Result<(), BoxError> {
+    write(db, lead, SAVE, (Null, Null))?; // changes no task, but enters the fence before any read
+    while lead.sleep(Duration::from_millis(100)).await.is_ok() {
+        let open: Vec<_> = db.prepare(OPEN)?.query_map((), |row| row.try_into())?.collect();
+        'tasks: for row in open {
+            let (task, done): (String, u8) = row?;
+            let task: Task = from_str(&task)?;
+            task.take_over(lead);
+            for name in &STEPS[done.into()..] {
+                let step = async |step: Step| {
+                    write(db, lead, ANSWER, (step.key(), task.id(), ask_model(&step).await?))
+                };
+                match task.attempt(lead, name, Retry::times(2), step).await? {
+                    Done(()) => continue,
+                    Failed { .. } => write(db, lead, SAVE, (to_string(&task)?, task.id()))?,
+                    GaveUp { .. } => {
+                        write(db, lead, SAVE, (Null, task.id()))?;
+                        lead.link(&task.report("failed"));
+                    }
+                    _ => {} // its backoff is not over
+                }
+                continue 'tasks;
+            }
+            lead.link(&task.report("done"));
         }
-        lead.link(&task.report("done"));
     }
     Ok(())
 }
 
-fn commit(db: &Connection, id: &str, step: &Step, answer: &str) -> Result<(), BoxError> {
-    let write = enter(db, step.fence())?;
-    write.execute("INSERT OR IGNORE INTO answers VALUES (?, ?, ?)", (step.key(), id, answer))?;
-    Ok(write.commit()?)
-}
-
-fn enter(db: &Connection, fence: Fence) -> Result<Transaction<'_>, BoxError> {
-    let write = db.unchecked_transaction()?;
+fn write(db: &Connection, lead: &Leadership, sql: &str, row: impl Params) -> Result<(), BoxError> {
+    let (write, fence) = (db.unchecked_transaction()?, lead.fence());
     let entered = write.execute(Fence::BIND_SQL, ("tasks", fence.group_key()))? == 1
         && write.execute(Fence::ENTER_SQL, ("tasks", fence.as_i64()))? == 1;
-    entered.then_some(write).ok_or("fenced out by a newer leader or another cluster".into())
+    entered.then_some(()).ok_or(StepError::FenceRefused)?;
+    write.execute(sql, row)?;
+    Ok(write.commit()?)
 }
 
 /// Stands for a paid call, which would send `step.headers()`.
 async fn ask_model(step: &Step) -> Result<String, BoxError> {
     println!("{} begins, with fence {}", step.key(), step.fence());
+    if step.key().starts_with("bad") {
+        return Err("the model refuses this request".into());
+    }
     tokio::time::sleep(Duration::from_secs(3)).await;
     Ok(format!("answered under fence {}", step.fence()))
 }
@@ -105,7 +122,7 @@ pub(crate) async fn serve(
     let mut shutdown = signal::unix::signal(signal::unix::SignalKind::terminate())?;
     #[cfg(windows)]
     let mut shutdown = signal::windows::ctrl_c()?;
-    elector.while_leader_until(shutdown.recv(), |lead| work(lead, &db)).await?;
+    elector.while_leader_until(shutdown.recv(), async |lead| work(&lead, &db).await).await?;
     exporter.shutdown();
     Ok(())
 }

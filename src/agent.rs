@@ -25,9 +25,9 @@
 //! |---|---|
 //! | what an agent does | [`Agent`], and [`AgentSpan`] for what comes of it |
 //! | a message between agents | [`inject`] and [`Sender`] |
-//! | work that outlives its leader | [`Task`]: [`run`](Task::run) for each step, [`take_over`](Task::take_over) after a failover |
+//! | work that outlives its leader | [`Task`]: [`attempt`](Task::attempt) for each step, [`take_over`](Task::take_over) after a failover |
 //! | how much work waits | [`Backlog`] |
-//! | what the group knows of an agent | [`AgentState`] |
+//! | what the group knows of an agent | [`AgentState`]; [`Agent::publish`] for a worker that is no member |
 //! | a service that obeys the newest leader only | [`FenceLayer`], [`FenceGate`](crate::elector::FenceGate), [`Fence::ENTER_SQL`](crate::elector::Fence::ENTER_SQL) |
 //!
 //! Nothing is recorded of what was said to a model or a tool, or by it, unless
@@ -50,7 +50,9 @@ mod measuring;
 mod message;
 mod metrics;
 mod progress;
+mod publisher;
 mod recording;
+mod retry;
 mod setup;
 mod state;
 mod step;
@@ -70,7 +72,9 @@ pub use backlog::Backlog;
 pub use costs::{Cost, Price, PriceError, Prices, Usage};
 pub use http::{FenceLayer, Fenced, Superseded};
 pub use message::{Sender, inject};
+pub use publisher::StatePublisher;
 pub use recording::{AgentSpan, Happening, Relation};
+pub use retry::{Attempt, Retry};
 pub use state::{Activity, AgentState};
 pub use step::{Step, StepError};
 pub use task::Task;
@@ -165,8 +169,14 @@ impl Agent {
         Agent { rule: Some(Rule(Arc::new(rule))), ..self }
     }
 
-    /// What the provider's resource should say of this agent: pairs for
-    /// `Resource::builder().with_attributes(..)` or `telemetry::Init::attribute`.
+    /// Returns the agent's name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Returns the agent's resource attributes. Pass each pair to `telemetry::Init::attribute`, or
+    /// to `KeyValue::new` for a provider of your own.
     pub fn resource(&self) -> impl Iterator<Item = (&'static str, String)> + use<> {
         let pairs = [
             ("gen_ai.agent.name", Some(&self.name)),

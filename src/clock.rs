@@ -17,7 +17,8 @@ mod rated;
 mod threads;
 mod timer;
 
-use std::time::{Duration, SystemTime};
+use std::sync::OnceLock;
+use std::time::{Duration, Instant, SystemTime};
 
 pub(crate) use alarm::Alarm;
 #[cfg(feature = "testing")]
@@ -59,6 +60,21 @@ pub(crate) trait Simulated: std::fmt::Debug + Send + Sync {
     fn thread(&self, name: &'static str, body: Errand);
     /// Returns once the blocking call that was just made would have returned.
     fn caught_up(&self) -> Errand;
+}
+
+/// Returns the wall clock in whole microseconds. While tokio's clock is paused, as in a test, this
+/// follows it, and so agrees with the electors of a test cluster.
+pub(crate) fn wall() -> SystemTime {
+    static ANCHOR: OnceLock<(Instant, SystemTime)> = OnceLock::new();
+    let (before, tokio, after) =
+        (Instant::now(), tokio::time::Instant::now().into_std(), Instant::now());
+    let mut now = SystemTime::now();
+    if !(before..=after).contains(&tokio) {
+        let (anchor, wall) = *ANCHOR.get_or_init(|| (after, now));
+        now = wall + tokio.duration_since(anchor) - anchor.duration_since(tokio);
+    }
+    let since = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    now - Duration::from_nanos(u64::from(since.subsec_nanos() % 1000))
 }
 
 impl Clock {

@@ -76,6 +76,8 @@ pub use leadership::{CancelToken, Leadership};
 pub use readiness::Readiness;
 pub use ticker::Ticker;
 pub use work::FAREWELL_MAX;
+#[cfg(feature = "agent")]
+pub(crate) use work::catch_panic;
 
 pub use crate::observer::condition::{Condition, ConditionKind, PeerCause, PeerState};
 pub use crate::observer::{
@@ -566,15 +568,15 @@ impl Elector {
     /// trace, at most once a second. A drained member puts `[drained]` before it, and a witness
     /// `[witness]`.
     ///
+    /// A status that is set inside the work of [`while_leader`](Elector::while_leader) ends with
+    /// that work, and the one from before returns. In a task that the work has spawned, use
+    /// [`Leadership::set_status`] for that.
+    ///
     /// # Errors
     /// [`StatusError`]; the status is unchanged.
     pub fn set_status(&self, status: impl AsRef<str>) -> Result<(), StatusError> {
-        let status = status.as_ref();
-        if status.len() > STATUS_LEN_MAX {
-            return Err(StatusError::TooLong { len: status.len(), max: STATUS_LEN_MAX });
-        }
-        let status = Some(status).filter(|status| !status.is_empty()).map(Arc::from);
-        match self.shared.handle.send(Command::SetStatus { status }) {
+        let of_work = current_work::of(&self.shared.handle).map(|work| work.lease.term);
+        match self.shared.handle.send(Command::set_status(status.as_ref(), of_work)?) {
             true => Ok(()),
             false => Err(StatusError::Stopped),
         }

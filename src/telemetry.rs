@@ -73,6 +73,8 @@ pub use bridge::{LinkOutcome, TRACING_OPENTELEMETRY_VERSION};
 #[cfg(feature = "agent")]
 pub(crate) use bridge::{Relation, authorize, end, join, outgoing, relate, remote};
 pub(crate) use bridge::{caller, caller_baggage, link, mark_dropped};
+#[cfg(feature = "agent")]
+pub(crate) use checkup::has_batch_processor;
 #[cfg(all(feature = "otel-sdk", feature = "trace"))]
 pub use json::to_json;
 pub use metrics::Metrics;

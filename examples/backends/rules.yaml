@@ -144,6 +144,16 @@ groups:
           summary: "{{ $labels.gen_ai_agent_name }} takes {{ $value | humanize }} times its baseline time per request, excluding waits"
           runbook: docs/alerts.md#agentslow
 
+      # Names the agent in which errors begin, not the callers that fail with it.
+      - alert: AgentFailing
+        expr: sum by (gen_ai_agent_name) (increase(agent_errors_originated_total[5m])) > 3 and sum by (gen_ai_agent_name) (increase(agent_errors_originated_total[5m])) > 0.1 * sum by (gen_ai_agent_name) (increase(agent_self_time_seconds_count[5m]))
+        for: 30s
+        labels:
+          severity: ticket
+        annotations:
+          summary: "About {{ $value | humanize }} errors began in {{ $labels.gen_ai_agent_name }} within five minutes"
+          runbook: docs/alerts.md#agentfailing
+
       # Repeated failed elections are omitted from the trace on purpose, so they do not count.
       - alert: RaftTelemetryDropped
         expr: sum by (raft_cluster_id, raft_node_id, raft_telemetry_item) (increase(raft_telemetry_dropped_total{raft_telemetry_item!="election"}[10m])) > 0

@@ -204,7 +204,20 @@ tests:
         values: '0+0.06x60 3.6x100'
       - series: 'agent_self_time_seconds_count{gen_ai_agent_name="guide", service_instance_id="4"}'
         values: '0+10x60 600x100'
+      # From then on half of the archivist's requests fail. The researcher has a few errors of its own all the time.
+      - series: 'agent_errors_originated_total{gen_ai_agent_name="archivist", service_instance_id="2"}'
+        values: '0x60 0+5x100'
+      - series: 'agent_errors_originated_total{gen_ai_agent_name="researcher", service_instance_id="1"}'
+        values: '0+0.5x160'
     promql_expr_test:
+      - expr: count by (gen_ai_agent_name) (ALERTS{alertname="AgentFailing", alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+      - expr: count by (gen_ai_agent_name) (ALERTS{alertname="AgentFailing", alertstate="firing"})
+        eval_time: 13m
+        exp_samples:
+          - labels: '{gen_ai_agent_name="archivist"}'
+            value: 1
       - expr: count by (gen_ai_agent_name) (ALERTS{alertname="AgentSlow", alertstate="firing"})
         eval_time: 9m
         exp_samples: []

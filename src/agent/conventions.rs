@@ -115,7 +115,7 @@ pub const SPANS: &[Entry] = &[
     own(
         "task.award",
         "the leader assigns a step to a worker, or starts it itself",
-        &["agent.task.id", "agent.task.step", "agent.task.worker"],
+        &["agent.task.id", "agent.task.step", "agent.task.worker", "agent.task.compensates"],
     ),
     own(
         "task.step",
@@ -129,6 +129,11 @@ pub const SPANS: &[Entry] = &[
     ),
     own("task.wait", "the task was stalled", &["agent.task.id", "agent.wait.for"]),
     own("task.report", "the task is finished", &["agent.task.id", "agent.task.outcome"]),
+    own(
+        "agent.state",
+        "a worker that is no member publishes its state, repeats it or withdraws it",
+        &["gen_ai.agent.name", "agent.instance", "agent.status", "agent.status.interval"],
+    ),
 ];
 
 /// What any span can have.
@@ -229,6 +234,9 @@ pub const ATTRIBUTES: &[Attribute] = &[
     of_own("agent.verdict", "the agent's evaluation of its own work"),
     of_own("agent.state", "the agent's new state"),
     of_own("agent.state.previous", "the agent's previous state"),
+    of_own("agent.instance", "a random id of one publisher of an agent's state"),
+    of_own("agent.status", "the published `AgentState` as text; absent when it is withdrawn"),
+    of_own("agent.status.interval", "the seconds after which an unchanged state is repeated"),
     of_own("agent.wait.for", "what the agent or task waits for"),
     of_own("agent.cost.amount", "the cost, from the application's price list"),
     of_own("agent.cost.currency", "the currency of the cost, as an ISO 4217 code"),
@@ -239,6 +247,7 @@ pub const ATTRIBUTES: &[Attribute] = &[
     of_own("agent.task.id", "the task id"),
     of_own("agent.task.step", "the name of the step"),
     of_own("agent.task.worker", "the worker that runs the step"),
+    of_own("agent.task.compensates", "the step that this step undoes"),
     of_own("agent.task.resumed_from", "the leader that had the task before, and how far it got"),
     of_own("agent.task.outcome", "the outcome of the task"),
     of_own(

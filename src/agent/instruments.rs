@@ -21,6 +21,7 @@ pub(super) struct Instruments {
     pub(super) call: Histogram<f64>,
     pub(super) invocation: Histogram<f64>,
     pub(super) self_time: Histogram<f64>,
+    pub(super) originated: Counter<u64>,
     pub(super) open: UpDownCounter<i64>,
     pub(super) scheduling: Histogram<f64>,
     pub(super) assignments: Counter<u64>,
@@ -62,6 +63,7 @@ impl Instruments {
             call: histogram(meter, &metrics::CALL),
             invocation: histogram(meter, &metrics::INVOCATION),
             self_time: histogram(meter, &metrics::SELF_TIME),
+            originated: counter(meter, &metrics::ORIGINATED),
             open: meter
                 .i64_up_down_counter(metrics::OPEN.name)
                 .with_unit(metrics::OPEN.unit)

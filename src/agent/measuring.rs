@@ -40,6 +40,8 @@ pub(super) struct Measuring {
     cache_write_tokens: u64,
     /// When the agent at work waited for others. A call or a wait has that of its agent.
     away: Option<Arc<Away>>,
+    /// The same of the nearest agent above this span in this process.
+    caller: Option<Arc<Away>>,
 }
 
 impl Measuring {
@@ -49,13 +51,14 @@ impl Measuring {
         let attributes = attributes.iter().map(pair).collect();
         span.with_subscriber(|(id, subscriber)| {
             let span = registered(id, subscriber)?;
+            let caller = span.scope().skip(1).find_map(|above| {
+                let above = above.extensions();
+                let above = above.get::<Measuring>()?;
+                above.away.clone().filter(|_| above.covers == Covers::Invocation)
+            });
             let away = match covers {
                 Covers::Invocation => Some(Arc::default()),
-                Covers::Call | Covers::Wait => span.scope().skip(1).find_map(|above| {
-                    let above = above.extensions();
-                    let above = above.get::<Measuring>()?;
-                    above.away.clone().filter(|_| above.covers == Covers::Invocation)
-                }),
+                Covers::Call | Covers::Wait => caller.clone(),
                 Covers::Workflow | Covers::Inference | Covers::Tool => None,
             };
             if let Some(away) = away.as_ref().filter(|_| covers != Covers::Invocation) {
@@ -70,6 +73,7 @@ impl Measuring {
                 usage,
                 cache_write_tokens: 0,
                 away,
+                caller,
             };
             span.extensions_mut().replace(measuring);
             Some(())
@@ -130,6 +134,10 @@ impl Measuring {
 impl Drop for Measuring {
     fn drop(&mut self) {
         let (took, to) = (self.began.elapsed(), instruments());
+        let is_agent = matches!(self.covers, Covers::Invocation | Covers::Call);
+        if let Some(caller) = self.caller.as_ref().filter(|_| is_agent && self.error.is_some()) {
+            caller.lock().has_failed_call = true;
+        }
         let duration = match self.covers {
             Covers::Invocation => {
                 let away = self.away.as_ref().map(|away| away.lasted()).unwrap_or_default();
@@ -137,6 +145,9 @@ impl Drop for Measuring {
                     self.attributes.iter().filter(|pair| pair.key.as_str() == "gen_ai.agent.name");
                 let agent: Vec<_> = agent.cloned().collect();
                 to.self_time.record(took.saturating_sub(away).as_secs_f64(), &agent);
+                let is_passed_on = self.away.as_ref().is_some_and(|it| it.lock().has_failed_call);
+                // Adding 0 creates the series, so that Prometheus sees the first error as an increase.
+                to.originated.add(u64::from(self.error.is_some() && !is_passed_on), &agent);
                 &to.invocation
             }
             Covers::Workflow => &to.invocation,
@@ -172,6 +183,7 @@ struct Awaited {
     others: u32,
     since: Option<Instant>,
     total: Duration,
+    has_failed_call: bool,
 }
 
 impl Away {

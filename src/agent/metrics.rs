@@ -15,6 +15,7 @@ pub const METRICS: &[Metric] = &[
     CALL,
     INVOCATION,
     SELF_TIME,
+    ORIGINATED,
     OPEN,
     SCHEDULING,
     ASSIGNMENTS,
@@ -111,6 +112,14 @@ pub(super) const SELF_TIME: Metric = Metric {
     attributes: &["gen_ai.agent.name"],
     says: "an agent's time per request, excluding calls to other agents and `wait` spans",
     ..INFERENCE
+};
+pub(super) const ORIGINATED: Metric = Metric {
+    name: "agent.errors.originated",
+    instrument: Instrument::Counter,
+    unit: "{error}",
+    attributes: &["gen_ai.agent.name"],
+    says: "requests that an agent failed although none of its calls to other agents had failed",
+    ..OPEN
 };
 pub(super) const OPEN: Metric = Metric {
     name: "agent.tasks.open",

@@ -6,6 +6,7 @@ use std::time::SystemTime;
 use opentelemetry::KeyValue;
 
 use super::instruments::{Instruments, instruments};
+use crate::clock;
 
 /// The measurement of one task by one leader. Clones are the same.
 ///
@@ -20,6 +21,8 @@ struct Measured {
     until: Option<SystemTime>,
     /// Whether a step was given away.
     is_scheduled: bool,
+    /// A step failed before this copy was loaded, so the wait for a leader was measured then.
+    is_retry: bool,
     /// Steps that workers have in hand.
     with_workers: u32,
 }
@@ -35,14 +38,21 @@ impl Progress {
     pub(super) fn lay_since(&self, until: SystemTime) {
         let mut measured = self.lock();
         if !measured.is_scheduled {
-            measured.until = Some(until);
+            measured.until = measured.until.filter(|_| measured.is_retry).max(Some(until));
         }
+    }
+
+    /// Starts the measurement at a stored failure, up to which an earlier copy has measured.
+    pub(super) fn retry_since(&self, failed: SystemTime) {
+        let mut measured = self.lock();
+        (measured.until, measured.is_retry) = (Some(failed), true);
     }
 
     pub(super) fn award(&self, worker: &str) {
         let (mut measured, to) = (self.lock(), instruments());
         to.assignments.add(1, &[KeyValue::new("agent.task.worker", worker.to_owned())]);
         if !std::mem::replace(&mut measured.is_scheduled, true)
+            && !measured.is_retry
             && let Some(since) = measured.until
         {
             to.scheduling.record(elapsed(since), &[]);
@@ -78,12 +88,12 @@ impl Measured {
         if let Some(until) = &mut self.until {
             let phase = if self.with_workers > 0 { "work" } else { "coordination" };
             to.task_time.add(elapsed(*until), &[KeyValue::new("agent.task.phase", phase)]);
-            *until = SystemTime::now();
+            *until = clock::wall();
         }
     }
 }
 
 /// In seconds; none if the clock was set back.
 fn elapsed(since: SystemTime) -> f64 {
-    since.elapsed().unwrap_or_default().as_secs_f64()
+    clock::wall().duration_since(since).unwrap_or_default().as_secs_f64()
 }

@@ -8,20 +8,33 @@ use tracing::{Level, Span};
 use tracing_opentelemetry::{OpenTelemetrySpanExt, SetParentError};
 
 use super::TARGET;
+use crate::telemetry::{OPENTELEMETRY_VERSION, has_batch_processor};
 
-/// Sets the first attribute of a new span, and warns if a filter hides the span from OpenTelemetry.
+/// Sets the first attribute of a new span, and warns if OpenTelemetry is in use but does not get it.
 pub(super) fn set_first(span: &Span, key: &'static str, value: &str) {
     static CHECKED: AtomicBool = AtomicBool::new(false);
     // The layer does not say whether it has kept an attribute, but a kept value is shared.
     let value: Arc<str> = value.into();
     span.set_attribute(key, StringValue::from(Arc::clone(&value)));
-    if Arc::strong_count(&value) == 1 && is_first(&CHECKED) && has_layer(span) {
+    if Arc::strong_count(&value) > 1 || !is_first(&CHECKED) {
+        return;
+    }
+    if has_layer(span) {
         tracing::warn!(
             name: "agent.telemetry.spans_filtered",
             target: TARGET,
             "a log filter disables the spans of agents and tasks, so they are not exported and their \
              traceparent is empty: add `{TARGET}=info` to the filter (RUST_LOG), or filter only the \
              layer that prints logs"
+        );
+    } else if has_batch_processor() {
+        tracing::warn!(
+            name: "agent.telemetry.layer_missing",
+            target: TARGET,
+            "the spans of agents and tasks lose their attributes, and their traceparent is empty: the \
+             tracing subscriber needs a layer of the tracing-opentelemetry release for opentelemetry \
+             {OPENTELEMETRY_VERSION}. If you use another release, see \"Use another version of \
+             OpenTelemetry\" in docs/telemetry.md"
         );
     }
 }

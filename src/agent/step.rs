@@ -7,6 +7,7 @@ use std::task::Poll;
 
 use tracing::{Instrument, Span};
 
+use super::retry::interruption;
 use super::{AgentSpan, TARGET, Task, set};
 use crate::elector::{BoxError, Carrier, Fence, Leadership, LossCause};
 
@@ -28,6 +29,10 @@ pub enum StepError {
     /// The lease ended while the step ran, so it was dropped. Its effects may have happened.
     #[error("the step was dropped because the lease ended, and is left to the next leader: {0}")]
     LeaseLost(LossCause),
+    /// A store or a worker refused the step's fence. The step returns this itself, so that
+    /// [`Task::attempt`] ends the work instead of counting a failure.
+    #[error("the fence was refused: a newer leader, or another cluster, has written there")]
+    FenceRefused,
 }
 
 impl Step {
@@ -67,8 +72,11 @@ impl Task {
     ///
     /// It records two spans, both linked to the election. `task.award` ends at once, so the trace
     /// shows the step as begun even if this process is killed. `task.step` covers the work, and has
-    /// an error status unless that returns `Ok`: `error.type` is `error`, `lease_lost`, `dropped`
-    /// or `panic`. The error's text is not recorded.
+    /// an error status unless that returns `Ok`: `error.type` is `error`, `lease_lost`,
+    /// `fence_refused`, `stopped`, `dropped` or `panic`. The error's text is not recorded.
+    ///
+    /// If the work returns a step's error, the next leader runs the step again, without a limit.
+    /// For a step that can fail, use [`attempt`](Task::attempt).
     ///
     /// ```no_run
     /// # use hustings::{BoxError, Leadership, agent::Task, elector::Fence};
@@ -121,7 +129,7 @@ impl Task {
         let result = while_leased(lead, work).await;
         running.error = match &result {
             Ok(Ok(_)) => None,
-            Ok(Err(_)) => Some("error"),
+            Ok(Err(error)) => Some(interruption(lead, &**error).unwrap_or("error")),
             Err(_) => Some("lease_lost"),
         };
         result.map_err(StepError::LeaseLost)?

@@ -5,8 +5,8 @@ use crate::driver::takeover::Predecessor;
 use crate::elector::Leadership;
 
 impl Task {
-    /// Continues a stored task under this leadership. Call it once for each open task, before its
-    /// steps. It records `task.resume`, and as `task.wait` the time without a leader: from when
+    /// Continues a stored task under this leadership. Call it before the task's steps, as often as
+    /// you load the task. Once for each task and term, it records `task.resume`, and as `task.wait` the time without a leader: from when
     /// this member last heard the former leader, or that one gave up, until this leadership's work
     /// began. A later call does not lengthen that.
     ///
@@ -34,16 +34,21 @@ impl Task {
                 began_at.checked_sub(began.since(*until)),
             ),
         };
+        let is_newer = self.announcement().zip(lost_at).is_some_and(|(at, lost_at)| at > lost_at);
+        if !is_newer {
+            // Until then the former leader has measured the task. An unknown time is left out.
+            self.progress().lay_since(lost_at.unwrap_or(began_at));
+        }
+        if !takeover.is_first_for((self.id(), self.traceparent())) {
+            return;
+        }
         match (self.announcement(), lost_at) {
-            (Some(at), Some(lost_at)) if at > lost_at => {
-                return self.record_wait("leader", at, began_at);
-            }
-            (Some(_), Some(lost_at)) => self.record_wait("leader", lost_at, began_at),
+            (Some(at), Some(lost_at)) => self.record_wait("leader", at.max(lost_at), began_at),
             (None, Some(_)) => setup::miss_announcement(),
             (_, None) => {}
         }
-        // Until then the former leader has measured the task. If that time is unknown, it is left out.
-        self.progress().lay_since(lost_at.unwrap_or(began_at));
-        lead.link(&self.resumption(former.as_deref()));
+        if !is_newer {
+            lead.link(&self.resumption(former.as_deref()));
+        }
     }
 }

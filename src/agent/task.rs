@@ -10,9 +10,10 @@ use tracing::Span;
 
 use super::instruments::instruments;
 use super::progress::Progress;
+use super::retry::Failures;
 use super::{Sender, TARGET, set, setup};
 use crate::elector::{Carrier, carrier};
-use crate::telemetry;
+use crate::{clock, telemetry};
 
 /// Work in steps that the next leader continues, with one trace for all of it.
 ///
@@ -20,8 +21,8 @@ use crate::telemetry;
 /// later is a child of that span, in whichever process. So a leader that dies loses only the spans
 /// that it had open.
 ///
-/// Store the task with serde. That keeps its id, its trace context and when it was announced, and
-/// later releases read it. [The guide](crate::guide::agents) has a whole program.
+/// Store the task with serde. That keeps its id, its trace context, when it was announced and how
+/// often its steps have failed, and later releases read it. [The guide](crate::guide::agents) has a whole program.
 ///
 /// ```no_run
 /// # use hustings::{BoxError, Leadership};
@@ -47,12 +48,15 @@ use crate::telemetry;
 /// [`award`](Task::award), [`answered`](Task::answered), [`resume`](Task::resume) and
 /// [`waited`](Task::waited) are the parts of those calls, for steps that are not one future.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(from = "Stored", into = "Stored")]
+#[serde(try_from = "Stored", into = "Stored")]
 pub struct Task {
     id: String,
     announced: Sender,
     announced_at: Option<SystemTime>,
     progress: Progress,
+    pub(super) failures: Failures,
+    /// The step that the steps of this value undo.
+    compensates: Option<String>,
 }
 
 /// A task in its user's store. Fields may be added, but never changed.
@@ -69,12 +73,17 @@ impl Task {
     pub fn announce(id: impl Into<String>) -> Task {
         let id = id.into();
         let span = tracing::info_span!(target: TARGET, "task.announce");
-        let at = SystemTime::now();
+        let (at, ended) = (clock::wall(), SystemTime::now());
         setup::set_first(&span, "agent.task.id", &id);
         let announced = Sender::of_span(&span).without_fences();
         // Viewers move a child that is shorter than its parent into that one's time.
-        telemetry::end(&span, at);
-        Task { id, announced, announced_at: Some(at), progress: Progress::since(at) }
+        telemetry::end(&span, ended);
+        Task::new(id, announced).announced_at(at)
+    }
+
+    fn new(id: String, announced: Sender) -> Task {
+        let (progress, failures) = Default::default();
+        Task { id, announced, announced_at: None, progress, failures, compensates: None }
     }
 
     /// A task that was announced before, by what [`traceparent`](Task::traceparent) said then. With
@@ -87,8 +96,7 @@ impl Task {
     /// A task that was announced before, by what [`inject`](Task::inject) wrote then: `traceparent`,
     /// `tracestate` and baggage. A task keeps no fence, since it outlives its leader.
     pub fn recall_from(id: impl Into<String>, stored: &impl Carrier) -> Task {
-        let announced = Sender::of(stored).without_fences();
-        Task { id: id.into(), announced, announced_at: None, progress: Progress::default() }
+        Task::new(id.into(), Sender::of(stored).without_fences())
     }
 
     /// When it was announced, by what the store says: how long it waits and takes is measured from
@@ -96,6 +104,20 @@ impl Task {
     #[must_use]
     pub fn announced_at(self, at: SystemTime) -> Task {
         Task { announced_at: Some(at), progress: Progress::since(at), ..self }
+    }
+
+    /// Returns this task for running a saga's compensation of `step`. Steps that run on the
+    /// result are marked in the trace and in `hustings request`. It shares the retry counts.
+    ///
+    /// ```no_run
+    /// # async fn example(lead: hustings::Leadership, task: hustings::agent::Task) {
+    /// let undo = task.compensating("book hotel");
+    /// let cancelled = undo.run(&lead, "cancel hotel", async |step| Ok(())).await;
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn compensating(&self, step: &str) -> Task {
+        Task { compensates: Some(step.to_owned()), ..self.clone() }
     }
 
     /// What tells it from other tasks.
@@ -135,6 +157,7 @@ impl Task {
         let span = self.part(tracing::info_span!(target: TARGET, parent: None, "task.award"));
         set(&span, "agent.task.step", Some(step));
         set(&span, "agent.task.worker", Some(worker));
+        set(&span, "agent.task.compensates", self.compensates.as_deref());
         self.progress.award(worker);
         span
     }
@@ -212,20 +235,27 @@ impl From<Task> for Stored {
     fn from(task: Task) -> Stored {
         let mut context = BTreeMap::new();
         task.inject(&mut context);
+        task.failures.store(&mut context);
         let since = task.announced_at.and_then(|at| at.duration_since(UNIX_EPOCH).ok());
         let announced_unix_us = since.and_then(|since| since.as_micros().try_into().ok());
         Stored { id: task.id, context, announced_unix_us }
     }
 }
 
-impl From<Stored> for Task {
-    fn from(stored: Stored) -> Task {
-        let task = Task::recall_from(stored.id, &stored.context);
+impl TryFrom<Stored> for Task {
+    type Error = String;
+
+    fn try_from(stored: Stored) -> Result<Task, String> {
+        let mut task = Task::recall_from(stored.id, &stored.context);
         let since = stored.announced_unix_us.map(Duration::from_micros);
-        match since.and_then(|since| UNIX_EPOCH.checked_add(since)) {
-            Some(at) => task.announced_at(at),
-            None => task,
+        if let Some(at) = since.and_then(|since| UNIX_EPOCH.checked_add(since)) {
+            task = task.announced_at(at);
         }
+        task.failures = Failures::load(&stored.context)?;
+        if let Some(at) = task.failures.latest() {
+            task.progress.retry_since(at);
+        }
+        Ok(task)
     }
 }
 
@@ -253,6 +283,18 @@ mod tests {
         let at = UNIX_EPOCH + Duration::new(1_798_262_431, 1_000);
         assert_eq!((task.id(), task.announcement()), ("trip-44", Some(at)));
         assert_eq!(serde_json::to_string(&task).unwrap(), stored);
+    }
+
+    #[test]
+    fn stored_failures_load_and_damaged_ones_are_refused() {
+        let stored =
+            r#"{"id":"a","context":{"failed/book":"2 1798262431000001"},"announced_unix_us":null}"#;
+        let task: Task = serde_json::from_str(stored).unwrap();
+        let at = UNIX_EPOCH + Duration::new(1_798_262_431, 1_000);
+        assert_eq!(task.failures.latest(), Some(at));
+        assert_eq!(serde_json::to_string(&task).unwrap(), stored);
+        let damaged = serde_json::from_str::<Task>(&stored.replace("2 17", "x 17")).unwrap_err();
+        assert!(damaged.to_string().contains("failed/book"), "{damaged}");
     }
 
     #[test]

@@ -8,10 +8,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::applicants::Applicant;
 use super::caller::Caller;
-use super::error::{LossCause, MembershipError, ProclaimError, ResignError, TransferError};
+use super::error::{
+    LossCause, MembershipError, ProclaimError, ResignError, StatusError, TransferError,
+};
 use super::guard::{Delivery, Guard};
 use crate::event::Change;
-use crate::observer::{CollectiveState, HandoverReason, WorkFailure};
+use crate::observer::{CollectiveState, HandoverReason, STATUS_LEN_MAX, WorkFailure};
 use crate::types::{NodeId, Term, TraceContext};
 
 /// When user work may begin.
@@ -114,7 +116,7 @@ pub(crate) enum Command {
     /// Store whether this member is drained, and then apply that to all of its groups.
     SetDrained(DrainChange),
     /// The application's status from now on.
-    SetStatus { status: Option<Arc<str>> },
+    SetStatus { status: Option<Arc<str>>, of_work: Option<Term> },
     /// Hand out the token that is cancelled once the others have heard of a resignation. Nobody
     /// answers if none is on its way.
     Farewell { caller: Caller<CancellationToken> },
@@ -159,4 +161,15 @@ pub(crate) enum AddressCheck {
     Passed,
     /// The transport cannot do it.
     Impossible,
+}
+
+impl Command {
+    /// `of_work`: the term of the work with which the status ends.
+    pub(crate) fn set_status(status: &str, of_work: Option<Term>) -> Result<Command, StatusError> {
+        if status.len() > STATUS_LEN_MAX {
+            return Err(StatusError::TooLong { len: status.len(), max: STATUS_LEN_MAX });
+        }
+        let status = Some(status).filter(|status| !status.is_empty()).map(Arc::from);
+        Ok(Command::SetStatus { status, of_work })
+    }
 }

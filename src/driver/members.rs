@@ -57,6 +57,8 @@ struct Own {
     failed: bool,
     /// What the application has said.
     said: Option<Arc<str>>,
+    /// Replaces `said` until the work that set it ends.
+    said_by_work: Option<Option<Arc<str>>>,
     standby: Option<Standby>,
     /// Both of those in one text. Empty once there was something to say, and is no longer.
     status: Option<Arc<str>>,
@@ -242,13 +244,22 @@ impl Members {
     /// Sets the application's status.
     pub(super) fn set_status(&mut self, status: Option<Arc<str>>) {
         self.own.said = status;
+        self.set_work_status(None);
+    }
+
+    /// Sets the status for as long as the work runs; `None` restores the application's.
+    pub(super) fn set_work_status(&mut self, status: Option<Option<Arc<str>>>) {
+        self.own.said_by_work = status;
         self.set_standby(self.own.standby);
     }
 
     /// Sets whether this member is drained or a witness, which its status then begins with.
     pub(super) fn set_standby(&mut self, standby: Option<Standby>) {
         self.own.standby = standby;
-        let status = Standby::status(standby, self.own.said.as_ref());
+        let status = Standby::status(
+            standby,
+            self.own.said_by_work.as_ref().unwrap_or(&self.own.said).as_ref(),
+        );
         if self.own.status() == status.as_ref() {
             return;
         }

@@ -1,6 +1,7 @@
 //! What a leadership knows of the one before it, and of the time between the two.
 
-use std::sync::OnceLock;
+use std::collections::HashSet;
+use std::sync::{Mutex, OnceLock};
 use std::time::SystemTime;
 
 use crate::event::{Event, EventKind, LostLeader};
@@ -24,6 +25,9 @@ pub(crate) struct Takeover {
     pub(crate) predecessor: OnceLock<Predecessor>,
     /// When its first work began, by the lease's clock and by the wall clock.
     pub(crate) work_began: OnceLock<(Time, SystemTime)>,
+    /// Hashes of the tasks that this leadership has taken over.
+    #[cfg_attr(not(feature = "agent"), allow(dead_code, reason = "only tasks read it"))]
+    tasks: Mutex<HashSet<u64>>,
 }
 
 impl Takeover {
@@ -40,6 +44,19 @@ impl Takeover {
     }
 
     pub(super) fn begin_work(&self, now: Time) {
-        self.work_began.get_or_init(|| (now, SystemTime::now()));
+        self.work_began.get_or_init(|| (now, crate::clock::wall()));
+    }
+
+    /// Returns true the first time that it is called for a task.
+    #[cfg(feature = "agent")]
+    pub(crate) fn is_first_for(&self, task: impl std::hash::Hash) -> bool {
+        // Only tasks from before the leadership get here, unless their age is unknown.
+        const TASKS_MAX: usize = 1 << 21;
+        let mut tasks = self.tasks.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        if tasks.len() >= TASKS_MAX {
+            tasks.clear();
+        }
+        let hash = std::hash::BuildHasher::hash_one(tasks.hasher(), task);
+        tasks.insert(hash)
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::{Fence, Ticker, TransferDone, TransferError, current_work};
+use super::{Fence, StatusError, Ticker, TransferDone, TransferError, current_work};
 use crate::driver::{
     self, Caller, Command, LossCause, OwnedSession, Session, StartWhen, Transfer, WorkEnd,
 };
@@ -162,6 +162,16 @@ impl Leadership {
     /// `campaign` needs its own.
     pub fn alive(&self) {
         self.session.show();
+    }
+
+    /// Sets the member's [status](super::Elector::set_status) until this leadership's work ends.
+    /// After that, a call has no effect.
+    ///
+    /// # Errors
+    /// [`StatusError`]; the status is unchanged.
+    pub fn set_status(&self, status: impl AsRef<str>) -> Result<(), StatusError> {
+        let command = Command::set_status(status.as_ref(), Some(self.session.lease.term))?;
+        self.session.send(command).then_some(()).ok_or(StatusError::Stopped)
     }
 
     /// The end of the lease unless it is renewed, on the clock of

@@ -197,8 +197,8 @@ where
     ended.unwrap_or_else(|panic| resume_unwind(panic))
 }
 
-/// Holds a panic back, so that the member can leave first.
-async fn catch_panic<T>(future: impl Future<Output = T>) -> std::thread::Result<T> {
+/// Returns the future's output, or its panic.
+pub(crate) async fn catch_panic<T>(future: impl Future<Output = T>) -> std::thread::Result<T> {
     let mut future = pin!(future);
     poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context))) {
         Ok(polled) => polled.map(Ok),

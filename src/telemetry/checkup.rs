@@ -1,14 +1,13 @@
 //! Finds set-ups that lose elections, warns of each once in a process, and keeps the answer for
 //! [`Status::telemetry`](crate::status::Status::telemetry).
 
+use std::mem::ManuallyDrop;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use opentelemetry::Context;
-use opentelemetry::trace::TraceContextExt;
 use tracing_opentelemetry::{OpenTelemetrySpanExt, SetParentError};
 
-use super::spans::span_context;
 use super::{OPENTELEMETRY_VERSION, TARGET};
 use crate::observer::TelemetryProbe;
 use crate::status::TelemetryStatus;
@@ -171,18 +170,17 @@ fn sign_of_opentelemetry(origin: Origin, had_exporter: bool) -> Option<&'static 
 
 /// Finds an SDK of any version by its thread, `OpenTelemetry.Traces.BatchProcessor`, of which Linux
 /// keeps 15 bytes. False on other systems.
-fn has_batch_processor() -> bool {
+pub(crate) fn has_batch_processor() -> bool {
     let threads = std::fs::read_dir("/proc/self/task").into_iter().flatten().flatten();
     threads
         .filter_map(|thread| std::fs::read(thread.path().join("comm")).ok())
         .any(|name| name.starts_with(b"OpenTelemetry.T"))
 }
 
-/// The layer answers only questions about a span. The parent of this one is not sampled, so that the
-/// usual samplers drop it.
+/// The layer answers only questions about a span. This one is never closed, and so never exported.
 fn has_layer() -> bool {
-    let span = tracing::info_span!(target: TARGET, parent: None, "hustings.probe");
-    let parent = span_context(TraceContext { trace_id: 1, span_id: 1, flags: 0 }, true);
-    let answer = span.set_parent(Context::new().with_remote_span_context(parent));
+    let span =
+        ManuallyDrop::new(tracing::info_span!(target: TARGET, parent: None, "hustings.probe"));
+    let answer = span.set_parent(Context::new());
     !span.is_disabled() && !matches!(answer, Err(SetParentError::LayerNotFound))
 }

@@ -12,12 +12,17 @@
 //! assert!(Costs::of(&acts).rows.is_empty());
 //! ```
 
+mod cascades;
 mod collector;
 mod conventions;
 mod costs;
+mod details;
 mod graph;
+mod grouping;
+mod notes;
 mod repeated;
 mod request;
+mod shares;
 mod stats;
 
 use std::collections::HashMap;
@@ -25,11 +30,15 @@ use std::time::Duration;
 
 use super::Name;
 
+pub use cascades::Cascades;
 pub(super) use collector::Collector;
 pub use costs::{Cost, Costs, Row};
+pub use details::RequestDetails;
 pub use graph::{Edge, Graph, Node};
+pub use notes::Notes;
 pub use repeated::RepeatedStep;
 pub use request::{Request, requests};
+pub use shares::Shares;
 pub use stats::TaskStats;
 
 /// How far a chain of parents is followed: a broken trace may go in circles.
@@ -48,7 +57,7 @@ pub struct Act {
     pub about: Option<Name>,
     /// The step of a task; of a resumption, the former leader; of a model call, the span's name.
     pub detail: Option<Name>,
-    /// The trace, which is that of the request.
+    /// The trace. It may hold several tasks.
     pub trace: u128,
     /// The span.
     pub id: u64,
@@ -116,6 +125,31 @@ impl Act {
         self.kind == Kind::Waited && self.by.is_none()
     }
 
+    fn is_leaderless(&self) -> bool {
+        self.is_stall() && self.about.as_deref() == Some("leader")
+    }
+
+    /// Whether it is the span of a step that the leader ran itself.
+    fn is_local_step(&self) -> bool {
+        self.kind == Kind::Worked && self.detail.is_some()
+    }
+
+    /// Whether it failed, and not because its leadership ended.
+    fn has_own_error(&self) -> bool {
+        let is_interruption =
+            |it| matches!(it, "dropped" | "lease_lost" | "fence_refused" | "stopped");
+        self.error.as_deref().is_some_and(|error| !is_interruption(error))
+    }
+
+    /// The election group of its leader: `planner/main`.
+    fn group(&self) -> Option<&str> {
+        Some(self.election.as_ref()?.rsplit_once('/')?.0)
+    }
+
+    fn key(&self) -> (u128, u64) {
+        (self.trace, self.id)
+    }
+
     /// The name of the step, if this is the span of one.
     fn step(&self) -> Option<&Name> {
         self.detail.as_ref().filter(|_| matches!(self.kind, Kind::Worked | Kind::Asked))
@@ -138,7 +172,12 @@ impl<'a> Above<'a> {
 
     /// The first that `tell` says something of: the act itself, what it is part of, and so on.
     pub(super) fn find<T>(&self, act: &'a Act, tell: impl Fn(&'a Act) -> Option<T>) -> Option<T> {
-        std::iter::successors(Some(act), |act| self.parent(act)).take(DEPTH_MAX).find_map(tell)
+        self.chain(act).find_map(tell)
+    }
+
+    /// The act, its parent, and so on.
+    fn chain(&self, act: &'a Act) -> impl Iterator<Item = &'a Act> {
+        std::iter::successors(Some(act), |act| self.parent(act)).take(DEPTH_MAX)
     }
 
     fn parent(&self, act: &Act) -> Option<&'a Act> {
@@ -147,10 +186,10 @@ impl<'a> Above<'a> {
 }
 
 /// How much of the time at least one of these spans covers, in nanoseconds.
-fn covered(mut spans: Vec<(u64, u64)>) -> u64 {
+fn covered(spans: &mut [(u64, u64)]) -> u64 {
     spans.sort_unstable();
     let (mut covered, mut until) = (0, 0);
-    for (start, end) in spans {
+    for &(start, end) in spans.iter().filter(|(start, end)| start < end) {
         covered = u64::saturating_add(covered, end.saturating_sub(start.max(until)));
         until = until.max(end);
     }

@@ -49,6 +49,7 @@ mod stats;
 mod subject;
 mod work;
 mod work_causes;
+mod workers;
 
 use super::{
     Ballot, Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, SignOfLife, Source,
@@ -71,3 +72,4 @@ pub use spread::Spread;
 pub use state::{MemberState, states};
 pub use stats::{Stats, stats};
 pub(super) use work::Work;
+pub use workers::{WorkerState, WorkerStates};

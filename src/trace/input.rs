@@ -10,7 +10,7 @@ use memchr::{memchr, memmem};
 use serde::de::DeserializeSeed;
 use serde_json::Deserializer;
 
-use super::agents::{Act, Collector};
+use super::agents::{Act, Collector, Notes};
 use super::journal::Journal;
 use super::lives::Lives;
 use super::name::{Name, Names, printable};
@@ -91,6 +91,18 @@ impl Reader {
     /// What agents did, by all that was read since this was asked last: each act once, however often it
     /// was told.
     pub fn take_acts(&mut self) -> Vec<Act> {
+        self.take_acts_and_notes().0
+    }
+
+    /// Like [`with_acts`](Reader::with_acts), and also remembers the [`Notes`] of agents.
+    #[must_use]
+    pub fn with_notes(mut self) -> Reader {
+        self.teller.acts.get_or_insert_default().notes = Some(Notes::default());
+        self
+    }
+
+    /// Like [`take_acts`](Reader::take_acts), with the notes that belong to the acts.
+    pub fn take_acts_and_notes(&mut self) -> (Vec<Act>, Notes) {
         self.teller.acts.as_mut().map(Collector::take).unwrap_or_default()
     }
 

@@ -113,10 +113,10 @@ fn after_sigterm_the_step_in_hand_commits_and_is_not_repeated() {
 }
 
 #[test]
-fn the_guide_shows_the_task_and_it_has_at_most_40_lines() {
+fn the_guide_shows_the_task_and_it_has_at_most_50_lines() {
     let example = include_str!("../../examples/task.rs");
     let task =
         &example[example.find("const STEPS").unwrap()..example.find("\n/// Stands").unwrap()];
-    assert!(task.lines().count() <= 40, "{} lines", task.lines().count());
+    assert!(task.lines().count() <= 50, "{} lines", task.lines().count());
     assert!(include_str!("../../docs/agents.md").contains(task));
 }

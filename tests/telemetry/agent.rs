@@ -5,6 +5,7 @@ mod door;
 mod leadership;
 mod metrics;
 mod propagation;
+mod retries;
 mod setup;
 mod spans;
 mod state;

@@ -8,9 +8,13 @@ use hustings::trace::agents::{Act, Costs, Graph, Kind, requests};
 
 use crate::support::samples;
 
+mod cascades;
 mod libraries;
 mod nesting;
+mod spans;
 mod steps;
+mod tasks;
+mod workers;
 
 fn acts(times: usize) -> Vec<Act> {
     let mut reader = Reader::new().with_acts();

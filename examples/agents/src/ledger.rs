@@ -1,19 +1,19 @@
 //! What is to be done, and how far it is: a database that all orchestrators share.
 
 use std::path::Path;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use hustings::BoxError;
 use hustings::agent::Task;
 use hustings::elector::Fence;
-use rusqlite::{OptionalExtension, Transaction};
+use rusqlite::OptionalExtension;
 
 use crate::store::Store;
 
 const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS tasks (
-        id TEXT PRIMARY KEY, trace TEXT NOT NULL, asked INTEGER NOT NULL,
-        leader TEXT, fence INTEGER, done INTEGER);
+        id TEXT PRIMARY KEY, task TEXT NOT NULL, asked INTEGER NOT NULL,
+        done INTEGER, outcome TEXT);
     CREATE INDEX IF NOT EXISTS open ON tasks (asked) WHERE done IS NULL;
     CREATE TABLE IF NOT EXISTS steps (
         task TEXT NOT NULL, step TEXT NOT NULL, worker TEXT NOT NULL, result TEXT,
@@ -23,14 +23,6 @@ const TABLES: &str = "
 /// The tasks of this group.
 #[derive(Debug, Clone)]
 pub struct Ledger(Store);
-
-/// A task that is not done.
-#[derive(Debug, Clone)]
-pub struct Open {
-    pub task: Task,
-    /// The fence of the leader that had it last.
-    pub fence: Option<i64>,
-}
 
 /// A step that was given to a worker.
 #[derive(Debug, Clone)]
@@ -44,22 +36,18 @@ impl Ledger {
         Ok(Ledger(Store::open(&folder.join("ledger.db"), TABLES)?))
     }
 
-    /// Takes down what somebody asks for, once however often it is asked. Whether it is done.
-    pub async fn ask(&self, id: String) -> Result<bool, BoxError> {
-        let asked = id.clone();
-        if let Some(done) = self.0.read(move |ledger| is_done(ledger, &asked)).await? {
-            return Ok(done);
-        }
+    /// Stores a task, unless one with its id is known.
+    pub async fn submit(&self, task: &Task) -> Result<(), BoxError> {
+        let row = (task.id().to_owned(), serde_json::to_string(task)?, now());
+        let statement = "INSERT OR IGNORE INTO tasks (id, task, asked) VALUES (?1, ?2, ?3)";
+        self.0.write(move |ledger| Ok(ledger.execute(statement, row).map(drop)?)).await
+    }
+
+    /// Whether a task has ended; `None` if it is unknown.
+    pub async fn has_ended(&self, id: String) -> Result<Option<bool>, BoxError> {
+        let query = "SELECT done IS NOT NULL FROM tasks WHERE id = ?1";
         self.0
-            .write(move |ledger| {
-                if let Some(done) = is_done(ledger, &id)? {
-                    return Ok(done);
-                }
-                let task = Task::announce(&*id);
-                let statement = "INSERT INTO tasks (id, trace, asked) VALUES (?1, ?2, ?3)";
-                ledger.execute(statement, (&id, task.traceparent(), now()))?;
-                Ok(false)
-            })
+            .read(move |ledger| Ok(ledger.query_row(query, [id], |row| row.get(0)).optional()?))
             .await
     }
 
@@ -75,35 +63,31 @@ impl Ledger {
     }
 
     /// The oldest tasks that are not done, without those that are in hand; and how many are not done.
-    pub async fn open_tasks(&self, in_hand: Vec<String>) -> Result<(Vec<Open>, usize), BoxError> {
+    pub async fn open_tasks(&self, in_hand: Vec<String>) -> Result<(Vec<Task>, usize), BoxError> {
         self.0
             .read(move |ledger| {
                 let mut query = ledger.prepare_cached(
-                    "SELECT id, trace, fence, asked FROM tasks WHERE done IS NULL ORDER BY asked LIMIT 64",
+                    "SELECT id, task FROM tasks WHERE done IS NULL ORDER BY asked LIMIT 64",
                 )?;
-                let open = query.query_map((), |row| {
-                    let (id, trace): (String, String) = (row.get(0)?, row.get(1)?);
-                    let asked = UNIX_EPOCH + Duration::from_nanos(row.get::<_, i64>(3)?.unsigned_abs());
-                    Ok(Open { task: Task::recall(id, &trace).announced_at(asked), fence: row.get(2)? })
-                })?;
-                let open = open.collect::<Result<Vec<_>, _>>()?;
-                let is_free = |open: &Open| !in_hand.iter().any(|id| id == open.task.id());
+                let mut open = Vec::new();
+                for row in query.query_map((), |row| row.try_into())? {
+                    let (id, task): (String, String) = row?;
+                    if !in_hand.contains(&id) {
+                        open.push(serde_json::from_str(&task)?);
+                    }
+                }
                 let all = "SELECT count(*) FROM tasks WHERE done IS NULL";
                 let all: i64 = ledger.query_row(all, (), |row| row.get(0))?;
-                Ok((open.into_iter().filter(is_free).collect(), usize::try_from(all)?))
+                Ok((open, usize::try_from(all)?))
             })
             .await
     }
 
-    /// A leader goes on with a task.
-    pub async fn take(&self, fence: Fence, leader: String, id: String) -> Result<(), BoxError> {
-        let statement = "UPDATE tasks SET leader = ?1, fence = ?2 WHERE id = ?3";
-        self.0
-            .write_as(fence, move |ledger| {
-                ledger.execute(statement, (leader, fence.as_i64(), id))?;
-                Ok(())
-            })
-            .await
+    /// Stores a task again, with the failures of its steps.
+    pub async fn save(&self, fence: Fence, task: &Task) -> Result<(), BoxError> {
+        let row = (serde_json::to_string(task)?, task.id().to_owned());
+        let statement = "UPDATE tasks SET task = ?1 WHERE id = ?2";
+        self.0.write_as(fence, move |ledger| Ok(ledger.execute(statement, row).map(drop)?)).await
     }
 
     /// Whom a step was given to, if it was.
@@ -154,20 +138,15 @@ impl Ledger {
     }
 
     /// A task is over.
-    pub async fn done(&self, fence: Fence, id: String) -> Result<(), BoxError> {
+    pub async fn done(&self, fence: Fence, id: String, outcome: String) -> Result<(), BoxError> {
+        let statement = "UPDATE tasks SET done = ?1, outcome = ?2 WHERE id = ?3";
         self.0
             .write_as(fence, move |ledger| {
-                ledger.execute("UPDATE tasks SET done = ?1 WHERE id = ?2", (now(), id))?;
+                ledger.execute(statement, (now(), outcome, id))?;
                 Ok(())
             })
             .await
     }
-}
-
-/// Whether a task is done, if it is known.
-fn is_done(ledger: &Transaction<'_>, id: &str) -> Result<Option<bool>, BoxError> {
-    let query = "SELECT done IS NOT NULL FROM tasks WHERE id = ?1";
-    Ok(ledger.query_row(query, [id], |row| row.get(0)).optional()?)
 }
 
 /// Nanoseconds since 1970.

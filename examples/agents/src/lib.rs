@@ -8,7 +8,6 @@ pub mod collector;
 pub mod group;
 pub mod ledger;
 pub mod orchestrator;
-pub mod origin;
 #[path = "../../../tests/support/ports.rs"]
 mod ports;
 pub mod post;
@@ -48,7 +47,7 @@ pub async fn run<C, A>(
 ) -> ExitCode
 where
     C: Future<Output = Result<(), BoxError>> + Send + 'static,
-    A: Future<Output = worker::Answer> + Send + 'static,
+    A: Future<Output = worker::Outcome> + Send + 'static,
 {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let done = match &arguments[..] {

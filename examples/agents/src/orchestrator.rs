@@ -1,5 +1,7 @@
 //! An orchestrator: any of them takes requests, and the one that leads has them done.
 
+use std::error::Error;
+use std::fmt;
 use std::future::Future;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -8,14 +10,14 @@ use axum::Router;
 use axum::extract::{Path as At, State};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::routing::post;
-use hustings::agent::{Agent, Backlog, Step, Task};
+use hustings::agent::{Agent, Attempt, Backlog, Retry, Sender, Step, StepError, Task};
 use hustings::{BoxError, Leadership};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tracing::Instrument;
 
 use crate::group::{self, Plan};
-use crate::ledger::{Award, Ledger, Open};
+use crate::ledger::{Award, Ledger};
 use crate::post::{Answer, Post};
 use crate::store::Outdated;
 
@@ -23,6 +25,12 @@ use crate::store::Outdated;
 const IN_HAND: usize = 16;
 /// How long it waits before it asks a worker again that is gone, or looks for new tasks.
 const PAUSE: Duration = Duration::from_millis(5);
+/// A step that a worker answers with an error is tried three times.
+const RETRY: Retry = Retry::times(2).backoff(PAUSE, Duration::from_secs(1));
+
+/// A step has no retries left.
+#[derive(Debug)]
+struct GaveUp(BoxError);
 
 #[derive(Debug, Clone)]
 struct Orchestrator {
@@ -33,7 +41,7 @@ struct Orchestrator {
 }
 
 /// A task in the hands of a leader.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Case {
     /// The task.
     pub task: Task,
@@ -56,7 +64,8 @@ where
     let (plan, ledger) = (Plan::read(folder)?, Ledger::open(folder)?);
     let elector = plan.elector(name, folder, exporter.as_ref()).await?;
     let http = TcpListener::bind(&plan.doors[name]).await?;
-    let pages = Router::new().route("/tasks/{id}", post(ask)).with_state(ledger.clone());
+    let pages =
+        Router::new().route("/tasks/{id}", post(submit).get(progress)).with_state(ledger.clone());
     tokio::spawn(async { axum::serve(http, pages).await });
 
     let me = Orchestrator { name: name.to_owned(), plan, ledger, post: Post::default() };
@@ -68,12 +77,24 @@ where
     Ok(())
 }
 
-/// Takes a request, once however often it comes, and says whether it is done.
-async fn ask(State(ledger): State<Ledger>, At(id): At<String>) -> (StatusCode, String) {
-    match ledger.ask(id).await {
-        Ok(true) => (StatusCode::OK, String::new()),
-        Ok(false) => (StatusCode::ACCEPTED, String::new()),
-        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")),
+/// Announces a task in the caller's trace. A repeated submission changes nothing.
+async fn submit(
+    State(ledger): State<Ledger>,
+    At(id): At<String>,
+    headers: HeaderMap,
+) -> StatusCode {
+    let request = tracing::info_span!("POST /tasks");
+    Sender::of(&headers).parents(&request);
+    let task = request.in_scope(|| Task::announce(id));
+    ledger.submit(&task).await.map_or(StatusCode::SERVICE_UNAVAILABLE, |()| StatusCode::ACCEPTED)
+}
+
+async fn progress(State(ledger): State<Ledger>, At(id): At<String>) -> StatusCode {
+    match ledger.has_ended(id).await {
+        Ok(Some(true)) => StatusCode::OK,
+        Ok(Some(false)) => StatusCode::ACCEPTED,
+        Ok(None) => StatusCode::NOT_FOUND,
+        Err(_) => StatusCode::SERVICE_UNAVAILABLE,
     }
 }
 
@@ -95,12 +116,16 @@ impl Orchestrator {
             if tasks.len() < IN_HAND {
                 let (open, all) = self.ledger.open_tasks(in_hand.clone()).await?;
                 backlog.set(all);
-                for open in open.into_iter().take(IN_HAND - tasks.len()) {
-                    let (me, lead, id) = (self.clone(), lead.clone(), open.task.id().to_owned());
-                    in_hand.push(id.clone());
+                for task in open.into_iter().take(IN_HAND - tasks.len()) {
+                    task.take_over(&lead);
+                    in_hand.push(task.id().to_owned());
+                    let case = Case { task, lead: lead.clone(), me: self.clone() };
                     tasks.spawn(async move {
-                        let carried = async { carry(Case::take(me, lead, open).await?).await };
-                        (id, carried.await)
+                        let carried = match carry(case.clone()).await {
+                            Err(error) if error.is::<GaveUp>() => case.report("failed").await,
+                            carried => carried,
+                        };
+                        (case.task.id().to_owned(), carried)
                     });
                 }
             }
@@ -109,7 +134,7 @@ impl Orchestrator {
                     let (id, carried) = ended?;
                     in_hand.retain(|other| *other != id);
                     match carried {
-                        Err(error) if error.is::<Outdated>() => return Err(error),
+                        Err(error) if is_refused(&error) => return Err(error),
                         // Whatever it was, the task is still open, and comes again.
                         _ => {}
                     }
@@ -120,14 +145,23 @@ impl Orchestrator {
     }
 }
 
+fn is_refused(error: &BoxError) -> bool {
+    error.is::<Outdated>() || error.downcast_ref() == Some(&StepError::FenceRefused)
+}
+
+impl fmt::Display for GaveUp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "a step has no retries left: {}", self.0)
+    }
+}
+
+impl Error for GaveUp {}
+
 impl Case {
-    async fn take(me: Orchestrator, lead: Leadership, open: Open) -> Result<Case, BoxError> {
-        let Open { task, fence } = open;
-        if fence.is_some_and(|fence| fence != lead.fence().as_i64()) {
-            task.take_over(&lead);
-        }
-        me.ledger.take(lead.fence(), me.name.clone(), task.id().to_owned()).await?;
-        Ok(Case { task, lead, me })
+    /// Returns this case for the compensation of a step.
+    #[must_use]
+    pub fn compensating(&self, step: &str) -> Case {
+        Case { task: self.task.compensating(step), ..self.clone() }
     }
 
     /// Has the cheapest of these workers do a step, once: whoever leads next asks the same one, and
@@ -144,8 +178,15 @@ impl Case {
                 worker
             }
         };
-        let ask = |given| self.ask(given, &step, &worker);
-        let answer = task.run_on(lead, &step, &worker, ask).await?;
+        let answer = loop {
+            let ask = |given| self.ask(given, &step, &worker);
+            match task.attempt_on(lead, &step, &worker, RETRY, ask).await? {
+                Attempt::Done(answer) => break answer,
+                Attempt::GaveUp { error, .. } => return Err(GaveUp(error).into()),
+                Attempt::NotDue { wait, .. } => lead.sleep(wait).await?,
+                _ => me.ledger.save(lead.fence(), task).await?,
+            }
+        };
         me.ledger.answered(lead.fence(), id, step, answer.clone()).await?;
         Ok(answer)
     }
@@ -155,7 +196,7 @@ impl Case {
         let span = self.task.report(outcome);
         self.lead.link(&span);
         let id = self.task.id().to_owned();
-        self.me.ledger.done(self.lead.fence(), id).instrument(span).await
+        self.me.ledger.done(self.lead.fence(), id, outcome.to_owned()).instrument(span).await
     }
 
     /// Asks all workers for a bid, and takes the lowest.
@@ -198,7 +239,12 @@ impl Case {
                     }
                     return Ok(String::from_utf8(body.to_vec())?);
                 }
-                Ok(Answer { status: StatusCode::CONFLICT, .. }) => return Err(Outdated.into()),
+                Ok(Answer { status: StatusCode::CONFLICT, .. }) => {
+                    return Err(StepError::FenceRefused.into());
+                }
+                Ok(Answer { status: StatusCode::UNPROCESSABLE_ENTITY, body, .. }) => {
+                    return Err(String::from_utf8_lossy(&body).into());
+                }
                 _ => tokio::time::sleep(PAUSE).await,
             }
         }

@@ -21,6 +21,10 @@ use crate::post::Post;
 const PATIENCE: Duration = Duration::from_secs(60);
 /// How many tasks are asked for at a time.
 const CUSTOMERS: usize = 8;
+/// So many consecutive tasks are submitted in one trace.
+const BATCH: usize = 4;
+/// One task in so many is submitted twice, as by a client that has timed out.
+const REPEATED: usize = 5;
 /// How long a process that was killed is away.
 const AWAY: Duration = Duration::from_millis(100);
 
@@ -99,19 +103,31 @@ async fn ask(cast: Cast, plan: Plan, tasks: usize) -> Result<(), BoxError> {
     customers.join_all().await.into_iter().collect()
 }
 
-/// Asks whichever orchestrator answers, again and again, until the task is done.
+/// Submits a task, and polls until it has ended.
 async fn have_done(cast: Cast, plan: &Plan, post: &Post, task: usize) -> Result<(), BoxError> {
     let (path, begun) = (format!("/tasks/trip-{task}"), Instant::now());
-    for attempt in task.. {
-        let address = &plan.doors[cast.orchestrators[attempt % cast.orchestrators.len()]];
-        let answer = post.ask(Method::POST, address, &path, HeaderMap::new(), String::new()).await;
-        match answer.map(|answer| answer.status) {
-            Ok(StatusCode::OK) => return Ok(()),
-            _ if begun.elapsed() > PATIENCE => break,
-            _ => tokio::time::sleep(Duration::from_millis(5)).await,
+    let (run, batch) = (std::process::id(), task / BATCH + 1);
+    let traceparent = format!("00-{run:016x}{batch:016x}-{batch:016x}-01");
+    let in_batch = HeaderMap::from_iter([("traceparent".parse()?, traceparent.parse()?)]);
+    let mut calls = vec![(Method::POST, in_batch, StatusCode::ACCEPTED)];
+    if task.is_multiple_of(REPEATED) {
+        calls.push((Method::POST, HeaderMap::new(), StatusCode::ACCEPTED));
+    }
+    calls.push((Method::GET, HeaderMap::new(), StatusCode::OK));
+    for (method, headers, wanted) in calls {
+        for orchestrator in cast.orchestrators.iter().cycle().skip(task) {
+            let address = &plan.doors[*orchestrator];
+            let answer = post.ask(method.clone(), address, &path, headers.clone(), String::new());
+            if answer.await.is_ok_and(|answer| answer.status == wanted) {
+                break;
+            }
+            if begun.elapsed() > PATIENCE {
+                return Err(format!("{path} has not ended within {PATIENCE:?}").into());
+            }
+            tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
-    Err(format!("nobody has {path} done").into())
+    Ok(())
 }
 
 /// Kills whoever leads, again and again while tasks are open, and a worker at every second kill.
@@ -203,11 +219,13 @@ pub struct Account {
     pub tasks: usize,
     /// How many are not done.
     pub lost: usize,
+    /// How many ended because a step had no retries left.
+    pub failed: usize,
     /// What was done to the world, by its key, and how often.
     pub acts: BTreeMap<String, usize>,
     /// Steps that two workers have answered.
     pub awarded_twice: usize,
-    /// Steps that were begun, and begun again, since their worker was killed.
+    /// Steps that were begun, and begun again, after a failure or a kill.
     pub begun_again: usize,
     /// The tokens of all answers.
     pub tokens: i64,
@@ -225,7 +243,9 @@ impl Account {
         let mut lasted = ledger.rows(query, |row| row.get(0).map(nanos))?;
         lasted.sort();
         let lost = tasks.saturating_sub(lasted.len());
-        let mut account = Account { tasks, lost, lasted, ..Account::default() };
+        let failed =
+            ledger.rows("SELECT id FROM tasks WHERE outcome = 'failed'", |_| Ok(()))?.len();
+        let mut account = Account { tasks, lost, failed, lasted, ..Account::default() };
         let mut answered = BTreeSet::new();
         for worker in cast.workers {
             let store = Ledger::at(&folder.join(format!("{worker}.db")))?;
@@ -243,7 +263,7 @@ impl Account {
             }
             account.begun_again += store.rows("SELECT key FROM begun", |_| Ok(()))?.len();
         }
-        account.begun_again = account.begun_again.saturating_sub(answered.len());
+        account.begun_again = account.begun_again.saturating_sub(answered.len() + failed);
         Ok(account)
     }
 
@@ -276,6 +296,7 @@ impl Account {
             self.tasks
         )?;
         writeln!(out, "  lost                    {}", self.lost)?;
+        writeln!(out, "  failed after retries    {}", self.failed)?;
         writeln!(out, "  steps awarded twice     {}", self.awarded_twice)?;
         writeln!(out, "  side effects twice      {} of {}", self.acted_twice(), self.acts.len())?;
         writeln!(out, "  steps begun again       {}", self.begun_again)?;

@@ -41,12 +41,15 @@ pub struct Answer {
     pub tokens: u64,
 }
 
+/// An answer, or the reason why the step has failed. A failure is not remembered.
+pub type Outcome = Result<Answer, &'static str>;
+
 /// What the program makes of a question.
 #[derive(Clone)]
 struct Skill(Arc<Answering>);
 
 type Answering =
-    dyn Fn(Agent, String) -> Pin<Box<dyn Future<Output = Answer> + Send>> + Send + Sync;
+    dyn Fn(Agent, String) -> Pin<Box<dyn Future<Output = Outcome> + Send>> + Send + Sync;
 
 impl fmt::Debug for Skill {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -70,7 +73,7 @@ pub async fn run<A>(
     answer: impl Fn(Agent, String) -> A + Send + Sync + 'static,
 ) -> Result<(), BoxError>
 where
-    A: Future<Output = Answer> + Send + 'static,
+    A: Future<Output = Outcome> + Send + 'static,
 {
     let agent = Agent::new(name).role("worker");
     let exporter = group::exporter(&agent)?;
@@ -118,7 +121,11 @@ async fn step(
     let answer = answer.instrument(span.clone()).await;
     worker.busy.fetch_sub(1, Ordering::Relaxed);
     match answer {
-        Ok(answer) => answer.into_response(),
+        Ok(Ok(answer)) => answer.into_response(),
+        Ok(Err(error)) => {
+            span.failed(error);
+            (StatusCode::UNPROCESSABLE_ENTITY, error).into_response()
+        }
         Err(error) if error.is::<Outdated>() => {
             span.failed("outdated_fence");
             (StatusCode::CONFLICT, format!("{error}\n")).into_response()
@@ -143,7 +150,7 @@ impl Worker {
         superseded: Superseded,
         key: String,
         question: String,
-    ) -> Result<String, BoxError> {
+    ) -> Result<Result<String, &'static str>, BoxError> {
         let asked = key.clone();
         let known = self.store.write(move |store| {
             enter(store, fence)?;
@@ -155,13 +162,17 @@ impl Worker {
             Ok(known)
         });
         if let Some(known) = known.await? {
-            return Ok(known);
+            return Ok(Ok(known));
         }
         let begun = Instant::now();
-        let Answer { text, acts, tokens } = tokio::select! {
+        let outcome = tokio::select! {
             answer = (self.skill.0)(self.agent.clone(), question) => answer,
             // Nothing is being written, so the next leader need not wait for the answer.
             () = superseded.wait() => return Err(Outdated.into()),
+        };
+        let Answer { text, acts, tokens } = match outcome {
+            Ok(answer) => answer,
+            Err(error) => return Ok(Err(error)),
         };
         let (took, tokens) = (i64::try_from(begun.elapsed().as_nanos())?, i64::try_from(tokens)?);
         let told = text.clone();
@@ -178,6 +189,6 @@ impl Worker {
             Ok(())
         });
         done.await?;
-        Ok(text)
+        Ok(Ok(text))
     }
 }

@@ -120,3 +120,14 @@ async fn a_task_of_a2a_is_found_by_its_id_whoever_leads() {
     let states = answered.iter().map(|span| text(&span.attributes, "a2a.task.state"));
     assert_eq!(states.filter(|state| state == "TASK_STATE_COMPLETED").count(), 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn own_providers_export_the_election_and_the_task_that_links_to_it() {
+    let (logs, spans) = play(env!("CARGO_BIN_EXE_providers")).await;
+    assert_eq!(logs, "");
+    let one = |name| all(&spans, "planner", name, SpanKind::Internal)[0];
+    let (won, step) = (one("raft.election.won"), one("task.step"));
+    assert!(step.links.iter().any(|link| link.span_id == won.span_id), "{step:#?}");
+    assert_eq!(text(&step.attributes, "agent.task.id"), "trip-1");
+    assert_joined(&all(&spans, "planner", "chat small", SpanKind::Client), &[step]);
+}

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
 use clap::{Args, Subcommand, ValueEnum};
-use hustings::trace::agents::{Act, Cost, Costs, Graph, Kind, Row, requests};
+use hustings::trace::agents::{
+    self, Act, Cascades, Cost, Costs, Graph, Kind, RequestDetails, Row, Shares, requests,
+};
 use hustings::trace::{Name, printable};
 use serde_json::json;
 
-use super::input::Input;
+use super::input::{Input, is_named_by};
 use super::table::table;
 use super::{Verdict, unusable};
 
@@ -98,31 +100,45 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
 fn request(mut arguments: Request, out: &mut dyn Write) -> io::Result<Verdict> {
     let trace = arguments.input.take_trace_id();
     let task = if trace.is_none() { arguments.input.take_name() } else { None };
-    let acts = match arguments.input.acts(trace) {
-        Ok(acts) => acts,
+    let (acts, notes) = match arguments.input.acts_and_notes(trace) {
+        Ok(read) => read,
         Err(reason) => return unusable(out, &reason),
     };
-    let mut found = requests(&acts);
-    if let Some(task) = task {
-        let count = found.len();
-        found.retain(|request| request.task.as_ref().is_some_and(|name| **name == *task));
-        if found.is_empty() {
-            let (task, requests) = (printable(&task), counted(count as u64, "request"));
-            return unusable(out, &format!("no task {task} found in {requests}, and no such file"));
-        }
-    }
-    let Some(request) =
-        found.iter().rev().max_by_key(|request| (request.resumed > 0, request.from))
-    else {
-        return unusable(out, &nothing("requests", &acts));
+    let found = requests(&acts);
+    let Some(at) = select(&found, &acts, trace, task.as_deref()) else {
+        let Some(task) = task else { return unusable(out, &nothing("requests", &acts)) };
+        let (task, requests) = (printable(&task), counted(found.len() as u64, "request"));
+        return unusable(out, &format!("no task {task} found in {requests}, and no such file"));
     };
+    let details = RequestDetails::of(&found, at, &acts, &notes);
     if arguments.json {
-        writeln!(out, "{}", json::request(request))?;
+        writeln!(out, "{}", json::details(&found[at], &details))?;
     } else {
-        writeln!(out, "{request}")?;
-        writeln!(out, "Trace: {}", arguments.input.page_of(request.trace))?;
+        writeln!(out, "{details}")?;
+        writeln!(out, "Trace: {}", arguments.input.page_of(found[at].trace))?;
     }
     Ok(Verdict::Held)
+}
+
+/// Returns the position of the newest matching request, preferring those that saw a leader change.
+fn select(
+    found: &[agents::Request],
+    acts: &[Act],
+    trace: Option<u128>,
+    task: Option<&str>,
+) -> Option<usize> {
+    let newest = |is_wanted: &dyn Fn(&agents::Request) -> bool| {
+        let wanted = (0..found.len()).rev().filter(|at| is_wanted(&found[*at]));
+        wanted.max_by_key(|at| (found[*at].resumed > 0, found[*at].from))
+    };
+    let Some(id) = trace else {
+        return newest(&|request| task.is_none_or(|task| request.task.as_deref() == Some(task)));
+    };
+    // The trace of a repeated submission stands for the task that ran.
+    let in_trace = acts.iter().filter(|act| act.trace == id);
+    let tasks: BTreeSet<_> = in_trace.filter_map(|act| act.task.as_ref()).collect();
+    newest(&|request| request.acts.iter().any(|act| is_named_by(act, id)))
+        .or_else(|| newest(&|request| request.task.as_ref().is_some_and(|it| tasks.contains(it))))
 }
 
 /// Says what is missing, what is there, and what would be read.
@@ -196,7 +212,7 @@ fn sums(acts: &[Act], by: By) -> (BTreeMap<Option<Name>, Sum>, Sum) {
 }
 
 fn costs(arguments: &Spent, out: &mut dyn Write) -> io::Result<Verdict> {
-    let acts = match arguments.input.acts(None) {
+    let acts = match arguments.input.acts() {
         Ok(acts) => acts,
         Err(reason) => return unusable(out, &reason),
     };
@@ -209,7 +225,9 @@ fn costs(arguments: &Spent, out: &mut dyn Write) -> io::Result<Verdict> {
     let unpriced = acts.iter().filter(is_unpriced).count() as u64;
     let requests = requests(&acts);
     let (mut lasted, mut worked, mut waited) = (0.0, 0.0, 0.0);
+    let mut shares = Shares::default();
     for request in &requests {
+        shares.merge(&request.shares());
         lasted += request.lasted.as_secs_f64();
         worked += request.worked.as_secs_f64();
         waited += request.waited.as_secs_f64();
@@ -222,8 +240,13 @@ fn costs(arguments: &Spent, out: &mut dyn Write) -> io::Result<Verdict> {
             "rows": rows,
             "total": json::sum(&all),
             "calls_without_cost": unpriced,
-            "requests":
-                { "count": requests.len(), "took_s": lasted, "worked_s": worked, "waited_s": waited },
+            "requests": {
+                "count": requests.len(),
+                "took_s": lasted,
+                "worked_s": worked,
+                "waited_s": waited,
+                "shares": shares.to_json(),
+            },
         });
         return writeln!(out, "{report}").map(|()| Verdict::Held);
     }
@@ -238,19 +261,12 @@ fn costs(arguments: &Spent, out: &mut dyn Write) -> io::Result<Verdict> {
     if unpriced > 0 && !all.cost.money.is_empty() {
         writeln!(out, "No cost is recorded for {}.", counted(unpriced, "model call"))?;
     }
-    let share = |seconds: f64| 100.0 * seconds / lasted.max(f64::MIN_POSITIVE);
-    writeln!(
-        out,
-        "{} took {lasted:.1} s: {:.0} % working, {:.0} % waiting",
-        counted(requests.len() as u64, "request"),
-        share(worked),
-        share(waited),
-    )?;
+    writeln!(out, "{} took {lasted:.1} s: {shares}", counted(requests.len() as u64, "request"))?;
     Ok(Verdict::Held)
 }
 
 fn graph(arguments: &Drawn, out: &mut dyn Write) -> io::Result<Verdict> {
-    let acts = match arguments.input.acts(None) {
+    let acts = match arguments.input.acts() {
         Ok(acts) => acts,
         Err(reason) => return unusable(out, &reason),
     };
@@ -259,7 +275,7 @@ fn graph(arguments: &Drawn, out: &mut dyn Write) -> io::Result<Verdict> {
         _ if graph.nodes.is_empty() => {
             return unusable(out, &nothing("agents, models or tools", &acts));
         }
-        _ if arguments.json => writeln!(out, "{}", json::graph(&graph))?,
+        _ if arguments.json => writeln!(out, "{}", json::graph(&graph, &Cascades::of(&acts)))?,
         Form::Mermaid => write!(out, "{}", graph.mermaid())?,
         Form::Dot => write!(out, "{}", graph.dot())?,
         Form::Svg => write!(out, "{}", graph.svg())?,
@@ -277,6 +293,7 @@ fn graph(arguments: &Drawn, out: &mut dyn Write) -> io::Result<Verdict> {
                 }
             }
             graph.findings().iter().try_for_each(|finding| writeln!(out, "{finding}"))?;
+            write!(out, "{}", Cascades::of(&acts))?;
         }
     }
     Ok(Verdict::Held)

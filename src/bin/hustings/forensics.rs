@@ -1,6 +1,5 @@
 //! What answers a person from exported traces: `hustings explain`, `why`, `terms`, `state`, `stats`.
 
-use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
@@ -8,14 +7,16 @@ use clap::{Args, Subcommand};
 use hustings::trace::Name;
 use hustings::trace::agents::{Request, TaskStats, requests};
 use hustings::trace::explain::{
-    self as trace, AgentState, Histories, History, Impasse, IntervalKind, MemberState, Moment,
-    Objective, ObjectiveVerdict, Review, Stats, Wanted,
+    self as trace, Histories, History, IntervalKind, Moment, Objective, ObjectiveVerdict, Review,
+    Stats, Wanted,
 };
 use serde_json::Value;
 
 use super::input::Input;
 use super::table::table;
 use super::{Verdict, unusable};
+
+mod state;
 
 const OBJECTIVES_MAX: u64 = 1_000_000;
 
@@ -88,7 +89,7 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
         Command::Why(arguments) => explain(arguments, true, out),
         Command::Terms(asked) => terms(&asked, out),
         Command::Merge(asked) => merge(&asked, out),
-        Command::State(arguments) => state(&arguments, out),
+        Command::State(arguments) => state::run(&arguments, out),
         Command::Stats(arguments) => stats(&arguments, out),
     }
 }
@@ -264,90 +265,6 @@ fn term_rows(history: &History) -> Vec<(Moment, [String; 8])> {
         Some((interval.from, row.map(str::to_owned)))
     });
     led.chain(others).collect()
-}
-
-fn state(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict> {
-    let read = read(&arguments.asked.input).and_then(|histories| {
-        let at =
-            |text: &Option<String>| text.as_ref().map(|text| moment(text, &histories)).transpose();
-        let (one, other) = (at(&arguments.at)?, at(&arguments.diff)?);
-        Ok((histories, one, other))
-    });
-    let (histories, one, other) = match read {
-        Ok(read) => read,
-        Err(reason) => return unusable(out, &reason),
-    };
-    for history in &histories {
-        let at = one.unwrap_or(history.span().1);
-        let (now, then) = (trace::states(history, at), other.map(|at| trace::states(history, at)));
-        let impasses = trace::impasses(history, at);
-        if arguments.asked.json {
-            let json = |states: &Vec<MemberState>| -> Vec<Value> {
-                states.iter().map(MemberState::to_json).collect()
-            };
-            let impasses: Vec<Value> = impasses.iter().map(Impasse::to_json).collect();
-            let line = serde_json::json!({ "group": name(history), "at": at.to_string(),
-                "members": json(&now), "impasses": impasses, "diff": then.as_ref().map(json) });
-            writeln!(out, "{}", arguments.asked.input.with_missing(of(history), line))?;
-            continue;
-        }
-        writeln!(out, "{} at {at} UTC", name(history))?;
-        if let Some(other) = other {
-            writeln!(out, "compared with {other} UTC (first > second, = unchanged)")?;
-        }
-        let tables: [(&[&str], Cells); 2] = [
-            (&MemberState::COLUMNS, |state| Some(state.cells().to_vec())),
-            (&AgentState::COLUMNS, |state| Some(state.agent.as_ref()?.cells(&state.node).to_vec())),
-        ];
-        for (columns, cells) in tables {
-            let rows = |states: &[MemberState]| -> BTreeMap<String, Vec<String>> {
-                let row = |state: &MemberState| Some((state.node.to_string(), cells(state)?));
-                states.iter().filter_map(row).collect()
-            };
-            let rows: Vec<Vec<String>> = match &then {
-                Some(then) => differences(&rows(&now), &rows(then), columns),
-                None => rows(&now).into_values().collect(),
-            };
-            // Not every group is one of agents.
-            if !rows.is_empty() || columns == MemberState::COLUMNS {
-                let head = columns.iter().map(|column| (*column).to_owned()).collect();
-                table(&[vec![head], rows].concat(), out)?;
-            }
-        }
-        impasses.iter().try_for_each(|impasse| writeln!(out, "  {impasse}"))?;
-        arguments.asked.input.note_missing(of(history), out)?;
-    }
-    Ok(Verdict::Held)
-}
-
-/// The row of a member in a table; `None` if that does not concern it.
-type Cells = fn(&MemberState) -> Option<Vec<String>>;
-
-/// A row for each member that differs: `follower > leader`, and `=` for what does not.
-fn differences(
-    now: &BTreeMap<String, Vec<String>>,
-    then: &BTreeMap<String, Vec<String>>,
-    columns: &[&str],
-) -> Vec<Vec<String>> {
-    // When somebody spoke last differs always.
-    let counts = |at: &usize| columns.get(*at) != Some(&"last record");
-    let absent: Vec<String> = columns.iter().map(|_| "-".to_owned()).collect();
-    let names: std::collections::BTreeSet<&String> = now.keys().chain(then.keys()).collect();
-    let mut found = Vec::new();
-    for name in names {
-        let (one, other) = (now.get(name).unwrap_or(&absent), then.get(name).unwrap_or(&absent));
-        if (0..columns.len()).filter(counts).all(|at| one.get(at) == other.get(at)) {
-            continue;
-        }
-        let pairs =
-            one.iter().zip(other).enumerate().map(|(at, (one, other))| match one == other {
-                true if at == 0 => one.clone(),
-                true => "=".to_owned(),
-                false => format!("{one} > {other}"),
-            });
-        found.push(pairs.collect());
-    }
-    found
 }
 
 fn objectives(file: Option<&Path>) -> Result<Vec<Objective>, String> {
@@ -536,7 +453,7 @@ mod tests {
             let asked = Asked { input, json: false };
             let mut out = Vec::new();
             let arguments = State { at: None, diff: diff.map(str::to_owned), asked };
-            assert_eq!(state(&arguments, &mut out).expect("it is written"), Verdict::Held);
+            assert_eq!(state::run(&arguments, &mut out).expect("it is written"), Verdict::Held);
             String::from_utf8(out).expect("text")
         };
         let now = shown(None);

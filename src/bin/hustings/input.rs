@@ -1,5 +1,6 @@
 //! Where traces come from: files, running members, and the backends that have them.
 
+mod agents;
 mod files;
 mod format;
 mod live;
@@ -14,15 +15,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use hustings::trace::agents::Act;
-use hustings::trace::explain::Moment;
+use hustings::trace::explain::{Moment, WorkerStates};
 use hustings::trace::{Each, Flaw, Reader, Record, printable};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::Value;
 
-use super::agents::CONVENTIONS;
 use super::output::stderr;
 use super::store::{Client, Range, Store, Subject};
 use super::survey::Reach;
+pub(crate) use agents::is_named_by;
 use files::Seen;
 use live::{Live, Missing};
 use selection::{Selection, Window};
@@ -152,55 +153,35 @@ impl Input {
         reading.conclude(flaws, nothing).map(|()| acts)
     }
 
-    /// What agents did: in one trace, or all of it.
+    /// Passes each record to `take`, and returns the states that workers have published. The input
+    /// may have only one of the two.
     ///
     /// # Errors
-    /// As [`records`](Input::records), and agents did nothing.
-    pub(crate) fn acts(&self, trace: Option<u128>) -> Result<Vec<Act>, String> {
-        if let Some(address) = self.addresses().first() {
-            return Err(format!(
-                "{address} is not a file, and members serve no agent spans: pass exported spans, \
-                 --jaeger or --tempo"
-            ));
-        }
-        let mut reading = Reading::new(self, Reader::new().with_acts())?;
+    /// As [`records`](Input::records).
+    pub(crate) fn records_and_workers(
+        &self,
+        take: &mut dyn FnMut(Record),
+    ) -> Result<WorkerStates, String> {
+        let mut reading = Reading::new(self, Reader::new().with_notes())?;
+        reading.subjects.push(Subject::WorkerStates);
         let mut flaws = Flaws::default();
-        let mut note = |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.note(flaw), drop);
-        let Reading { reader, seen, selection, .. } = &mut reading;
-        *seen = files::read(&self.files, reader, &mut note);
-        match trace {
-            Some(id) => {
-                let client = Client::new(&self.stores.header)?;
-                for store in self.stores.asked() {
-                    reader.read(store.url(), &store.trace(&client, id)?[..], &mut note);
-                }
-            }
-            None => self.stores.read_acts(self.range()?, reader, &mut note)?,
-        }
-        let mut acts = reader.take_acts();
-        let had_acts = !acts.is_empty();
-        if let Some(id) = trace {
-            // The name of a task may look like an id.
-            let is_task = |act: &&Act| act.task.as_deref().and_then(trace_id) == Some(id);
-            let traces: Vec<u128> = acts.iter().filter(is_task).map(|act| act.trace).collect();
-            acts.retain(|act| act.trace == id || traces.contains(&act.trace));
-        }
-        selection.window = self.window_of_acts(trace)?;
-        selection.retain(&mut acts);
-        let nothing = acts.is_empty().then(|| match trace.filter(|_| had_acts) {
-            Some(id) => reading.nothing(&format!("trace {id:032x}"), "it has other traces"),
-            None => {
-                let others = format!("{} other spans or events", reading.reader.recognised());
-                format!("{}; {CONVENTIONS}", reading.nothing("agent spans", &others))
-            }
-        });
-        reading.conclude(flaws, nothing).map(|()| acts)
+        reading.records(None, &mut |read| read.map_or_else(|flaw| flaws.note(flaw), &mut *take))?;
+        let workers = reading.reader.take_acts_and_notes().1.workers;
+        let is_filtered = reading.selection.why_nothing().is_some();
+        let is_empty = reading.taken == 0 && (workers.end().is_none() || is_filtered);
+        let nothing = is_empty.then(|| reading.no_events());
+        reading.conclude(flaws, nothing).map(|()| workers)
+    }
+
+    /// The value of `--until`.
+    pub(crate) fn until(&self) -> Option<Moment> {
+        self.window().ok()?.until
     }
 
     /// Up to when the cluster is asked about: `--until`, or else now. Running members have recorded
     /// nothing beyond their own clocks.
     pub(crate) fn observed_until(&self) -> Moment {
-        let until = self.window().ok().and_then(|window| window.until);
+        let until = self.until();
         let fetched = self.live().ok().and_then(|live| live.borrow().complete_until());
         until.into_iter().chain(fetched).min().unwrap_or_else(now)
     }

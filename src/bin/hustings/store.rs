@@ -21,6 +21,8 @@ pub(crate) use client::Client;
 const SIGN_OF_LIFE: &str = "raft.alive";
 /// A sampled round of heartbeats, or one heartbeat as a follower received it.
 const HEARTBEAT: &str = "raft.heartbeat";
+/// The state that a worker has published.
+const WORKER_STATE: &str = "agent.state";
 
 /// From one moment to another.
 #[derive(Debug, Clone, Copy)]
@@ -53,6 +55,8 @@ pub(crate) enum Subject<'a> {
     HeartbeatGaps,
     /// Those of what agents did.
     Agents,
+    /// The states that workers have published.
+    WorkerStates,
 }
 
 impl Subject<'_> {
@@ -66,6 +70,7 @@ impl Subject<'_> {
         const DAY: u64 = 24 * 60;
         let minutes: &[u64] = match self {
             Subject::Elections(_) | Subject::HeartbeatGaps => &[1, DAY],
+            Subject::WorkerStates => &[0],
             // Long tasks are common, and their traces large.
             Subject::Agents => &[5, 60, DAY],
         };

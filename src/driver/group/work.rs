@@ -114,6 +114,10 @@ impl Group {
         self.work.take_if(|work| work.lease.term == term).is_some()
     }
 
+    pub(in crate::driver) fn works_in(&self, term: Term) -> bool {
+        self.work.as_ref().is_some_and(|work| work.lease.term == term)
+    }
+
     /// Ends the work of `term`, which nobody took. Returns whether the core has to hear of it.
     pub(in crate::driver) fn decline_work(&mut self, term: Term, now: Time) -> bool {
         let ended = self.end_work(term);

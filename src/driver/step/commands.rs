@@ -56,8 +56,14 @@ impl GroupMut<'_> {
             // A leadership that is over ends in every step, and conditions are looked at after it:
             // nothing else is called for.
             Command::Look => self.receive(Input::Tick),
-            Command::SetStatus { status } => {
-                self.group.members.set_status(status);
+            Command::SetStatus { status, of_work } => {
+                match of_work {
+                    None => self.group.members.set_status(status),
+                    Some(term) if self.group.works_in(term) => {
+                        self.group.members.set_work_status(Some(status));
+                    }
+                    Some(_) => {}
+                }
                 self.io.observers.show_status(self.io.clock.now(), &mut self.group.observed());
                 Ok(())
             }

@@ -51,6 +51,8 @@ impl GroupMut<'_> {
         if !self.group.end_work(term) {
             return Ok(());
         }
+        self.group.members.set_work_status(None);
+        self.io.observers.show_status(self.io.clock.now(), &mut self.group.observed());
         let (has_finished, resigns) = match self.group.lifecycle.end_in(term) {
             Some((WorkEnd::FinishedUntilNextTerm | WorkEnd::FinishedToRepeat, ran)) => {
                 (Some(ran), false)

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::iter::successors;
 use std::mem::{replace, take};
 
-use super::{Act, DEPTH_MAX, Kind, conventions};
+use super::{Act, DEPTH_MAX, Kind, Notes, conventions};
 use crate::trace::name::Names;
 use crate::trace::span::Span;
 use crate::trace::value::Fields;
@@ -18,7 +18,9 @@ pub(in crate::trace) struct Collector {
     acts: Vec<Act>,
     /// Trace, id and parent of the spans that are no acts: they may lie between two.
     others: Vec<(u128, u64, u64)>,
-    has_warned: [bool; 2],
+    has_warned: [bool; 3],
+    /// Collected only if this is set.
+    pub(in crate::trace) notes: Option<Notes>,
 }
 
 impl Collector {
@@ -31,6 +33,14 @@ impl Collector {
     ) -> Option<String> {
         if span.name.starts_with("raft.") {
             return None;
+        }
+        let mut warning = None;
+        match &mut self.notes {
+            Some(notes) if notes.len() < ACTS_MAX => notes.add(span, names),
+            Some(_) if !replace(&mut self.has_warned[2], true) => {
+                warning = Some(format!("over {ACTS_MAX} agent events: the rest is skipped"));
+            }
+            _ => {}
         }
         match conventions::act(span, fields, names) {
             Some(act) if self.acts.len() < ACTS_MAX => self.acts.push(act),
@@ -46,33 +56,44 @@ impl Collector {
                 );
             }
         }
-        None
+        warning
     }
 
-    pub(in crate::trace) fn take(&mut self) -> Vec<Act> {
-        let Collector { mut acts, mut others, .. } = take(self);
+    pub(in crate::trace) fn take(&mut self) -> (Vec<Act>, Notes) {
+        let Collector { mut acts, mut others, notes, .. } = take(self);
+        self.notes = notes.is_some().then(Notes::default);
         let mut places = HashMap::with_capacity(acts.len());
         acts.retain(|act| {
             let next = places.len();
             *places.entry((act.trace, act.id)).or_insert(next) == next
         });
         others.sort_unstable();
-        let parent = |act: &Act| {
-            let above = successors(Some(act.parent).filter(|id| *id != 0), |id| {
-                let at = others.binary_search_by_key(&(act.trace, *id), |span| (span.0, span.1));
+        let nearest = |trace: u128, span: u64| {
+            let above = successors(Some(span).filter(|id| *id != 0), |id| {
+                let at = others.binary_search_by_key(&(trace, *id), |span| (span.0, span.1));
                 at.ok().map(|at| others[at].2)
             });
-            above.take(DEPTH_MAX).find_map(|id| places.get(&(act.trace, id)).copied())
+            above.take(DEPTH_MAX).find_map(|id| places.get(&(trace, id)).copied())
         };
-        let mut tree = Tree(acts.iter().map(parent).collect());
+        let mut tree = Tree(acts.iter().map(|act| nearest(act.trace, act.parent)).collect());
         tree.nest_twins(&acts);
         let repeats = tree.repeats(&acts);
         tree.count_usage_once(&mut acts, &repeats);
         let is_merged = tree.merge(&mut acts, &repeats);
         tree.connect(&mut acts, &is_merged);
+        let mut notes = notes.unwrap_or_default();
+        notes.events.sort_unstable();
+        notes.events.dedup();
+        for note in &mut notes.events {
+            let mut above =
+                successors(nearest(note.trace, note.span), |at| tree.0[*at]).take(DEPTH_MAX);
+            let act = above.find(|at| !is_merged[*at]).map(|at| &acts[at]);
+            note.span = act.map_or(0, |act| act.id);
+            note.by = note.by.take().or_else(|| act?.by.clone());
+        }
         let mut is_merged = is_merged.into_iter();
         acts.retain(|_| is_merged.next() == Some(false));
-        acts
+        (acts, notes)
     }
 }
 

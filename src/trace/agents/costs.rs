@@ -112,9 +112,9 @@ impl Cost {
     }
 
     /// The tokens and the money of these acts.
-    pub(super) fn of(acts: &[Act]) -> Cost {
+    pub(super) fn of<'a>(acts: impl IntoIterator<Item = &'a Act>) -> Cost {
         let mut cost = Cost::default();
-        acts.iter().for_each(|act| cost.add(act));
+        acts.into_iter().for_each(|act| cost.add(act));
         cost
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt::Write as _;
 
-use super::{Above, Act, Cost, Kind};
+use super::{Above, Act, Cost, Kind, grouping};
 use crate::trace::explain::{Spread, spoken};
 use crate::trace::{Name, printable, render};
 
@@ -59,7 +59,9 @@ impl Graph {
         let causes = causes(acts);
         let mut graph = Graph::default();
         let mut seen = HashSet::new();
-        for act in acts {
+        let requests = grouping::group(acts);
+        let each = requests.iter().enumerate();
+        for (request, act) in each.flat_map(|(n, own)| own.iter().map(move |at| (n, &acts[*at]))) {
             let Some(to) = act.about.clone() else { continue };
             let caller = |act| above.find(act, |act| act.by.clone());
             let from = match act.kind {
@@ -77,7 +79,7 @@ impl Graph {
             };
             let node = graph.nodes.entry(to.clone()).or_default();
             node.is_asked |= matches!(act.kind, Kind::Model | Kind::Tool);
-            node.requests += usize::from(seen.insert((&act.about, act.trace)));
+            node.requests += usize::from(seen.insert((&act.about, request)));
             let links = act.links.iter().filter(|link| link.relation != "authorized_by");
             let triggers = links.filter_map(|link| causes.get(&(link.trace, link.id)));
             let triggers = triggers.map(|from| ((*from).clone(), 1));
@@ -96,7 +98,7 @@ impl Graph {
         for leader in leaders.values() {
             graph.nodes.entry((*leader).clone()).or_default().led += 1;
         }
-        graph.requests = acts.iter().map(|act| act.trace).collect::<BTreeSet<_>>().len();
+        graph.requests = requests.len();
         graph
     }
 

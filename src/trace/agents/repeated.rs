@@ -16,11 +16,14 @@ pub struct RepeatedStep {
     pub step: Name,
     /// Who had this attempt.
     pub worker: Name,
-    /// The leader ran it itself, so its work is lost. Another worker may have kept its result.
+    /// The leader ran it itself and was interrupted, so its work is lost. Another worker may have kept its result.
     pub is_lost: bool,
     /// How long the attempt ran: until its span ended or its leader was last heard, whichever came first.
     /// `None` if the trace shows neither.
     pub ran: Option<Duration>,
+    began: Moment,
+    /// It ended with its own error.
+    has_failed: bool,
 }
 
 impl Request {
@@ -32,7 +35,7 @@ impl Request {
         let mut repeated = Vec::new();
         for act in &self.acts {
             match (act.kind, &act.detail) {
-                (Kind::Waited, _) if act.is_stall() && act.about.as_deref() == Some("leader") => {
+                (Kind::Waited, _) if act.is_leaderless() => {
                     wait = Some(act.start);
                 }
                 (Kind::Resumed, former) => last_heard.extend(former.as_deref().zip(wait.take())),
@@ -64,20 +67,29 @@ impl RepeatedStep {
             let at = *last_heard.get(&*format!("{}/fence {term}", &**award.by.as_ref()?))?;
             (at > award.start).then(|| Moment(at).since(Moment(award.start)))
         };
+        let has_failed = span.is_some_and(Act::has_own_error);
         Some(RepeatedStep {
+            began: Moment(award.start),
+            has_failed,
             step: award.detail.clone()?,
             worker: award.about.clone()?,
-            is_lost: award.by == award.about,
+            is_lost: award.by == award.about && !has_failed,
             ran: span.map(Act::took).into_iter().chain(until_last_heard()).min(),
         })
+    }
+
+    /// When the lost work ran, in nanoseconds since 1970.
+    pub(super) fn lost_interval(&self) -> Option<(u64, u64)> {
+        self.ran.filter(|_| self.is_lost).map(|ran| (self.began.0, self.began.after(ran).0))
     }
 }
 
 impl fmt::Display for RepeatedStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let RepeatedStep { step, worker, is_lost, ran } = self;
+        let RepeatedStep { step, worker, is_lost, ran, .. } = self;
         let ran = ran.map_or("an unknown time".to_owned(), spoken);
         match is_lost {
+            _ if self.has_failed => write!(f, "Retried: {step} failed on {worker} after {ran}"),
             true => write!(f, "Lost work: {step} ran on {worker} for {ran}, and was restarted"),
             false => write!(
                 f,

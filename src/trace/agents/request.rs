@@ -1,14 +1,16 @@
 //! The story of a request.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::time::Duration;
 
-use super::{Act, Cost, Kind, covered};
+use super::notes::Note;
+use super::{Act, Cost, Kind, grouping};
 use crate::trace::explain::{Moment, spoken};
 use crate::trace::{Name, printable};
 
-/// What became of a request: its [`Display`](fmt::Display) tells it in words.
+/// A task, or the part of a trace that belongs to no task. Its [`Display`](fmt::Display) is its
+/// timeline.
 #[derive(Debug, Clone)]
 pub struct Request {
     /// Its trace.
@@ -17,9 +19,9 @@ pub struct Request {
     pub task: Option<Name>,
     /// When it began.
     pub from: Moment,
-    /// From its first to its last act.
+    /// From its first act to its report, or else to the end of its last act.
     pub lasted: Duration,
-    /// For how long it stalled or waited.
+    /// For how long it was queued, had no leader, or waited. It does not overlap `worked`.
     pub waited: Duration,
     /// For how long agents, models or tools worked on it.
     pub worked: Duration,
@@ -29,36 +31,38 @@ pub struct Request {
     pub acts: Vec<Act>,
 }
 
-/// The requests in what was read, in the order in which they began.
+/// Returns the requests in the order in which they began. A task that was submitted several times
+/// is one request.
 #[must_use]
 pub fn requests(acts: &[Act]) -> Vec<Request> {
-    let mut by_trace: BTreeMap<u128, Vec<Act>> = BTreeMap::new();
-    for run in acts.chunk_by(|one, next| one.trace == next.trace) {
-        by_trace.entry(run[0].trace).or_default().extend_from_slice(run);
-    }
-    let mut requests: Vec<Request> = by_trace.into_values().filter_map(Request::of).collect();
+    let copy = |positions: Vec<usize>| positions.into_iter().map(|at| acts[at].clone()).collect();
+    let groups = grouping::group(acts).into_iter();
+    let mut requests: Vec<Request> = groups.map(copy).filter_map(Request::of).collect();
     requests.sort_by_key(|request| request.from);
     requests
 }
 
 impl Request {
     fn of(mut acts: Vec<Act>) -> Option<Request> {
-        acts.sort_by_key(|act| (act.start, std::cmp::Reverse(act.end)));
-        let (first, end) = (acts.first()?, acts.iter().map(|act| act.end).max()?);
-        let time = |kinds: &[Kind]| {
-            let of_kind = acts.iter().filter(|act| kinds.contains(&act.kind));
-            Duration::from_nanos(covered(of_kind.map(|act| (act.start, act.end)).collect()))
-        };
-        Some(Request {
+        acts.sort_by_key(|act| {
+            (act.start, act.kind != Kind::Announced, std::cmp::Reverse(act.end), act.kind)
+        });
+        let report = acts.iter().rfind(|act| act.kind == Kind::Reported).map(|act| act.end);
+        let (first, end) = (acts.first()?, report.or(acts.iter().map(|act| act.end).max())?);
+        let mut request = Request {
             trace: first.trace,
             task: acts.iter().find_map(|act| act.task.clone()),
             from: Moment(first.start),
-            lasted: Duration::from_nanos(end.saturating_sub(first.start)),
-            waited: time(&[Kind::Waited]),
-            worked: time(&[Kind::Worked, Kind::Model, Kind::Tool]),
+            lasted: Moment(end).since(Moment(first.start)),
+            waited: Duration::ZERO,
+            worked: Duration::ZERO,
             resumed: takeovers(&acts).count(),
             acts,
-        })
+        };
+        let shares = request.shares();
+        request.waited = shares.queued + shares.no_leader + shares.other_waits;
+        request.worked = shares.working;
+        Some(request)
     }
 
     /// How it ended: `done`. `None` if nobody tells.
@@ -83,24 +87,14 @@ impl Request {
     /// The group whose leader had it done, the last one if there were several: `planner/main`.
     #[must_use]
     pub fn group(&self) -> Option<&str> {
-        let election = self.acts.iter().rev().find_map(|act| act.election.as_ref())?;
-        election.rsplit_once('/').map(|(group, _)| group)
+        self.acts.iter().rev().find_map(Act::group)
     }
 
-    /// `Waited 171 ms (55 %), agents worked 38 ms (12 %); 1910 tokens, 0.000880 EUR`.
+    /// `Time: no leader 171 ms (55 %), working 140 ms (45 %); 1910 tokens, 0.000880 EUR`.
     #[must_use]
     pub fn summary(&self) -> String {
-        let share = |part: Duration| {
-            100.0 * part.as_secs_f64() / self.lasted.as_secs_f64().max(f64::MIN_POSITIVE)
-        };
-        let part = |part| format!("{} ({:.0} %)", spoken(part), share(part));
         let spent = spent(&self.acts).replacen(',', ";", 1);
-        let waited = match self.unknown_gaps() {
-            0 => part(self.waited),
-            _ if self.waited.is_zero() => "an unknown time".to_owned(),
-            _ => format!("at least {}", part(self.waited)),
-        };
-        format!("Waited {waited}, agents worked {}{spent}", part(self.worked))
+        format!("Time: {}{spent}", self.shares())
     }
 
     /// How many changes of leader have no recorded wait, and so are missing from `waited`.
@@ -120,9 +114,9 @@ pub(super) fn takeovers(acts: &[Act]) -> impl Iterator<Item = (&[Act], &Act)> {
 }
 
 /// `, 1910 tokens, 0.000880 EUR`; empty for acts that spend nothing.
-fn spent(acts: &[Act]) -> String {
-    let Cost { tokens: [input, output], money, .. } = Cost::of(acts);
-    let tokens = match (input.saturating_add(output), acts.iter().any(Act::lacks_usage)) {
+pub(super) fn spent<'a>(acts: impl IntoIterator<Item = &'a Act> + Clone) -> String {
+    let Cost { tokens: [input, output], money, .. } = Cost::of(acts.clone());
+    let tokens = match (input.saturating_add(output), acts.into_iter().any(Act::lacks_usage)) {
         (0, false) => String::new(),
         (0, true) => ", tokens unknown".to_owned(),
         (tokens, false) => format!(", {tokens} tokens"),
@@ -172,6 +166,13 @@ impl Act {
 
 impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write(f, &[])
+    }
+}
+
+impl Request {
+    /// Writes the timeline, with these notes among the acts.
+    pub(super) fn write(&self, f: &mut fmt::Formatter<'_>, notes: &[Note]) -> fmt::Result {
         let task = self.task.as_ref().map_or("a request".to_owned(), Name::to_string);
         write!(f, "{task}, {}: {}", self.from, spoken(self.lasted))?;
         self.error().map_or(Ok(()), |error| write!(f, ", FAILED: {error}"))?;
@@ -180,11 +181,20 @@ impl fmt::Display for Request {
             1 => writeln!(f, ", resumed by another leader")?,
             times => writeln!(f, ", resumed by {times} other leaders")?,
         }
-        for act in &self.acts {
-            let since = Moment(act.start).since(self.from).as_secs_f64() * 1000.0;
+        let (marks, events): (Vec<_>, _) = notes.iter().partition(|it| it.kind == "compensation");
+        let marks: HashMap<_, _> = marks.into_iter().map(|it| ((it.trace, it.span), it)).collect();
+        let line = |act: &Act| {
             // What a worker does itself stands below its work.
             let inner = if matches!(act.kind, Kind::Model | Kind::Tool) { "  " } else { "" };
-            writeln!(f, "{since:>9.1} ms  {inner}{}", act.sentence())?;
+            let mark = marks.get(&act.key()).map(|mark| format!(", {}", mark.sentence()));
+            (act.start, format!("{inner}{}{}", act.sentence(), mark.unwrap_or_default()))
+        };
+        let events = events.into_iter().map(|note| (note.at, format!("  {}", note.sentence())));
+        let mut lines: Vec<_> = self.acts.iter().map(line).chain(events).collect();
+        lines.sort_by_key(|(at, _)| *at);
+        for (at, line) in lines {
+            let since = Moment(at).since(self.from).as_secs_f64() * 1000.0;
+            writeln!(f, "{since:>9.1} ms  {line}")?;
         }
         self.repeated_steps().iter().try_for_each(|step| writeln!(f, "{step}"))?;
         f.write_str(&self.summary())

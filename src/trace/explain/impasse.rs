@@ -12,7 +12,7 @@ use super::eras::iso;
 use super::history::History;
 use super::moment::Moment;
 use super::state::states;
-use super::{Fact, Name, Role};
+use super::{Fact, Name};
 
 /// A member tells of its status at most once a second, so that what it said may be over. What nobody
 /// has taken back for longer did hold for all at once.
@@ -44,24 +44,22 @@ pub struct Impasse {
 }
 
 /// What a member has said of itself since it started, each with its time.
-type Words = Vec<(Moment, AgentState)>;
+pub(super) type Words = Vec<(Moment, AgentState)>;
 
 /// The agents that get nowhere at a moment.
 #[must_use]
 pub fn impasses(history: &History, at: Moment) -> Vec<Impasse> {
-    let mut words = words(history, at);
-    // Whoever is gone waits for nobody.
-    for state in states(history, at) {
-        if state.is_gone || state.role == Some(Role::Stopped) {
-            words.remove(&state.node);
-        }
-    }
-    let mut found = deadlocks(&words, at);
-    found.extend(livelock(&words, at));
+    among(&words(history, at), at)
+}
+
+pub(super) fn among(words: &BTreeMap<Name, Words>, at: Moment) -> Vec<Impasse> {
+    let mut found = deadlocks(words, at);
+    found.extend(livelock(words, at));
     found
 }
 
-fn words(history: &History, at: Moment) -> BTreeMap<Name, Words> {
+/// The states of the members that have one at that moment.
+pub(super) fn words(history: &History, at: Moment) -> BTreeMap<Name, Words> {
     let mut all: BTreeMap<Name, (u64, Words)> = BTreeMap::new();
     for event in history.during(Moment(0), at) {
         let Fact::CollectiveState { status, .. } = &event.record.fact else { continue };
@@ -76,7 +74,8 @@ fn words(history: &History, at: Moment) -> BTreeMap<Name, Words> {
             None => words.clear(),
         }
     }
-    all.into_iter().map(|(node, (_, words))| (node, words)).collect()
+    let current = states(history, at).into_iter().filter(|state| state.agent.is_some());
+    current.filter_map(|state| Some((state.node.clone(), all.remove(&state.node)?.1))).collect()
 }
 
 /// Follows from each member whom it waits for.

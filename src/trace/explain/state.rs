@@ -89,13 +89,15 @@ impl MemberState {
         self.is_working &= era.is_none_or(|era| {
             era.runs.all.last().is_none_or(|run| run.end != End::Finished || at < run.until)
         });
-        if self.role == Some(Role::Stopped) {
-            return;
-        }
-        if life.refused_at.is_some_and(|refused| refused <= at) {
+        let is_stopped = self.role == Some(Role::Stopped);
+        if !is_stopped && life.refused_at.is_some_and(|refused| refused <= at) {
             (self.is_gone, self.is_working) = (true, false);
-        } else if is_unobserved && !leads || is_deposed {
+        } else if !is_stopped && (is_unobserved && !leads || is_deposed) {
             (self.role, self.leader, self.is_working) = (None, None, false);
+        }
+        let is_absent = is_stopped || self.is_gone || is_unobserved && !leads;
+        if self.agent.take_if(|_| is_absent).is_some() {
+            self.status = None;
         }
     }
 

@@ -404,7 +404,12 @@ fn a_founding_begins_above_its_floor() {
     unfounded(&mut a, "c");
     assert_eq!((a.term(), a.last()), (41, id(0, 0)));
     assert!(!verdict(&a.request_vote("b", 40, id(0, 0))).is_granted());
-    assert!(verdict(&a.request_vote("b", 42, id(0, 0))).is_granted());
+    assert!(
+        !verdict(&a.request_vote("b", 42, id(0, 0))).is_granted(),
+        "an old lease may still run"
+    );
+    a.pass(Duration::from_secs(60));
+    assert!(verdict(&a.request_vote("b", 50, id(0, 0))).is_granted());
     let mut a = floored();
     a.append("b", 5, record_of("abc", 5, 9));
     assert_eq!((a.term(), a.leader(), a.last()), (5, Some("b"), id(5, 9)));

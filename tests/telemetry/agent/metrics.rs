@@ -151,6 +151,27 @@ fn what_is_measured_is_in_the_table_and_what_is_in_the_table_is_measured() {
     assert!(sum(&series, tokens, ("gen_ai.request.model", "small")) >= 900.0);
 }
 
+#[test]
+fn an_error_counts_only_for_the_agent_in_which_it_began() {
+    if process::passed_in_child() {
+        return;
+    }
+    measured();
+    exported(|| {
+        let (gateway, planner) = (Agent::new("gateway"), Agent::new("planner"));
+        let passed_on = gateway.invoke();
+        passed_on.in_scope(|| planner.call().failed("500"));
+        passed_on.failed("500");
+        let began = planner.invoke();
+        began.in_scope(|| planner.chat("openai", "small").failed("429"));
+        began.failed("429");
+        drop(planner.invoke());
+    });
+    let series = measured();
+    let of = |agent| sum(&series, "agent.errors.originated", ("gen_ai.agent.name", agent));
+    assert_eq!((of("gateway"), of("planner")), (0.0, 1.0));
+}
+
 /// Two others are asked at the same time: that time counts once, and is not the asker's own.
 #[test]
 fn an_agent_s_own_time_is_told_from_that_of_others() {

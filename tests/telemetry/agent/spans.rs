@@ -8,7 +8,8 @@ use hustings::agent::conventions::{
     ANY_SPAN, ATTRIBUTES, EVENTS, Entry, METRICS, RESOURCE, SPANS, page,
 };
 use hustings::agent::{
-    Agent, AgentSpan, Content, Happening, Price, Prices, Relation, Sender, Task, Usage, inject,
+    Activity, Agent, AgentSpan, AgentState, Content, Happening, Price, Prices, Relation, Sender,
+    Task, Usage, inject,
 };
 use hustings::elector::LinkOutcome;
 use hustings::types::TraceContext;
@@ -82,9 +83,12 @@ pub(crate) fn play_all() {
     }
     drop(writer.wait("approval"));
     let task = Task::announce("trip-44");
-    drop(task.award("book", "writer"));
+    drop(task.compensating("reserve").award("book", "writer"));
     drop(task.resume("planner-0/fence 4/book"));
     drop(task.report("done"));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    let _inside = runtime.enter();
+    drop(writer.publish(&AgentState::new(Activity::Idle)));
 }
 
 #[test]

@@ -1,7 +1,18 @@
 //! What an agent says of itself, as the status of its member.
 
-use hustings::agent::{Activity, AgentState};
+use std::time::Duration;
+
+use hustings::Elector;
+use hustings::agent::{Activity, Agent, AgentState};
 use hustings::elector::STATUS_LEN_MAX;
+use hustings::testing::TestCluster;
+use hustings::transport::memory::MemoryNetwork;
+use tokio::time::sleep;
+
+use super::spans::{attributes, exported};
+use crate::support::electors::builder;
+
+const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
 fn a_state_reads_as_a_person_would_say_it() {
@@ -35,4 +46,59 @@ fn a_state_always_fits_into_a_status() {
         }
     }
     assert_eq!(full("n1", &"g".repeat(10_000)).len(), STATUS_LEN_MAX, "a goal takes what is left");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_status_that_the_work_set_ends_with_it() {
+    let cluster = TestCluster::builder(3).configure(|_, it| it.tolerate_pauses(2 * SECOND));
+    let cluster = cluster.start(async |lead| {
+        let spawned = lead.clone();
+        tokio::spawn(async move { spawned.set_status("working") }).await??;
+        lead.lost().await;
+        Ok(())
+    });
+    let cluster = cluster.await.unwrap();
+    let status = async |elector: &Elector| {
+        let state = elector.collective_state().await.unwrap();
+        state
+            .member(&elector.status().await.node)
+            .unwrap()
+            .status
+            .as_deref()
+            .map(str::to_owned)
+    };
+    let first = cluster.leader().await;
+    sleep(SECOND).await;
+    assert_eq!(status(&cluster.elector(&first)).await.as_deref(), Some("working"));
+    cluster.pause(&first, 10 * SECOND);
+    sleep(20 * SECOND).await;
+    assert_eq!(status(&cluster.elector(&first)).await, None);
+
+    let elector = builder(&MemoryNetwork::new(1), 1, 0).start().await.unwrap();
+    elector.set_status("version 2").unwrap();
+    let work = elector.while_leader(async |_| {
+        elector.set_status("working")?;
+        assert_eq!(status(&elector).await.as_deref(), Some("working"));
+        Ok(())
+    });
+    work.await.unwrap();
+    assert_eq!(status(&elector).await.as_deref(), Some("version 2"));
+}
+
+#[test]
+fn a_worker_publishes_each_change_repeats_it_and_withdraws_it() {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_time().start_paused(true).build().unwrap();
+    let spans = exported(|| {
+        runtime.block_on(async {
+            let publisher = Agent::new("writer").publish(&AgentState::new(Activity::Idle));
+            (0..2).for_each(|_| publisher.set(&AgentState::new(Activity::Working)));
+            sleep(25 * SECOND).await;
+            drop(publisher);
+            sleep(60 * SECOND).await;
+        });
+    });
+    let activity = |span| attributes(span).get("agent.status").map(|text| text[..4].to_owned());
+    let activities: Vec<_> = spans.iter().map(|span| activity(span).unwrap_or_default()).collect();
+    assert_eq!(activities, ["idle", "work", "work", "work", ""]);
 }

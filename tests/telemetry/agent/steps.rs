@@ -18,7 +18,7 @@ use crate::support::process;
 use crate::support::waiting::patiently;
 
 /// Installs global telemetry, and returns a reader of one task's spans.
-fn record() -> impl Fn(&str) -> Vec<SpanData> {
+pub(super) fn record() -> impl Fn(&str) -> Vec<SpanData> {
     let spans = InMemorySpanExporter::default();
     let provider = SdkTracerProvider::builder().with_simple_exporter(spans.clone()).build();
     let layer = tracing_opentelemetry::layer().with_tracer(provider.tracer("steps"));
@@ -35,7 +35,7 @@ fn names(spans: &[SpanData]) -> Vec<&str> {
     spans.iter().map(|span| &*span.name).collect()
 }
 
-async fn alone() -> (Elector, Leadership) {
+pub(super) async fn alone() -> (Elector, Leadership) {
     let elector = builder(&MemoryNetwork::new(1), 1, 0).timing(steady()).start().await.unwrap();
     let lead = patiently(elector.campaign()).await.unwrap();
     (elector, lead)

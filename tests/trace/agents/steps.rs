@@ -82,7 +82,7 @@ fn what_the_trace_does_not_show_is_unknown() {
     let restarted =
         request(&[award(1, 0, "n1"), of(2, "task.resume", 9000, &[]), award(2, 9001, "n2")]);
     assert_eq!((restarted.waited, ran(&restarted)), (Duration::ZERO, vec![None]));
-    assert!(restarted.summary().starts_with("Waited an unknown time"));
+    assert!(restarted.summary().contains("includes an unknown time without a leader"));
     assert_eq!(TaskStats::of(&[&restarted]).time_to_resume.len(), 0);
 
     // The leader that was last heard at 8 s is not the one that had the step.

@@ -15,7 +15,6 @@
 //! grew first. `--keep FOLDER` keeps the traces, for `hustings graph FOLDER/without.jsonl`. With a
 //! Prometheus at `OTEL_EXPORTER_OTLP_METRICS_ENDPOINT`, the alert AgentSlow names it while it lasts.
 
-use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -29,11 +28,10 @@ use axum::http::{HeaderMap, Method, StatusCode};
 use axum::routing::post;
 use hustings::BoxError;
 use hustings::agent::{Agent, AgentSpan, Happening, Sender, inject};
-use hustings::trace::Name;
+use hustings::trace::agents::{Act, Cascades, Kind};
 use hustings_agents::breaker::Breaker;
 use hustings_agents::collector::Collector;
 use hustings_agents::group::{self, Group, Plan};
-use hustings_agents::origin::{Conduct, conducts, origin};
 use hustings_agents::post::{Answer, Post};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -222,15 +220,17 @@ struct Tally {
 /// One of the two groups, in the end.
 struct Outcome {
     tally: Tally,
-    conducts: BTreeMap<Name, Conduct>,
+    acts: Vec<Act>,
+    cascades: Cascades,
 }
 
 async fn show(keep: Option<PathBuf>) -> Result<bool, BoxError> {
     let keep = keep.as_deref();
     let (without, with) = tokio::try_join!(play("without", keep), play("with", keep))?;
     tell(&without, &with)?;
-    let is_named =
-        |outcome: &Outcome| origin(&outcome.conducts).is_some_and(|(agent, _)| *agent == SLOW);
+    let is_named = |outcome: &Outcome| {
+        outcome.cascades.first_slowdown().is_some_and(|(agent, ..)| *agent == SLOW)
+    };
     let bad = |outcome: &Outcome| outcome.tally.late + outcome.tally.failed;
     Ok(is_named(&without) && is_named(&with) && bad(&with) < bad(&without))
 }
@@ -258,7 +258,8 @@ async fn play(name: &str, keep: Option<&Path>) -> Result<Outcome, BoxError> {
         std::fs::create_dir_all(folder)?;
         collector.keep(&folder.join(format!("{name}.jsonl")))?;
     }
-    Ok(Outcome { tally, conducts: conducts(&collector.acts()?, LATE) })
+    let acts = collector.acts()?;
+    Ok(Outcome { tally, cascades: Cascades::of(&acts), acts })
 }
 
 /// Tells an agent how long it thinks, as soon as it listens.
@@ -329,15 +330,17 @@ fn tell(without: &Outcome, with: &Outcome) -> io::Result<()> {
     row("late", &|outcome| outcome.tally.late.to_string())?;
     row("failed", &|outcome| outcome.tally.failed.to_string())?;
     for agent in ["researcher", "planner", "concierge"] {
-        row(&format!("late or failed at {agent}"), &|outcome| match outcome.conducts.get(agent) {
-            Some(Conduct { requests, bad, .. }) => format!("{bad} of {requests}"),
-            None => "-".to_owned(),
+        row(&format!("late or failed at {agent}"), &|outcome| {
+            let is_own =
+                |act: &&Act| act.kind == Kind::Worked && act.about.as_deref() == Some(agent);
+            let own = outcome.acts.iter().filter(is_own);
+            let bad = own.clone().filter(|act| act.error.is_some() || act.took() > LATE);
+            format!("{} of {}", bad.count(), own.count())
         })?;
     }
-    row("origin, by the traces", &|outcome| match origin(&outcome.conducts) {
-        Some((agent, growth)) => {
-            let ms = |time: Duration| time.as_millis();
-            format!("{agent}: {} -> {} ms itself", ms(growth.from), ms(growth.to))
+    row("origin, by the traces", &|outcome| match outcome.cascades.first_slowdown() {
+        Some((agent, usual, slow)) => {
+            format!("{agent}: {} -> {} ms itself", usual.as_millis(), slow.as_millis())
         }
         None => "nobody's own time grew".to_owned(),
     })

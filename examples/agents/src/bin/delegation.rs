@@ -1,6 +1,7 @@
 //! Five agents over HTTP: three orchestrators, of which one leads, and two workers. The leader asks
 //! for bids, gives each step to the cheapest worker, and notes it. It is killed in the middle of
 //! that, and so are workers. Whoever leads next goes on, in the same trace, and nothing is done twice.
+//! The model refuses to write every tenth trip: that task fails after two retries, and the rest go on.
 //!
 //! ```text
 //! cargo run -p hustings-agents --bin delegation
@@ -18,7 +19,7 @@ use hustings::agent::{Agent, AgentSpan, Price, Prices, Usage};
 use hustings_agents::Cast;
 use hustings_agents::orchestrator::Case;
 use hustings_agents::show::Account;
-use hustings_agents::worker::Answer;
+use hustings_agents::worker::{Answer, Outcome};
 use tracing::Instrument;
 
 const CAST: Cast = Cast {
@@ -45,13 +46,17 @@ async fn carry(case: Case) -> Result<(), BoxError> {
 
 /// In place of a model, since none can be reached from here: it thinks for a while, always says the
 /// same, and always takes the same tokens.
-async fn think(agent: Agent, question: String) -> Answer {
+async fn think(agent: Agent, question: String) -> Outcome {
     // 1,910 tokens for a task of two steps.
     let (input_tokens, output_tokens) =
         if question.starts_with(STEPS[0]) { (1200, 160) } else { (480, 70) };
     let usage = Usage { input_tokens, output_tokens, ..Usage::default() };
     let chat = agent.chat("hustings.example", "small");
     tokio::time::sleep(THINKS).instrument(chat.clone()).await;
+    if question.starts_with(STEPS[1]) && question.ends_with('9') {
+        chat.failed("content_filter");
+        return Err("content_filter");
+    }
     chat.used(usage);
     let price = Price { input: 0.25, output: 2.0, cached_input: None };
     if let Some(cost) =
@@ -60,11 +65,14 @@ async fn think(agent: Agent, question: String) -> Answer {
         chat.cost(&cost);
     }
     let text = format!("what {question} takes");
-    Answer { text, acts: true, tokens: input_tokens + output_tokens }
+    Ok(Answer { text, acts: true, tokens: input_tokens + output_tokens })
 }
 
-/// Each step of each task has acted.
+/// Every tenth task has failed, and each step that the model does not refuse has had its effect.
 fn judge(account: &Account) -> Vec<String> {
-    let missing = (account.tasks * STEPS.len()).saturating_sub(account.acts.len());
-    (missing > 0).then(|| format!("{missing} side effects are missing")).into_iter().collect()
+    let (refused, failed) = (account.tasks / 10, account.failed);
+    let missing = (account.tasks * STEPS.len() - refused).saturating_sub(account.acts.len());
+    let missing = (missing > 0).then(|| format!("{missing} side effects are missing"));
+    let failed = (failed != refused).then(|| format!("{failed} tasks failed instead of {refused}"));
+    missing.into_iter().chain(failed).collect()
 }

@@ -18,7 +18,7 @@ use hustings::agent::{Agent, AgentSpan, Happening};
 use hustings_agents::Cast;
 use hustings_agents::orchestrator::Case;
 use hustings_agents::show::Account;
-use hustings_agents::worker::Answer;
+use hustings_agents::worker::{Answer, Outcome};
 use tracing::Instrument;
 
 const CAST: Cast = Cast {
@@ -42,7 +42,8 @@ async fn carry(case: Case) -> Result<(), BoxError> {
             continue;
         }
         for company in booked.into_iter().rev() {
-            case.have_done(&format!("cancel {company}"), &[company]).await?;
+            let undo = case.compensating(&format!("book {company}"));
+            undo.have_done(&format!("cancel {company}"), &[company]).await?;
         }
         return case.report("cancelled").await;
     }
@@ -50,14 +51,14 @@ async fn carry(case: Case) -> Result<(), BoxError> {
 }
 
 /// A company books and cancels. There is no car for every third trip.
-async fn serve(agent: Agent, question: String) -> Answer {
+async fn serve(agent: Agent, question: String) -> Outcome {
     let desk = agent.tool("desk", &question);
     tokio::time::sleep(Duration::from_millis(2)).instrument(desk.clone()).await;
     if question.starts_with("book car") && is_without_car(question.rsplit('-').next()) {
         desk.tell(Happening::Failed { error: "sold_out" });
-        return Answer { text: SOLD_OUT.to_owned(), acts: false, tokens: 0 };
+        return Ok(Answer { text: SOLD_OUT.to_owned(), acts: false, tokens: 0 });
     }
-    Answer { text: "done".to_owned(), acts: true, tokens: 0 }
+    Ok(Answer { text: "done".to_owned(), acts: true, tokens: 0 })
 }
 
 fn is_without_car(trip: Option<&str>) -> bool {

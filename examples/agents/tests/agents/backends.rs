@@ -7,7 +7,7 @@ use crate::support::backends::program::{escaped, get, get_json};
 use crate::support::backends::prometheus::Prometheus;
 use crate::support::backends::servers;
 use hustings::trace::Reader;
-use hustings::trace::agents::{Act, Kind, Request, requests};
+use hustings::trace::agents::{Act, Cascades, Kind, Request, requests};
 
 use crate::support::waiting::wait_for;
 
@@ -67,6 +67,38 @@ fn jaeger_shows_one_trace_for_a_task_with_two_leaders() {
         let found = get(&page, &format!("/api/traces/{election}"))?;
         String::from_utf8_lossy(&found).contains("raft.election.won").then_some(())
     });
+}
+
+/// The tasks come in batches of four, and every fifth twice. The model refuses every tenth three times.
+/// Nothing is killed, because a killed process loses its last spans.
+#[test]
+#[ignore = "needs jaeger"]
+fn jaeger_has_the_counts_of_the_ledger_and_the_model() {
+    let (_jaeger, page, [endpoint, _]) = servers::jaeger();
+    let mut show = Command::new(env!("CARGO_BIN_EXE_delegation"));
+    play(show.args(["--tasks", "40", "--kills", "0"]).env("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint));
+    let count = |acts: &[Act], kind| acts.iter().filter(|act| act.kind == kind).count();
+    let acts = wait_for("all spans", || {
+        let search = |at| get(&page, &format!("/api/traces?service=orchestrator-{at}&limit=999"));
+        let acts = read(&(0..3).map(search).collect::<Option<Vec<_>>>()?.join(&b'\n'));
+        let counts = [Kind::Announced, Kind::Reported, Kind::Model].map(|kind| count(&acts, kind));
+        (counts[0] >= 48 && counts[1] >= 40 && counts[2] >= 88).then_some(acts)
+    });
+    let tasks = requests(&acts);
+    assert_eq!(tasks.len(), 40);
+    assert_eq!(tasks.iter().map(|task| task.trace).collect::<BTreeSet<_>>().len(), 10);
+    for task in &tasks {
+        let tokens: u64 = task.acts.iter().flat_map(|act| act.tokens).sum();
+        let is_refused = task.task.as_ref().is_some_and(|id| id.ends_with('9'));
+        let expected = if is_refused { (Some("failed"), 4, 1360) } else { (Some("done"), 2, 1910) };
+        let outcome = task.outcome().map(|outcome| &**outcome);
+        assert_eq!((outcome, count(&task.acts, Kind::Model), tokens), expected, "{task}");
+        let shares = task.shares();
+        assert_eq!(shares.queued + shares.no_leader + shares.working + shares.other, task.lasted);
+    }
+    let origins = Cascades::of(&acts).to_json()["error_origins"].take();
+    let errors = origins.as_array().expect("a list").iter().map(|origin| origin["errors"].as_u64());
+    assert_eq!(errors.sum::<Option<u64>>(), Some(12), "{origins}");
 }
 
 #[test]
@@ -131,7 +163,7 @@ fn prometheus_shows_how_tasks_wait_and_what_they_take() {
     assert!(sum("agent_task_scheduling_duration_seconds_count") >= done);
     assert!(sum("agent_task_resumptions_total") >= 1.0);
     let input = sum("gen_ai_client_inference_usage_input_tokens_total");
-    assert!((200.0 * 1680.0..=410.0 * 1680.0).contains(&input), "{input} tokens");
+    assert!((200.0 * 1632.0..=410.0 * 1680.0).contains(&input), "{input} tokens");
     let coordination = sum("agent_task_time_seconds_total{agent_task_phase=\"coordination\"}");
     assert!(coordination > 0.0 && sum("agent_task_time_seconds_total") > coordination);
 }

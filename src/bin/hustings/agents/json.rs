@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use hustings::trace::Name;
-use hustings::trace::agents::{Act, Edge, Graph, Kind, Node, RepeatedStep, Request};
+use hustings::trace::agents::{
+    Act, Cascades, Edge, Graph, Kind, Node, RepeatedStep, Request, RequestDetails,
+};
 use serde_json::{Value, json};
 
 use super::Sum;
@@ -34,7 +36,20 @@ fn stated([input, output]: [u64; 2]) -> [Option<u64>; 2] {
     [(input > 0).then_some(input), (input > 0 || output > 0).then_some(output)]
 }
 
-pub(super) fn request(request: &Request) -> Value {
+pub(super) fn details(of: &Request, details: &RequestDetails<'_>) -> Value {
+    let triggered: Vec<Value> = details.triggered().iter().copied().map(request).collect();
+    joined(joined(request(of), details.to_json()), json!({ "triggered": triggered }))
+}
+
+/// Returns one object with the fields of both.
+fn joined(mut object: Value, more: Value) -> Value {
+    if let (Value::Object(fields), Value::Object(more)) = (&mut object, more) {
+        fields.extend(more);
+    }
+    object
+}
+
+fn request(request: &Request) -> Value {
     json!({
         "trace": format!("{:032x}", request.trace),
         "task": request.task.as_deref(),
@@ -43,6 +58,7 @@ pub(super) fn request(request: &Request) -> Value {
         "waited_s": request.waited.as_secs_f64(),
         "unknown_gaps": request.unknown_gaps(),
         "worked_s": request.worked.as_secs_f64(),
+        "shares": request.shares().to_json(),
         "resumed": request.resumed,
         "repeated_steps": request.repeated_steps().iter().map(repeated).collect::<Vec<_>>(),
         "outcome": request.outcome().map(|outcome| &**outcome),
@@ -92,7 +108,7 @@ fn act(act: &Act, from: u64) -> Value {
     })
 }
 
-pub(super) fn graph(graph: &Graph) -> Value {
+pub(super) fn graph(graph: &Graph, cascades: &Cascades) -> Value {
     let node = |(name, node): (&Name, &Node)| {
         json!({
             "name": &**name,
@@ -115,7 +131,7 @@ pub(super) fn graph(graph: &Graph) -> Value {
         })
     };
     let bottleneck = graph.bottleneck();
-    json!({
+    let graph = json!({
         "requests": graph.requests,
         "leader": graph.leader.as_deref(),
         "nodes": graph.nodes.iter().map(node).collect::<Vec<_>>(),
@@ -123,5 +139,6 @@ pub(super) fn graph(graph: &Graph) -> Value {
         "single_points": graph.single_points().map(|name| &**name).collect::<Vec<_>>(),
         "bottleneck": bottleneck
             .map(|((from, to), share)| json!({ "from": &**from, "to": &**to, "share": share })),
-    })
+    });
+    joined(graph, cascades.to_json())
 }

@@ -320,7 +320,7 @@ pub(super) const AGENTS: &[Entry] = &[
     Entry {
         name: "graph",
         summary: "Show the calls between leaders, workers, models and tools",
-        notes: "",
+        notes: "It also names the agents in which errors and slowdowns began.",
         examples: &[("graph spans.jsonl", ""), ("graph --format svg spans.jsonl > calls.svg", "")],
         exits: &[(0, "the graph was printed"), NO_SPANS],
     },

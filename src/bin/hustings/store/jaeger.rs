@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 use super::address::escaped;
 use super::client::{Answer, Backend};
 use super::paging::{Page, Pager};
-use super::{HEARTBEAT, Range, SIGN_OF_LIFE, Starts, Subject};
+use super::{HEARTBEAT, Range, SIGN_OF_LIFE, Starts, Subject, WORKER_STATE};
 
 /// Jaeger counts in microseconds; more traces than a page in one millisecond are none of elections.
 const LEAST: Duration = Duration::from_millis(1);
@@ -196,6 +196,7 @@ fn searches<'o>(
     let wanted: Vec<Option<&str>> = match subject {
         Subject::Elections(_) => names.filter(is_of_election).map(Some).collect(),
         Subject::HeartbeatGaps => names.filter(|name| *name == HEARTBEAT).map(Some).collect(),
+        Subject::WorkerStates => names.filter(|name| *name == WORKER_STATE).map(Some).collect(),
         Subject::Agents => names.any(is_of_agent).then_some(None).into_iter().collect(),
     };
     let (instants, others): (Vec<_>, Vec<_>) = wanted.into_iter().partition(|name| {

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::address::escaped;
 use super::client::Backend;
 use super::paging::{Page, Pager};
-use super::{HEARTBEAT, Range, SIGN_OF_LIFE, Starts, Subject};
+use super::{HEARTBEAT, Range, SIGN_OF_LIFE, Starts, Subject, WORKER_STATE};
 
 /// Tempo counts in seconds.
 const LEAST: Duration = Duration::from_secs(1);
@@ -124,6 +124,9 @@ pub(super) fn search(
         Subject::Elections(None) => "span.raft.cluster.id != nil".to_owned(),
         Subject::Elections(Some(cluster)) => format!("span.raft.cluster.id = {}", json!(cluster)),
         Subject::HeartbeatGaps => return Ok(()),
+        Subject::WorkerStates => {
+            return fetch(backend, &format!("name = \"{WORKER_STATE}\""), subject, range, each);
+        }
         Subject::Agents => return fetch(backend, AGENTS, subject, range, each),
     };
     let others = format!(

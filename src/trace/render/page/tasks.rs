@@ -63,14 +63,20 @@ type LinkData = (usize, u64, usize, u64, &'static str, Option<usize>);
 struct Lanes<'s> {
     story: &'s Story,
     since: Since,
-    /// Where each listed trace is.
-    places: HashMap<u128, usize>,
+    /// The listed request of each span, by trace and id. An act's parent counts as its request's.
+    places: HashMap<(u128, u64), usize>,
 }
 
 impl TasksData {
     pub(super) fn of(story: &Story, since: Since, texts: &mut Texts) -> TasksData {
         let tasks = &story.tasks;
-        let places = tasks.listed.iter().enumerate().map(|(at, task)| (task.trace, at)).collect();
+        let spans = |id: fn(&Act) -> u64| {
+            let listed = tasks.listed.iter().enumerate();
+            listed.flat_map(move |(at, task)| {
+                task.acts.iter().map(move |it| ((it.trace, id(it)), at))
+            })
+        };
+        let places = spans(|act| act.parent).chain(spans(|act| act.id)).collect();
         let lanes = Lanes { story, since, places };
         TasksData {
             agents: tasks.agents.iter().map(|(name, _)| name.to_string()).collect(),
@@ -189,7 +195,7 @@ impl Lanes<'_> {
     /// What the span itself says of tasks that are listed.
     fn told(&self, act: &Act, lane: usize, at: u64) -> Vec<LinkData> {
         let link = |link: &crate::trace::agents::Link| {
-            let place = *self.places.get(&link.trace)?;
+            let place = *self.places.get(&(link.trace, link.id))?;
             let other = self.story.tasks.listed.get(place)?;
             let above = Above::of(&other.acts);
             let cause = other.acts.iter().find(|act| act.id == link.id);

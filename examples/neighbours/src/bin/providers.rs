@@ -1,0 +1,85 @@
+//! An application with its own OpenTelemetry providers. It leads alone, and runs one task.
+//!
+//! ```text
+//! OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:4318 cargo run -p hustings-neighbours --bin providers
+//! ```
+
+use std::time::Duration;
+
+use hustings::agent::{Agent, AgentSpan, Task, Usage};
+use hustings::telemetry::ElectionSampler;
+use hustings::{BoxError, Elector, Leadership};
+use opentelemetry::global;
+use opentelemetry::trace::TracerProvider as _;
+use opentelemetry_otlp::{MetricExporter, SpanExporter, WithHttpConfig};
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::metrics::SdkMeterProvider;
+use opentelemetry_sdk::trace::{
+    BatchConfigBuilder, BatchSpanProcessor, Sampler, SdkTracerProvider,
+};
+use tracing::Instrument;
+use tracing_subscriber::filter::{EnvFilter, LevelFilter};
+use tracing_subscriber::prelude::*;
+
+fn main() -> Result<(), BoxError> {
+    // The SDK exports from its own threads, so it needs a blocking client, built outside the runtime.
+    let client = reqwest::blocking::Client::new();
+    let spans = SpanExporter::builder().with_http().with_http_client(client.clone()).build()?;
+    let metrics = MetricExporter::builder().with_http().with_http_client(client).build()?;
+    let resource = Resource::builder().with_service_name("planner").build();
+
+    // A killed process loses the spans that still wait for their batch.
+    let batches = BatchConfigBuilder::default().with_scheduled_delay(Duration::from_millis(200));
+    let tracers = SdkTracerProvider::builder()
+        .with_span_processor(
+            BatchSpanProcessor::builder(spans).with_batch_config(batches.build()).build(),
+        )
+        .with_sampler(ElectionSampler::new(Sampler::ParentBased(Box::new(Sampler::AlwaysOn))))
+        .with_resource(resource.clone())
+        .build();
+    let meters =
+        SdkMeterProvider::builder().with_periodic_exporter(metrics).with_resource(resource).build();
+
+    // Elections use the global providers.
+    global::set_tracer_provider(tracers.clone());
+    global::set_meter_provider(meters.clone());
+    // Tasks and agents use the layer. `RUST_LOG` filters only the logs, so it cannot hide their spans.
+    let layer = tracing_opentelemetry::layer().with_tracer(tracers.tracer("planner"));
+    tracing_subscriber::registry()
+        .with(layer.with_filter(LevelFilter::INFO))
+        .with(tracing_subscriber::fmt::layer().with_filter(EnvFilter::from_default_env()))
+        .try_init()?;
+
+    let outcome = tokio::runtime::Runtime::new()?.block_on(run());
+    tracers.shutdown()?;
+    meters.shutdown()?;
+    outcome
+}
+
+async fn run() -> Result<(), BoxError> {
+    let data = tempfile::tempdir()?;
+    let elector = Elector::builder()
+        .cluster("planner")
+        .node("planner-0")
+        .listen("127.0.0.1:0")
+        .peers([("planner-0", "127.0.0.1:0")])
+        .data_dir(data.path())
+        .start()
+        .await?;
+    elector.while_leader(work).await?;
+    elector.shutdown().await;
+    Ok(())
+}
+
+async fn work(lead: Leadership) -> Result<(), BoxError> {
+    let task = Task::announce("trip-1");
+    let ask_model = async |_| {
+        let chat = Agent::new("writer").chat("hustings.example", "small");
+        tokio::time::sleep(Duration::from_millis(3)).instrument(chat.clone()).await;
+        chat.used(Usage { input_tokens: 900, output_tokens: 120, ..Usage::default() });
+        Ok(())
+    };
+    task.run(&lead, "write", ask_model).await?;
+    lead.link(&task.report("done"));
+    Ok(())
+}

@@ -1,0 +1,202 @@
+//! Retries of a step that fails, with a count that is stored with the task.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::future::Future;
+use std::iter::successors;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use super::{Step, StepError, TARGET, Task};
+use crate::clock;
+use crate::elector::{BoxError, Leadership, LossCause, OutdatedFence, catch_panic};
+use crate::observer::WorkFailure;
+use crate::types::Millis;
+
+/// In a stored task's context, this prefix and a step's name are the key of its failures. A new
+/// field would break formats without field names, such as bincode.
+const STORED_PREFIX: &str = "failed/";
+
+/// The retry policy of a step, for [`Task::attempt`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Retry {
+    retries: u32,
+    first: Duration,
+    longest: Duration,
+}
+
+/// The result of [`Task::attempt`].
+#[derive(Debug)]
+#[non_exhaustive]
+#[must_use = "store the task after a failure, or its retries never end"]
+pub enum Attempt<T> {
+    /// The step succeeded.
+    Done(T),
+    /// The step failed with its own error, and has retries left. **Store the task again:** it now
+    /// holds the count.
+    #[non_exhaustive]
+    Failed {
+        /// The step's error.
+        error: BoxError,
+        /// The time until the next attempt is due.
+        wait: Duration,
+    },
+    /// The step did not run, because the backoff after its last failure is not over.
+    #[non_exhaustive]
+    NotDue {
+        /// The rest of the backoff.
+        wait: Duration,
+    },
+    /// The step has no retries left. End the task, and report it as failed.
+    #[non_exhaustive]
+    GaveUp {
+        /// The step's last error.
+        error: BoxError,
+    },
+}
+
+/// For each step that has failed: how often, and when last. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Failures(Arc<Mutex<BTreeMap<String, (u32, SystemTime)>>>);
+
+impl Retry {
+    /// Allows so many retries after the first attempt. The backoff is 1 s, and doubles up to 60 s.
+    #[must_use]
+    pub const fn times(retries: u32) -> Retry {
+        Retry { retries, first: Duration::from_secs(1), longest: Duration::from_secs(60) }
+    }
+
+    /// Waits for `first` after the first failure, and twice as long after each further one, up to
+    /// `longest`.
+    #[must_use]
+    pub const fn backoff(self, first: Duration, longest: Duration) -> Retry {
+        Retry { first, longest, ..self }
+    }
+
+    fn wait_after(self, failures: u32) -> Duration {
+        let factor = 2_u32.saturating_pow(failures.saturating_sub(1));
+        self.first.saturating_mul(factor).min(self.longest)
+    }
+}
+
+impl Task {
+    /// Runs a step like [`run`](Task::run), unless it is waiting out a backoff, and counts its
+    /// failures. It never sleeps, so other tasks can run meanwhile.
+    ///
+    /// An error or a panic of the step is logged, and is the task's problem: the leader goes on.
+    /// The count is part of the serialized task, so it survives a failover if you store the task
+    /// after [`Attempt::Failed`]. An attempt that loses its leader is not counted.
+    /// [The guide](crate::guide::agents) has a whole loop.
+    ///
+    /// # Errors
+    /// The leadership is over, so return the error from the work. It is a [`StepError`], an
+    /// [`OutdatedFence`] or a [`LossCause`], or an error of the step that has one as its source.
+    /// Have the step return [`StepError::FenceRefused`] if your store refuses its fence.
+    pub async fn attempt<T, F>(
+        &self,
+        lead: &Leadership,
+        step: &str,
+        retry: Retry,
+        work: impl FnOnce(Step) -> F,
+    ) -> Result<Attempt<T>, BoxError>
+    where
+        F: Future<Output = Result<T, BoxError>>,
+    {
+        self.attempt_on(lead, step, lead.node().as_str(), retry, work).await
+    }
+
+    /// Like [`attempt`](Task::attempt), for a step that `worker` does in another process: see
+    /// [`run_on`](Task::run_on).
+    ///
+    /// # Errors
+    /// As for [`attempt`](Task::attempt).
+    pub async fn attempt_on<T, F>(
+        &self,
+        lead: &Leadership,
+        step: &str,
+        worker: &str,
+        retry: Retry,
+        call: impl FnOnce(Step) -> F,
+    ) -> Result<Attempt<T>, BoxError>
+    where
+        F: Future<Output = Result<T, BoxError>>,
+    {
+        let before = self.failures.lock().get(step).copied();
+        if let Some((count, at)) = before {
+            if count > retry.retries {
+                let error = format!("the step has failed {count} times").into();
+                return Ok(Attempt::GaveUp { error });
+            }
+            // A failure in the future comes from a clock that was ahead, and must not block the task.
+            let waited = clock::wall().duration_since(at).unwrap_or(Duration::MAX);
+            let wait = retry.wait_after(count).saturating_sub(waited);
+            if !wait.is_zero() {
+                return Ok(Attempt::NotDue { wait });
+            }
+        }
+        let error = match catch_panic(self.run_on(lead, step, worker, call)).await {
+            Ok(Ok(value)) => return Ok(Attempt::Done(value)),
+            Ok(Err(error)) if interruption(lead, &*error).is_some() => return Err(error),
+            Ok(Err(error)) => error,
+            Err(_) => "the step panicked".into(),
+        };
+        let count = before.map_or(0, |(count, _)| count).saturating_add(1);
+        self.failures.lock().insert(step.to_owned(), (count, clock::wall()));
+        let wait = (count <= retry.retries).then(|| retry.wait_after(count));
+        let next = wait.map_or("giving up".into(), |wait| format!("retrying in {}", Millis(wait)));
+        tracing::warn!(
+            name: "agent.task.step_failed", target: TARGET, parent: None,
+            task = ?self.id(), ?step, attempt = count,
+            error = ?WorkFailure::of_error(&error).to_string(),
+            "a step failed; {next}"
+        );
+        Ok(match wait {
+            Some(wait) => Attempt::Failed { error, wait },
+            None => Attempt::GaveUp { error },
+        })
+    }
+}
+
+/// Returns the `error.type` of an error that ends the leadership, and `None` for a step's own.
+pub(super) fn interruption(
+    lead: &Leadership,
+    error: &(dyn Error + 'static),
+) -> Option<&'static str> {
+    successors(Some(error), |error| (*error).source()).find_map(|error| {
+        let is_refused = error.downcast_ref() == Some(&StepError::FenceRefused)
+            || error.downcast_ref().is_some_and(|fence: &OutdatedFence| !fence.is_retryable());
+        let is_stopped = (error.is::<StepError>() || error.is::<LossCause>()) && !lead.is_valid();
+        is_refused.then_some("fence_refused").or(is_stopped.then_some("stopped"))
+    })
+}
+
+impl Failures {
+    pub(super) fn load(context: &BTreeMap<String, String>) -> Result<Failures, String> {
+        let mut failures = BTreeMap::new();
+        for (key, value) in context {
+            let Some(step) = key.strip_prefix(STORED_PREFIX) else { continue };
+            let failure = value.split_once(' ').and_then(|(count, at)| {
+                let at = UNIX_EPOCH.checked_add(Duration::from_micros(at.parse().ok()?))?;
+                Some((count.parse().ok()?, at))
+            });
+            let invalid = || format!("{key:?} is {value:?}, and not a count and a time: remove it");
+            failures.insert(step.to_owned(), failure.ok_or_else(invalid)?);
+        }
+        Ok(Failures(Arc::new(Mutex::new(failures))))
+    }
+
+    pub(super) fn store(&self, context: &mut BTreeMap<String, String>) {
+        for (step, (count, at)) in &*self.lock() {
+            let at = at.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros();
+            context.insert(format!("{STORED_PREFIX}{step}"), format!("{count} {at}"));
+        }
+    }
+
+    pub(super) fn latest(&self) -> Option<SystemTime> {
+        self.lock().values().map(|(_, at)| *at).max()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, (u32, SystemTime)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

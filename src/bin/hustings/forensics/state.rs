@@ -1,0 +1,148 @@
+//! `hustings state`: the members and agents at one moment, or the difference between two.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+
+use hustings::trace::explain::{
+    self as trace, AgentState, Histories, History, Impasse, MemberState, Moment, WorkerState,
+    WorkerStates,
+};
+use serde_json::{Value, json};
+
+use super::{State, found, name, of};
+use crate::table::table;
+use crate::{Verdict, unusable};
+
+/// The cells of each row, by its name.
+type Rows = BTreeMap<String, Vec<String>>;
+
+/// A group's members and all workers at one moment.
+struct Snapshot {
+    members: Vec<MemberState>,
+    workers: Vec<WorkerState>,
+}
+
+struct Evidence {
+    histories: Vec<History>,
+    workers: WorkerStates,
+    at: Option<Moment>,
+    diff: Option<Moment>,
+}
+
+pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict> {
+    let Evidence { histories, workers, at, diff } = match read(arguments) {
+        Ok(evidence) => evidence,
+        Err(reason) => return unusable(out, &reason),
+    };
+    let input = &arguments.asked.input;
+    let workers_alone = histories.is_empty().then_some(None);
+    for history in histories.iter().map(Some).chain(workers_alone) {
+        let workers_end = workers.end().map(|end| input.until().map_or(end, |it| it.min(end)));
+        let end = history.map(|history| history.span().1).max(workers_end).unwrap_or_default();
+        let snapshot = |at| Snapshot {
+            members: history.map(|history| trace::states(history, at)).unwrap_or_default(),
+            workers: workers.at(at, end),
+        };
+        let at = at.unwrap_or(end);
+        let (now, then) = (snapshot(at), diff.map(snapshot));
+        let (impasses, group) = (workers.impasses(history, at, end), history.and_then(of));
+        if arguments.asked.json {
+            let line = json!({
+                "group": history.map(name),
+                "at": at.to_string(),
+                "members": now.members_json(),
+                "workers": now.workers_json(),
+                "impasses": impasses.iter().map(Impasse::to_json).collect::<Value>(),
+                "diff": then.as_ref().map(Snapshot::members_json),
+                "workers_diff": then.as_ref().map(Snapshot::workers_json),
+            });
+            writeln!(out, "{}", input.with_missing(group, line))?;
+            continue;
+        }
+        writeln!(out, "{} at {at} UTC", history.map_or("workers".to_owned(), name))?;
+        if let Some(diff) = diff {
+            writeln!(out, "compared with {diff} UTC (first > second, = unchanged)")?;
+        }
+        let rows = |columns: &[&str], of: fn(&Snapshot) -> Rows| {
+            let rows = match &then {
+                Some(then) => differences(&of(&now), &of(then), columns),
+                None => of(&now).into_values().collect(),
+            };
+            [vec![columns.iter().map(|column| (*column).to_owned()).collect()], rows].concat()
+        };
+        if history.is_some() {
+            table(&rows(&MemberState::COLUMNS, Snapshot::member_rows), out)?;
+        }
+        // Not every group is one of agents.
+        let agents = rows(&AgentState::COLUMNS, Snapshot::agent_rows);
+        if agents.len() > 1 {
+            table(&agents, out)?;
+        }
+        impasses.iter().try_for_each(|impasse| writeln!(out, "  {impasse}"))?;
+        input.note_missing(group, out)?;
+    }
+    Ok(Verdict::Held)
+}
+
+fn read(arguments: &State) -> Result<Evidence, String> {
+    let mut histories = Histories::default();
+    let workers = arguments.asked.input.records_and_workers(&mut |record| histories.add(record))?;
+    let histories = if workers.end().is_some() { histories.finish() } else { found(histories)? };
+    let newest = histories.iter().map(|history| history.span().1).chain(workers.end()).max();
+    let parse = |text: &Option<String>| {
+        text.as_ref().map(|text| Moment::parse(text, newest.unwrap_or_default())).transpose()
+    };
+    Ok(Evidence { at: parse(&arguments.at)?, diff: parse(&arguments.diff)?, histories, workers })
+}
+
+impl Snapshot {
+    fn members_json(&self) -> Value {
+        self.members.iter().map(MemberState::to_json).collect()
+    }
+
+    fn workers_json(&self) -> Value {
+        let worker = |worker: &WorkerState| {
+            let agent = worker.state.as_ref().map(AgentState::to_json);
+            json!({ "name": &*worker.name, "agent": agent, "last": worker.last.to_string() })
+        };
+        self.workers.iter().map(worker).collect()
+    }
+
+    fn member_rows(&self) -> Rows {
+        self.members.iter().map(|it| (it.node.to_string(), it.cells().to_vec())).collect()
+    }
+
+    fn agent_rows(&self) -> Rows {
+        let members = self.members.iter().filter_map(|member| {
+            Some((format!("member {}", member.node), member.agent.as_ref()?.cells(&member.node)))
+        });
+        let workers = self.workers.iter().map(|WorkerState { name, state, .. }| {
+            let gone = || [&**name, "gone", "-", "-", "-", "-", "-"].map(str::to_owned);
+            (format!("worker {name}"), state.as_ref().map_or_else(gone, |state| state.cells(name)))
+        });
+        members.chain(workers).map(|(name, cells)| (name, cells.to_vec())).collect()
+    }
+}
+
+/// A row for each member that differs: `follower > leader`, and `=` for what does not.
+fn differences(now: &Rows, then: &Rows, columns: &[&str]) -> Vec<Vec<String>> {
+    // When somebody spoke last differs always.
+    let counts = |at: &usize| columns.get(*at) != Some(&"last record");
+    let absent: Vec<String> = columns.iter().map(|_| "-".to_owned()).collect();
+    let names: std::collections::BTreeSet<&String> = now.keys().chain(then.keys()).collect();
+    let mut found = Vec::new();
+    for name in names {
+        let (one, other) = (now.get(name).unwrap_or(&absent), then.get(name).unwrap_or(&absent));
+        if (0..columns.len()).filter(counts).all(|at| one.get(at) == other.get(at)) {
+            continue;
+        }
+        let pairs =
+            one.iter().zip(other).enumerate().map(|(at, (one, other))| match one == other {
+                true if at == 0 => one.clone(),
+                true => "=".to_owned(),
+                false => format!("{one} > {other}"),
+            });
+        found.push(pairs.collect());
+    }
+    found
+}

@@ -1,0 +1,92 @@
+//! Reads the spans of agents and tasks.
+
+use hustings::trace::agents::{Act, Notes};
+use hustings::trace::explain::Moment;
+use hustings::trace::{Each, Flaw, Reader, Record};
+
+use super::{AROUND, Flaws, Input, Reading, files, trace_id, warn};
+use crate::agents::CONVENTIONS;
+use crate::store::{Client, Range};
+
+impl Input {
+    /// Returns what agents did.
+    ///
+    /// # Errors
+    /// As [`records`](Input::records), and if there are no agent spans.
+    pub(crate) fn acts(&self) -> Result<Vec<Act>, String> {
+        self.read_agents(Reader::new().with_acts(), None).map(|(acts, _)| acts)
+    }
+
+    /// Like [`acts`](Input::acts), with plans and events. If a trace is given, it must be among them.
+    pub(crate) fn acts_and_notes(&self, trace: Option<u128>) -> Result<(Vec<Act>, Notes), String> {
+        self.read_agents(Reader::new().with_notes(), trace)
+    }
+
+    fn read_agents(
+        &self,
+        reader: Reader,
+        trace: Option<u128>,
+    ) -> Result<(Vec<Act>, Notes), String> {
+        if let Some(address) = self.addresses().first() {
+            return Err(format!(
+                "{address} is not a file, and members serve no agent spans: pass exported spans, \
+                 --jaeger or --tempo"
+            ));
+        }
+        let mut reading = Reading::new(self, reader)?;
+        let mut flaws = Flaws::default();
+        let mut note = |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.note(flaw), drop);
+        let Reading { reader, seen, selection, .. } = &mut reading;
+        *seen = files::read(&self.files, reader, &mut note);
+        match trace {
+            Some(id) => self.read_trace_and_later_ones(id, reader, &mut note)?,
+            None => self.stores.read_acts(self.range()?, reader, &mut note)?,
+        }
+        let (mut acts, notes) = reader.take_acts_and_notes();
+        let had_acts = !acts.is_empty();
+        let is_wanted = |act: &Act| trace.is_none_or(|id| is_named_by(act, id));
+        if !acts.iter().any(is_wanted) {
+            acts.clear();
+        }
+        selection.window = self.window_of_acts(trace)?;
+        selection.retain(&mut acts);
+        let nothing = (!acts.iter().any(is_wanted)).then(|| match trace.filter(|_| had_acts) {
+            Some(id) => reading.nothing(&format!("trace {id:032x}"), "it has other traces"),
+            None => {
+                let others = format!("{} other spans or events", reading.reader.recognised());
+                format!("{}; {CONVENTIONS}", reading.nothing("agent spans", &others))
+            }
+        });
+        reading.conclude(flaws, nothing).map(|()| (acts, notes))
+    }
+
+    /// Fetches a trace, and the traces that it may have triggered: a backend cannot search by link.
+    fn read_trace_and_later_ones(
+        &self,
+        id: u128,
+        reader: &mut Reader,
+        each: Each<'_>,
+    ) -> Result<(), String> {
+        let (client, mut alone) = (Client::new(&self.stores.header)?, Reader::new().with_acts());
+        for store in self.stores.asked() {
+            let answer = store.trace(&client, id)?;
+            reader.read(store.url(), &answer[..], each);
+            alone.read(store.url(), &answer[..], &mut drop);
+        }
+        let acts = alone.take_acts();
+        let start = acts.iter().map(|act| act.start).min();
+        let Some((start, end)) = start.zip(acts.iter().map(|act| act.end).max()) else {
+            return Ok(());
+        };
+        let range = Range { from: Moment(start), until: Moment(end).after(AROUND) };
+        if let Err(error) = self.stores.read_acts(range, reader, each) {
+            warn(&format!("work that this request triggered may be missing: {error}"));
+        }
+        Ok(())
+    }
+}
+
+/// Whether the act is in that trace, or its task has a name that looks like that trace id.
+pub(crate) fn is_named_by(act: &Act, id: u128) -> bool {
+    act.trace == id || act.task.as_deref().and_then(trace_id) == Some(id)
+}

@@ -1,0 +1,110 @@
+//! Assigns acts to requests. A task is one request, wherever it was announced, and the rest of a
+//! trace is another.
+
+use std::collections::BTreeMap;
+use std::iter::successors;
+
+use super::{Act, DEPTH_MAX, Kind};
+use crate::trace::Name;
+
+/// A task's id and the span of its announcement, or `None` for the rest of a trace.
+type Key<'a> = Option<(&'a Name, u64)>;
+
+/// Returns the positions of each request's acts. Repeated announcements of a task are left out.
+pub(super) fn group(acts: &[Act]) -> Vec<Vec<usize>> {
+    let mut order: Vec<usize> = (0..acts.len()).collect();
+    order.sort_unstable_by_key(|at| (acts[*at].trace, acts[*at].id));
+    let (mut requests, mut parts) = (Vec::new(), Vec::new());
+    for trace in order.chunk_by(|one, next| acts[*one].trace == acts[*next].trace) {
+        for (key, positions) in split(acts, trace) {
+            match key {
+                Some((task, _)) => parts.push(Part::new(acts, task, positions)),
+                None => requests.push(positions),
+            }
+        }
+    }
+    parts.sort_by_key(|part| (part.task, part.start));
+    for of_task in parts.chunk_by_mut(|one, next| one.task == next.task) {
+        requests.extend(join(of_task));
+    }
+    requests
+}
+
+/// Splits one trace, whose acts are sorted by id.
+fn split<'a>(acts: &'a [Act], trace: &[usize]) -> BTreeMap<Key<'a>, Vec<usize>> {
+    let parent = |act: &&Act| {
+        let found = trace.binary_search_by_key(&act.parent, |at| acts[*at].id).ok();
+        found.map(|at| &acts[trace[at]])
+    };
+    // Without a task: the parent of the topmost act.
+    let owner = |act: &'a Act| {
+        let (mut key, mut top): (Key<'a>, _) = (None, 0);
+        for act in successors(Some(act), parent).take(DEPTH_MAX) {
+            top = act.parent;
+            match &act.task {
+                Some(task) if key.is_some_and(|(own, _)| own != task) => break,
+                Some(task) if act.kind == Kind::Announced => return Ok((task, act.id)),
+                Some(task) => key = Some((task, act.parent)),
+                None => {}
+            }
+        }
+        key.ok_or(top)
+    };
+    let owners: Vec<_> = trace.iter().map(|at| owner(&acts[*at])).collect();
+    // The announcement's span may be lost, but a worker's span and a leader's still name it.
+    let by_span: BTreeMap<u64, &Name> =
+        owners.iter().flatten().map(|(task, span)| (*span, *task)).collect();
+    let mut parts: BTreeMap<Key<'a>, Vec<usize>> = BTreeMap::new();
+    for (owner, at) in owners.into_iter().zip(trace) {
+        let key = owner.map_or_else(|top| Some((*by_span.get(&top)?, top)), Some);
+        parts.entry(key).or_default().push(*at);
+    }
+    parts
+}
+
+/// The acts under one announcement.
+struct Part<'a> {
+    task: &'a Name,
+    start: u64,
+    group: Option<&'a str>,
+    has_work: bool,
+    is_reported: bool,
+    positions: Vec<usize>,
+}
+
+impl<'a> Part<'a> {
+    fn new(acts: &'a [Act], task: &'a Name, positions: Vec<usize>) -> Part<'a> {
+        let own = || positions.iter().map(|at| &acts[*at]);
+        Part {
+            task,
+            start: own().map(|act| act.start).min().unwrap_or_default(),
+            group: own().find_map(Act::group),
+            has_work: own().any(|act| act.kind != Kind::Announced),
+            is_reported: own().any(|act| act.kind == Kind::Reported),
+            positions,
+        }
+    }
+}
+
+/// Joins the parts of one task id, which are in the order of time. Work after a report, or in
+/// another election group, is another task with the same id.
+fn join(parts: &mut [Part<'_>]) -> Vec<Vec<usize>> {
+    if !parts.iter().any(|part| part.has_work) {
+        return vec![std::mem::take(&mut parts[0].positions)];
+    }
+    let mut tasks: Vec<Vec<usize>> = Vec::new();
+    let mut open: Vec<(Option<&str>, usize)> = Vec::new();
+    for part in parts.iter_mut().filter(|part| part.has_work) {
+        let fits = |group: Option<&str>| group.zip(part.group).is_none_or(|(own, new)| own == new);
+        let (group, at) = match open.iter().position(|(group, _)| fits(*group)) {
+            Some(found) => open.swap_remove(found),
+            None => {
+                tasks.push(Vec::new());
+                (None, tasks.len() - 1)
+            }
+        };
+        tasks[at].append(&mut part.positions);
+        open.extend((!part.is_reported).then_some((group.or(part.group), at)));
+    }
+    tasks
+}
