@@ -60,12 +60,7 @@ async fn a_status_that_the_work_set_ends_with_it() {
     let cluster = cluster.await.unwrap();
     let status = async |elector: &Elector| {
         let state = elector.collective_state().await.unwrap();
-        state
-            .member(&elector.status().await.node)
-            .unwrap()
-            .status
-            .as_deref()
-            .map(str::to_owned)
+        state.member(&elector.status().await.node).unwrap().status.as_deref().map(str::to_owned)
     };
     let first = cluster.leader().await;
     sleep(SECOND).await;
