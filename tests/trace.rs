@@ -12,6 +12,7 @@ mod trace {
     mod impasse;
     mod incidents;
     mod lives;
+    mod partial;
     mod readers;
     mod render;
     mod saved;

@@ -51,6 +51,8 @@ struct Exchange {
     /// When it was received and when it was answered.
     asked: Option<(u64, u64)>,
     returned: Option<u64>,
+    /// When the newest answer was given, and when the newest one arrived.
+    last: (u64, u64),
     /// The oldest entry that was acknowledged. In a slice of the records it may not be the first.
     entry: Option<LogId>,
 }
@@ -93,7 +95,9 @@ impl Clocks {
                 first(&mut self.exchange(me, voter, (*term, Some(*ballot))).sent);
             }
             Fact::VoteCounted { ballot, voter, term: Some(term), .. } => {
-                first(&mut self.exchange(me, voter, (*term, Some(*ballot))).returned);
+                let exchange = self.exchange(me, voter, (*term, Some(*ballot)));
+                first(&mut exchange.returned);
+                exchange.last.1 = exchange.last.1.max(wall);
             }
             Fact::VoteCast { ballot, candidate, term, took, .. } => {
                 let received = wall.saturating_sub(nanos(took.unwrap_or_default()));
@@ -142,7 +146,8 @@ impl Clocks {
                 let led =
                     led.filter(|(_, first)| ballot.is_none() && exchange.entry <= Some(*first));
                 let sent = exchange.sent.or(led.map(|(sent, _)| sent));
-                if let Some(seen) = exchange.bounds(sent) {
+                let is_paired = *ballot != Some(Ballot::PreVote) || exchange.is_paired();
+                if let Some(seen) = exchange.bounds(sent).filter(|_| is_paired) {
                     bounds.entry((asker.clone(), asked.clone())).or_default().push(seen);
                     let turned = Bounds { least: -seen.most, most: -seen.least, ..seen };
                     bounds.entry((asked.clone(), asker.clone())).or_default().push(turned);
@@ -155,7 +160,16 @@ impl Clocks {
 }
 
 impl Exchange {
+    /// A pre-vote is asked again in the same term. If one side has lost its earlier records, as with
+    /// its disk, the first ones do not belong together, and the answers cover different times.
+    fn is_paired(&self) -> bool {
+        let given = self.asked.map_or(0, |(_, first)| self.last.0.saturating_sub(first));
+        let arrived = self.returned.map_or(0, |first| self.last.1.saturating_sub(first));
+        given.abs_diff(arrived) < nanos(Duration::from_secs(1))
+    }
+
     fn answered(&mut self, received: u64, answered: u64) {
+        self.last.0 = self.last.0.max(answered);
         if self.asked.is_none_or(|(_, known)| answered < known) {
             self.asked = Some((received, answered));
         }

@@ -160,7 +160,9 @@ impl Scene<'_> {
     /// How the leadership ended, and who noticed first.
     fn loss(&self, leader: &Era) -> String {
         let (name, led) = (&leader.leader, leader.tenure());
-        let who = format!("leader {name} of T{} (led for {led})", leader.term);
+        let is_seen = leader.lasted().is_some() || leader.led_until() > leader.since;
+        let led = if is_seen { format!(" (led for {led})") } else { String::new() };
+        let who = format!("leader {name} of T{}{led}", leader.term);
         if let Some(end) = &leader.end {
             return format!("{who} stepped down ({})", words(end));
         }
@@ -175,21 +177,26 @@ impl Scene<'_> {
             }
             _ => None,
         });
-        format!("last sign of {who}{}", noticed.unwrap_or_default())
+        let asked = leader.revoked.as_ref().filter(|_| leader.runs.is_open());
+        let asked =
+            asked.map(|(at, _)| format!(", whose work was asked to stop at {}", at.clock()));
+        format!("last sign of {who}{}{}", asked.unwrap_or_default(), noticed.unwrap_or_default())
     }
 
     fn ending(&self) -> Option<(Moment, String)> {
         if let Some(era) = self.after {
             let mut text = format!("{} leads T{}", era.leader, era.term);
-            if let Some(exclusive) = era.exclusive {
+            if !era.has_beginning {
+                text += ", since an election that is not in the evidence";
+            } else if let Some(exclusive) = era.exclusive {
                 let _ = write!(
                     text,
                     ", exclusive {} after its election",
                     spoken(exclusive.since(era.since))
                 );
             }
-            if let Some(work) = era.work_began {
-                let _ = write!(text, ", work began at {}", work.clock());
+            if let Some(run) = era.runs.all.first().filter(|run| run.has_start) {
+                let _ = write!(text, ", work began at {}", run.from.clock());
             }
             return Some((era.established.unwrap_or(era.since), text));
         }
@@ -211,6 +218,13 @@ impl History {
     fn notes(&self, at: Moment, outage: Option<Outage>) -> Vec<String> {
         let (history, mut notes) = (self, Vec::new());
         let outage = outage.filter(|outage| !outage.unobserved.is_zero());
+        for node in self.roster.nodes().filter(|_| outage.is_some()) {
+            let first = self.roster.lives(node).first();
+            notes.extend(first.filter(|life| !life.has_start && life.first > at).map(|life| {
+                let begin = life.first.clock();
+                format!("the records of {node} begin at {begin}: older ones were rotated away or not read")
+            }));
+        }
         notes.extend(outage.map(|outage| {
             let signs = self.roster.interval().map(|interval| {
                 format!(

@@ -145,8 +145,8 @@ impl Cause {
                 "read the work's own log on {}. If the failures began with a deploy, roll it back."
             }
             Cause::WorkStalled => {
-                "find out what the work on {} waited for. If a step may take that long, raise \
-                 `work_timeout`."
+                "find out what the work on {} waited for. If a step may take that long, set a \
+                 higher `work_timeout`."
             }
             Cause::WorkFinished => {
                 "to run a command again, use `hustings resign`, or `--restart always` for every \

@@ -110,9 +110,12 @@ impl Scene<'_> {
             first.is_some_and(|life| life.has_start && life.first <= self.until)
         };
         let started: Vec<&Name> = self.voters().iter().filter(has_started).collect();
+        // A member that ran before the evidence begins has seen an earlier leader go.
+        let ran_before =
+            self.history.lives().any(|life| !life.has_start && life.first <= self.until);
         let is_first = self.before.is_none()
             && self.after.is_some_and(|era| {
-                era.term == 1 || self.roster.blocks_quorum(started.len(), self.from)
+                era.term == 1 || !ran_before && self.roster.blocks_quorum(started.len(), self.from)
             });
         let text = format!("{} started, and there was no leader yet", list(&started));
         (is_first && !started.is_empty())
@@ -129,6 +132,13 @@ impl Scene<'_> {
             return Finding::new(Cause::Unknown, &[node], self.from, text)
                 .one_of(&candidates, decides);
         }
+        if let Some(era) = self.before.filter(|_| self.has_resigned()) {
+            let text = format!("{} resigned, and its record of the reason is missing", era.leader);
+            let candidates = [Cause::Planned, Cause::WorkFailed, Cause::WorkStalled];
+            let finding = Finding::new(Cause::Unknown, &[&era.leader], self.from, text);
+            let advice = format!("read the log of {} at that time.", era.leader);
+            return Finding { advice, ..finding.one_of(&candidates, "to find out, read its log") };
+        }
         let text = "no member recorded a fault in the time that the evidence covers".to_owned();
         let candidates =
             [Cause::Crash, Cause::Planned, Cause::Paused, Cause::Cut, Cause::ColdStart];
@@ -140,12 +150,19 @@ impl Scene<'_> {
     fn no_quorum(&self, found: &[Finding]) -> Option<Finding> {
         let outage = self.history.outage(self.incident)?;
         let is_first_start = self.before.is_none() && outage.has_beginning;
+        // It was down when the evidence begins.
+        let starts_later = |node: &Name| match self.roster.life(node, self.from) {
+            (None, Some(next)) => next.has_start && next.incarnation > 1 && !is_first_start,
+            _ => false,
+        };
         let has_ended = |node: &Name| {
             let ends = [Cause::Crash, Cause::RestartLoop, Cause::Planned];
             let has_finding =
                 found.iter().any(|f| ends.contains(&f.cause()) && f.members.contains(node));
             // A member that left no record refuses connections also if its address is wrong.
-            has_finding || is_first_start && self.roster.life(node, self.from).0.is_none()
+            has_finding
+                || is_first_start && self.roster.life(node, self.from).0.is_none()
+                || starts_later(node)
         };
         // The moments at which somebody found a voter gone.
         let mut refusals =
@@ -157,7 +174,7 @@ impl Scene<'_> {
                 life.is_none_or(|life| life.last <= miss.at)
                     && has_ended(node)
                     && *node != miss.by
-                    && (self.is_refusing(node) || life.is_some())
+                    && (self.is_refusing(node) || life.is_some() || starts_later(node))
             };
             let gone: Vec<&Name> = self.voters().iter().filter(is_down).collect();
             let is_survivor = self.incident.until.is_none() || !has_ended(miss.by);

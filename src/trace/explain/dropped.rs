@@ -10,6 +10,7 @@ use super::eras::iso;
 use super::history::History;
 use super::incident::{Incident, IncidentKind};
 use super::moment::{Moment, spoken};
+use super::roster::CLOCK_ERROR;
 use super::work::{Gap, Work};
 
 #[derive(Debug, Clone)]
@@ -29,7 +30,7 @@ impl DroppedWork {
         let era = &history.eras()[before];
         let (at, cause, drain_limit) = era.dropped.clone()?;
         let ended = era.work_ended.map_or(at, |ended| ended.min(at));
-        let gap = history.gaps_during(ended, ended).last();
+        let gap = history.gaps_during(ended, ended.after(CLOCK_ERROR)).first();
         let gap = gap.filter(|gap| gap.after == Some(Work::Running)).cloned();
         let (node, term) = (era.leader.clone(), era.term);
         Some(DroppedWork { node, term, at, cause, drain_limit, gap })

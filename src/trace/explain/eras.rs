@@ -48,7 +48,7 @@ pub struct Era {
     /// How long it led, by its own record.
     lasted: Option<Duration>,
     /// Its election is in the evidence.
-    has_beginning: bool,
+    pub(super) has_beginning: bool,
     /// Why it gave up before the end: `transferring`.
     pub(super) revoked: Option<(Moment, Name)>,
     /// When its work was dropped, why, and the drain limit.

@@ -243,14 +243,21 @@ impl<'h> Scene<'h> {
             // Under a leader, such a recording has nothing of members that are well.
             None => life.last < first && self.is_change(),
         });
+        let records = match self.roster.lives(node).first() {
+            Some(later) if later.has_lost_disk => {
+                format!("its records begin at {}, without its stored state", later.first.clock())
+            }
+            Some(later) => format!("its records begin only at {}", later.first.clock()),
+            None => "there are no records from it".to_owned(),
+        };
         let text = match life {
             Some(life) => {
                 format!("{node} does not answer, and its records end at {}", life.last.clock())
             }
             None if self.is_refusing(node) => {
-                format!("connections to {node} were refused, and there are no records from it")
+                format!("connections to {node} were refused, and {records}")
             }
-            None => format!("{node} does not answer, and there are no records from it"),
+            None => format!("{node} does not answer, and {records}"),
         };
         let decides = "to find out, check the process and its host, or add a current journal";
         // A paused process still accepts connections, and a leader that stops in order resigns.

@@ -104,7 +104,8 @@ impl History {
             _ if self.is_stopped() && self.silent().is_empty() => Status::Stopped,
             Some(_)
                 if !missing.is_empty()
-                    || self.lacks_work(&work)
+                    || work.state == "failing"
+                    || work.advice().is_some()
                     || FAULTS.iter().any(|code| conditions.contains_key(*code)) =>
             {
                 Status::Degraded
@@ -136,12 +137,6 @@ impl History {
         outage
             .take_while(|one| at.since(one.until) <= recent)
             .any(|one| one.kind == IntervalKind::Leaderless)
-    }
-
-    /// Whether the work is down for a reason that does not pass by itself.
-    fn lacks_work(&self, work: &WorkNow) -> bool {
-        let open = self.gaps.last().filter(|gap| gap.after.is_none());
-        work.state == "failing" || open.and_then(|gap| self.work_finding(gap)).is_some()
     }
 
     /// Whether a member had stopped, was found gone, or is silent while others miss it.

@@ -180,6 +180,10 @@ impl Review {
                 || other.cause() == finding.cause()
         };
         self.causes.retain(|other| !is_said(other));
+        // A later fault did not begin it.
+        if self.causes.iter().all(|other| other.at.since(finding.at).as_secs() > 0) {
+            self.also.append(&mut self.causes);
+        }
         self.causes.insert(0, finding);
         self.also.extend(self.causes.drain(self.causes.len().min(2)..));
     }
@@ -334,6 +338,9 @@ impl Review {
             if !actions.contains(&advice) {
                 actions.push(advice);
             }
+        }
+        if actions.is_empty() && self.state.status == Status::Degraded {
+            actions.extend(self.state.work.advice());
         }
         if actions.is_empty() && self.state.status != Status::Healthy {
             actions.push("run `hustings status`, and start the members that are down.".to_owned());

@@ -76,8 +76,11 @@ impl MemberState {
         let is_absent =
             history.absent.iter().any(|(node, since)| *node == self.node && *since <= at);
 
-        let is_unobserved = at > life.last
-            && (next.is_some() || is_absent || life.is_overdue(at) || at > history.span().1);
+        // Without signs of life, silence shows nothing.
+        let is_overdue = life.interval.is_some() && life.is_overdue(at.min(history.span().1));
+        let has_left = at > life.last && (next.is_some() || is_absent || is_overdue);
+        let is_unobserved =
+            has_left || at > life.last && (life.is_overdue(at) || at > history.span().1);
         let era = history
             .eras()
             .iter()
@@ -95,7 +98,7 @@ impl MemberState {
         } else if !is_stopped && (is_unobserved && !leads || is_deposed) {
             (self.role, self.leader, self.is_working) = (None, None, false);
         }
-        let is_absent = is_stopped || self.is_gone || is_unobserved && !leads;
+        let is_absent = is_stopped || self.is_gone || has_left && !leads;
         if self.agent.take_if(|_| is_absent).is_some() {
             self.status = None;
         }

@@ -16,6 +16,8 @@ use super::runs::{End, Run};
 const PAIR_WITHIN: Duration = Duration::from_secs(15);
 /// The same for three or more.
 const STREAK_WITHIN: Duration = Duration::from_secs(600);
+/// Work that takes longer to stop needs a look.
+const SLOW_STOP: Duration = Duration::from_secs(5);
 
 /// What the evidence shows of the work. Where several apply, the first one counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -156,6 +158,10 @@ pub(super) struct WorkNow {
     failures: usize,
     /// `failed`, or `ended` if the records do not say how.
     verb: &'static str,
+    /// When the running work was asked to stop, and how long ago.
+    stopping: Option<(Moment, Duration)>,
+    /// How often the work has finished under the present leader.
+    finished: usize,
 }
 
 impl WorkNow {
@@ -173,7 +179,12 @@ impl WorkNow {
             }
             _ => ("unknown", None),
         };
+        let leading = history.eras().last().filter(|era| era.until.is_none());
+        let runs = leading.iter().flat_map(|era| &era.runs.all);
+        let asked = era.and_then(|era| era.revoked.as_ref()).filter(|_| state == "running");
         WorkNow {
+            stopping: asked.map(|(at, _)| (*at, end.since(*at))),
+            finished: runs.filter(|run| run.end == End::Finished).count(),
             state,
             node,
             since: began.map(|(since, _)| since),
@@ -190,8 +201,30 @@ impl WorkNow {
         }
     }
 
+    /// What to do if the work is not well at the end, whether or not its cause is known.
+    pub(super) fn advice(&self) -> Option<String> {
+        match (self.state, self.stopping) {
+            (_, Some((_, lasted))) if lasted > SLOW_STOP => Some(
+                "check whether the work is finishing its job: no successor starts until it returns or reaches `drain_limit`.".to_owned(),
+            ),
+            ("none", _) if self.finished > 1 => Some(format!(
+                "the work has ended without an error {} times under this leader: if it should keep running, read its log.",
+                self.finished
+            )),
+            ("none", _) => Some(
+                "no work ran when the evidence ends: run this command again in a few seconds, or read a longer time.".to_owned(),
+            ),
+            _ => None,
+        }
+    }
+
     pub(super) fn to_json(&self) -> Value {
-        json!({ "state": self.state, "node": self.node.as_deref(), "since": self.since.map(iso) })
+        json!({
+            "state": self.state,
+            "node": self.node.as_deref(),
+            "since": self.since.map(iso),
+            "stopping_since": self.stopping.map(|(at, _)| iso(at)),
+        })
     }
 }
 
@@ -205,6 +238,9 @@ impl fmt::Display for WorkNow {
         }
         let bound = if self.has_beginning { "" } else { " at least" };
         write!(f, "{bound} since {} ({})", since.clock(), spoken(self.lasted))?;
+        if let Some((_, lasted)) = self.stopping {
+            write!(f, ", and was asked to stop {} ago", spoken(lasted))?;
+        }
         match self.node.as_ref().filter(|_| self.state == "failing") {
             Some(node) => write!(f, ", and has started again on {node}"),
             None => Ok(()),

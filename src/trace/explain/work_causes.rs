@@ -76,6 +76,12 @@ impl History {
             None => format!("{leader} leads, and no work runs or waits there"),
         };
         if drained.is_empty() {
+            // At a first start, a service may load for a while before it asks for leadership.
+            let is_starting =
+                gap.before.is_none() && gap.after.is_some() && self.eras()[0].term == 1;
+            if is_starting && self.lives().all(|life| life.has_start) {
+                return None;
+            }
             return Some(Finding::new(Cause::NoWorker, &[], gap.from, leads));
         }
         let text = format!("{leads}, and no other member took over");
@@ -128,6 +134,9 @@ pub(super) fn failed(failures: &[(&Name, &Run)]) -> Option<Finding> {
         text += &format!("; {run} had run for {}", spoken(last.until.since(last.from)));
     }
     let mut finding = Finding::new(cause, &nodes, first.until, text);
+    if how.contains(&"exit status 127") {
+        finding.advice.insert_str(0, "status 127 usually means that a program was not found, which the member's log shows. Otherwise ");
+    }
     if cause == Cause::Unknown {
         finding.advice = format!("read the work's log on {}.", list(&nodes));
         let candidates = [Cause::WorkFailed, Cause::WorkFinished];
