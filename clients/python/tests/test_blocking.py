@@ -2,9 +2,11 @@
 
 import math
 import signal
+import sys
 import threading
 import time
 from queue import SimpleQueue
+from types import SimpleNamespace
 
 import pytest
 from support import PATIENCE, wait_for
@@ -152,3 +154,10 @@ def test_progress_from_the_thread_reaches_the_member(start_member):
 
     blocking.while_leader(work)
     assert member.wait_until_idle()["failures"] == 0
+
+
+def test_green_threads_are_refused(monkeypatch):
+    patched = SimpleNamespace(is_module_patched=lambda module: module == "threading")
+    monkeypatch.setitem(sys.modules, "gevent.monkey", patched)
+    with pytest.raises(hustings.HustingsError, match="gthread"):
+        blocking.start(lambda lead: None, socket="unused")

@@ -122,6 +122,11 @@ impl Cluster {
         wait_for(text, || self.log(node).contains(text));
     }
 
+    pub(super) fn wait_until_listening(&self, node: &str) {
+        let (_, address) = self.addresses.iter().find(|(name, _)| *name == node).expect("a member");
+        wait_for("its port", || TcpStream::connect(address).is_ok());
+    }
+
     pub(super) fn pid(&self, node: &str) -> i32 {
         let (_, child) = self.running.iter().rfind(|(name, _)| name == node).expect("started");
         Pid::from_child(child).as_raw_pid()

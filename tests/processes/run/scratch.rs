@@ -36,6 +36,8 @@ fn start_empty(cluster: &mut Cluster, node: &str, flags: &str) {
 }
 
 fn stop(cluster: &mut Cluster, nodes: &[&str]) {
+    // A member that has only just been spawned has no signal handler yet.
+    nodes.iter().for_each(|node| cluster.wait_until_listening(node));
     nodes.iter().for_each(|node| signal(cluster.pid(node), Signal::TERM));
     nodes.iter().for_each(|node| assert_eq!(cluster.exit_code(node), Some(0)));
 }

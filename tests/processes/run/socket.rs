@@ -69,6 +69,10 @@ fn leadership_goes_where_a_client_waits_and_each_fence_to_one_connection() {
     let first = b.lead();
     assert_eq!(cluster.get("b", "/leader").0, 200);
     assert_eq!(cluster.get("a", "/status").1["work"]["state"], "idle");
+    wait_for("the note of missing standbys", || {
+        b.ask("renew");
+        cluster.status("b").contains("no other member waits to run the work")
+    });
     let mut sibling = Client::of(&cluster.path("b.sock"));
     sibling.send(r#"{"v":1,"op":"lead"}"#);
     a.send(r#"{"v":1,"op":"lead"}"#);

@@ -19,6 +19,7 @@ import atexit
 import contextlib
 import inspect
 import os
+import sys
 import threading
 from collections.abc import Callable, Generator
 from concurrent.futures import Future
@@ -26,6 +27,7 @@ from queue import Empty, SimpleQueue
 from typing import Any, Generic, TypeVar
 
 from . import _connection, _leadership, _work
+from ._errors import HustingsError
 
 __all__ = ["Background", "Leadership", "start", "while_leader"]
 
@@ -113,6 +115,18 @@ class Background:
         _work.log_refusal(self._runner.task)
 
 
+def _refuse_green_threads() -> None:
+    """The lease's event loop would share one real thread with the server, and block it."""
+    gevent, eventlet = sys.modules.get("gevent.monkey"), sys.modules.get("eventlet.patcher")
+    if (gevent and gevent.is_module_patched("threading")) or (
+        eventlet and eventlet.is_monkey_patched("thread")
+    ):
+        raise HustingsError(
+            "gevent or eventlet has replaced the threads that hustings.blocking needs. Run the work "
+            "in a process without them, or use gunicorn's sync or gthread workers"
+        )
+
+
 class _Runner(Generic[T]):
     """Runs the asyncio client in a thread, which passes each leadership to the thread of `serve`."""
 
@@ -123,6 +137,7 @@ class _Runner(Generic[T]):
             raise TypeError(
                 "the work is an async function: use `await hustings.while_leader(work)`"
             )
+        _refuse_green_threads()
         connect = _connection.connector(socket)
         self._work, self._pid, self._is_stopping = work, os.getpid(), False
         self._jobs: SimpleQueue[tuple[Leadership, Future[Future[T]]] | None] = SimpleQueue()

@@ -27,7 +27,7 @@ pub(super) fn headline(group: &Group, leader: &Status) -> String {
     }
 }
 
-/// Past failures, kills and dropped log lines. They do not make the cluster unhealthy.
+/// Past failures, kills, dropped log lines and missing standbys. They do not make the cluster unhealthy.
 pub(super) fn notes(group: &Group) -> Vec<String> {
     let failures = |status: &Status| {
         let work = status.work.as_ref()?;
@@ -55,5 +55,18 @@ pub(super) fn notes(group: &Group) -> Vec<String> {
     members
         .flat_map(|status| [failures(status), killed(status), dropped(status)])
         .flatten()
+        .chain(no_standby(group))
         .collect()
+}
+
+/// Work runs, and every other member has answered that nothing waits there.
+fn no_standby(group: &Group) -> Option<String> {
+    let states =
+        group.answers.values().map(|it| Some((&it.node, it.work.as_ref()?.state.as_str())));
+    let states: Vec<_> = states.collect::<Option<_>>()?;
+    let (idle, busy): (Vec<_>, Vec<_>) = states.into_iter().partition(|it| it.1 == "idle");
+    let [(node, "running")] = busy[..] else { return None };
+    let is_whole = group.answers.len() == group.members().len();
+    (is_whole && !idle.is_empty())
+        .then(|| format!("no other member waits to run the work: it will stop if {node} does"))
 }
