@@ -72,3 +72,42 @@ fn nothing_usable_is_an_error_that_names_the_conventions() {
         assert!(err.contains("6 other spans"), "{err}");
     }
 }
+
+/// Jaeger's traces of a service with failing steps, batches and workers. Its own ledger had 47 model
+/// calls for 0.05231 EUR.
+fn of_service(command: &[&str]) -> String {
+    let file = samples::path("service.json.gz");
+    let (status, out, err) = run(&[command, &[file.to_str().expect("UTF-8")]].concat());
+    assert_eq!(status, 0, "{err}");
+    out
+}
+
+#[test]
+fn request_shows_compensations_plans_repeats_and_triggered_work() {
+    for (request, part) in [
+        ("saga", "COMPENSATES hotel"),
+        ("plan", "w3 reflects: retry"),
+        ("b2", "In the same trace: b3"),
+        ("d2bbe8ddd531f85481ecc252f9cebc6e", "not counted above: 2 requests, 2200 tokens"),
+        // The trace of a repeated submission.
+        ("d8d39a6833552eb1c5e9f1354e8641fc", "reports: failed"),
+    ] {
+        let out = of_service(&["request", request]);
+        assert!(out.contains(part), "{out}");
+    }
+    let spawn: Value = serde_json::from_str(&of_service(&["request", "--json", "spawn"])).unwrap();
+    assert_eq!([&spawn["total"]["calls"], &spawn["triggered"][0]["total"]["calls"]], [0, 1]);
+}
+
+#[test]
+fn costs_graph_and_state_report_shares_origins_and_workers() {
+    let costs = of_service(&["costs"]);
+    assert!(costs.contains("small  47 ") && costs.contains("0.052310 EUR"), "{costs}");
+    assert!(costs.contains("queued 44.75 s (86 %), working 7.14 s (14 %), other"), "{costs}");
+    let graph = of_service(&["graph"]);
+    assert!(graph.contains("origin of errors: w5 failed 3 times"), "{graph}");
+    assert!(graph.contains("in its call of db; that made w3, w4 fail too"), "{graph}");
+    let state = |at| of_service(&["state", "--at", at]);
+    assert!(state("20:31:02").contains("w5     idle"), "{}", state("20:31:02"));
+    assert!(state("20:32:00").contains("w5     gone"), "{}", state("20:32:00"));
+}

@@ -55,7 +55,8 @@ fn a_request_is_told_from_its_beginning_to_its_end() {
         "{told}"
     );
     assert!(found[0].waited > Duration::from_millis(100) && found[0].worked < found[0].waited);
-    assert_eq!(found[1].waited, Duration::ZERO);
+    let shares = found[1].shares();
+    assert_eq!((shares.no_leader, shares.queued), (Duration::ZERO, found[1].waited));
 }
 
 /// Jaeger leaves out what a link says, and the span repeats it.

@@ -193,8 +193,17 @@ fn a_task_is_stuck_only_if_its_leader_lived_on() {
                 acts.iter().filter(|act| act.kind == Kind::Reported).max_by_key(|act| act.end);
             let last = last.cloned().expect("a report");
             acts.retain(|act| act.id != last.id);
+            let last = Act { task: Some("another".into()), parent: 1, ..last };
             let end = last.end + 60_000_000_000;
-            acts.push(Act { trace: 1, start: end - another_took, end, ..last });
+            acts.push(Act { trace: 1, start: end - another_took, end, ..last.clone() });
+            let announcement = Act {
+                kind: Kind::Announced,
+                id: 1,
+                parent: 0,
+                end: end - another_took,
+                ..acts[acts.len() - 1].clone()
+            };
+            acts.push(announcement);
         })
     };
     let slow = without_report(70_000_000_000);

@@ -144,6 +144,7 @@ fn tasks_from_before_the_first_event_and_after_the_last_one_change_no_leadership
             let mark = u128::from(by.unsigned_abs()) + u128::from(by < 0);
             one.iter().cloned().map(move |act| Act {
                 trace: act.trace ^ mark,
+                task: act.task.map(|id| format!("{id}/{mark}").as_str().into()),
                 start: act.start.saturating_add_signed(by),
                 end: act.end.saturating_add_signed(by),
                 ..act
@@ -176,9 +177,11 @@ fn of_thousands_of_tasks_those_that_met_trouble_are_listed() {
     let chart = chart_of_tasks(|acts| {
         let one = acts.clone();
         for at in 1..TIMES {
-            acts.extend(
-                one.iter().cloned().map(|act| Act { trace: act.trace ^ (at << 64), ..act }),
-            );
+            acts.extend(one.iter().cloned().map(|act| Act {
+                trace: act.trace ^ (at << 64),
+                task: act.task.map(|id| format!("{id}/{at}").as_str().into()),
+                ..act
+            }));
         }
     });
     let tasks = tasks_of(&chart);

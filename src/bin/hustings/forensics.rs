@@ -305,7 +305,8 @@ fn stats(arguments: &Figures, out: &mut dyn Write) -> io::Result<Verdict> {
             Some(name) => name == group,
             None => histories.len() == 1,
         };
-        stats.tasks = TaskStats::of(&requests.iter().filter(is_of).collect::<Vec<_>>());
+        stats.tasks =
+            TaskStats::during(&requests.iter().filter(is_of).collect::<Vec<_>>(), history);
         let judged: Vec<_> = objectives.iter().map(|objective| objective.judge(&stats)).collect();
         for judged in &judged {
             verdict = match (judged.verdict(), verdict) {

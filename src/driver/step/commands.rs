@@ -1,5 +1,7 @@
 //! Orders of users.
 
+use std::sync::Arc;
+
 use super::{GroupMut, HasLeft};
 use crate::driver::caller::Caller;
 use crate::driver::command::{Command, Transfer};
@@ -57,14 +59,7 @@ impl GroupMut<'_> {
             // nothing else is called for.
             Command::Look => self.receive(Input::Tick),
             Command::SetStatus { status, of_work } => {
-                match of_work {
-                    None => self.group.members.set_status(status),
-                    Some(term) if self.group.works_in(term) => {
-                        self.group.members.set_work_status(Some(status));
-                    }
-                    Some(_) => {}
-                }
-                self.io.observers.show_status(self.io.clock.now(), &mut self.group.observed());
+                self.set_status(status, of_work);
                 Ok(())
             }
             Command::AskToJoin => {
@@ -87,6 +82,18 @@ impl GroupMut<'_> {
                 Ok(())
             }
         }
+    }
+
+    /// `of_work` is the term of the work that the status ends with.
+    fn set_status(&mut self, status: Option<Arc<str>>, of_work: Option<Term>) {
+        match of_work {
+            None => self.group.members.set_status(status),
+            Some(term) if self.group.works_in(term) => {
+                self.group.members.set_work_status(Some(status));
+            }
+            Some(_) => {}
+        }
+        self.io.observers.show_status(self.io.clock.now(), &mut self.group.observed());
     }
 
     fn collective_state(&self) -> CollectiveState {

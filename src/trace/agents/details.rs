@@ -82,9 +82,14 @@ impl<'a> RequestDetails<'a> {
         }));
         details
             .remark(has_cycle.then(|| "The links form a cycle; each request counts once".into()));
+        let has_id = |at: &usize| request.task.is_some() && requests[*at].task == request.task;
+        let of_id: Vec<usize> = (0..requests.len()).filter(has_id).collect();
         let is_repeat = |act: &&Act| {
             let is_announcement = act.kind == Kind::Announced && act.task == request.task;
-            is_announcement && !owners.by_span.contains_key(&act.key())
+            // Of several tasks with one id, it repeats the newest one before it.
+            let repeated =
+                of_id.iter().rfind(|at| requests[**at].from.0 <= act.start).or(of_id.first());
+            is_announcement && !owners.by_span.contains_key(&act.key()) && repeated == Some(&at)
         };
         details.remark(acts.iter().filter(is_repeat).map(|act| {
             format!("Also submitted at {} in trace {:032x}", Moment(act.start), act.trace)

@@ -69,12 +69,17 @@ impl Graph {
                 // A step is the leader's own work, or the worker's span draws the edge.
                 _ if act.step().is_some() => continue,
                 Kind::Asked => caller(act),
-                Kind::Worked => {
+                Kind::Worked => match above.parent(act).filter(|parent| parent.step().is_none()) {
                     // A call or a tool of the agent's own name has drawn the edge already.
-                    let parent = above.parent(act).filter(|parent| parent.about != act.about);
-                    let leader = act.election.as_ref().and_then(|at| leaders.get(at));
-                    leader.copied().cloned().or_else(|| caller(parent?))
-                }
+                    Some(parent) if parent.about == act.about => None,
+                    // The leader's election travels with the calls of its workers too.
+                    Some(parent) if parent.kind == Kind::Worked => caller(parent),
+                    _ => {
+                        let leader = act.election.as_ref().and_then(|at| leaders.get(at));
+                        let parent = above.parent(act).filter(|parent| parent.about != act.about);
+                        leader.copied().cloned().or_else(|| caller(parent?))
+                    }
+                },
                 _ => continue,
             };
             let node = graph.nodes.entry(to.clone()).or_default();
@@ -133,7 +138,7 @@ impl Graph {
             format!("single {points} of failure: {names} {were} part of all {all} requests")
         });
         let bottleneck = self.bottleneck().map(|((from, to), share)| {
-            format!("bottleneck: {to}, called by {from}, takes {:.0} % of the time", share * 100.0)
+            format!("bottleneck: {to}, called by {from}, takes {:.0} % of the time in calls that go no further", share * 100.0)
         });
         single.into_iter().chain(bottleneck).collect()
     }

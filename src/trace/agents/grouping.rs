@@ -1,8 +1,9 @@
 //! Assigns acts to requests. A task is one request, wherever it was announced, and the rest of a
 //! trace is another.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::iter::successors;
+use std::ops::Range;
 
 use super::{Act, DEPTH_MAX, Kind};
 use crate::trace::Name;
@@ -55,11 +56,40 @@ fn split<'a>(acts: &'a [Act], trace: &[usize]) -> BTreeMap<Key<'a>, Vec<usize>> 
     let by_span: BTreeMap<u64, &Name> =
         owners.iter().flatten().map(|(task, span)| (*span, *task)).collect();
     let mut parts: BTreeMap<Key<'a>, Vec<usize>> = BTreeMap::new();
+    let mut orphans = Vec::new();
     for (owner, at) in owners.into_iter().zip(trace) {
-        let key = owner.map_or_else(|top| Some((*by_span.get(&top)?, top)), Some);
-        parts.entry(key).or_default().push(*at);
+        match owner.or_else(|top| by_span.get(&top).map(|task| (*task, top)).ok_or(top)) {
+            Ok(key) => parts.entry(Some(key)).or_default().push(*at),
+            Err(top) => orphans.push((top, *at)),
+        }
+    }
+    // A killed leader loses the span of its step, but not the calls that had ended in it.
+    let tasks = parts.iter().filter(|_| !orphans.is_empty());
+    let lost: Vec<_> =
+        tasks.flat_map(|(key, own)| lost_steps(acts, own).map(|it| (*key, it))).collect();
+    for (top, at) in orphans {
+        let mut within = lost.iter().filter(|(_, time)| top != 0 && time.contains(&acts[at].start));
+        let key = within.next().and_then(|(key, _)| *key);
+        let is_ambiguous = within.any(|(other, _)| *other != key);
+        parts.entry(key.filter(|_| !is_ambiguous)).or_default().push(at);
     }
     parts
+}
+
+/// For each step that a leader began itself and that has no span: the time until the next takeover.
+fn lost_steps<'a>(acts: &'a [Act], task: &'a [usize]) -> impl Iterator<Item = Range<u64>> + 'a {
+    let own = move || task.iter().map(move |at| &acts[*at]);
+    let recorded: HashSet<_> =
+        own().filter(|act| act.is_local_step()).map(|act| (&act.election, &act.detail)).collect();
+    let is_lost = move |act: &&Act| {
+        act.kind == Kind::Awarded
+            && act.by == act.about
+            && !recorded.contains(&(&act.election, &act.detail))
+    };
+    own().filter(is_lost).map(move |award| {
+        let later = own().filter(|act| act.kind == Kind::Resumed && act.start > award.start);
+        award.start..later.map(|act| act.start).min().unwrap_or(u64::MAX)
+    })
 }
 
 /// The acts under one announcement.

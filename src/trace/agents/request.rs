@@ -45,7 +45,8 @@ pub fn requests(acts: &[Act]) -> Vec<Request> {
 impl Request {
     fn of(mut acts: Vec<Act>) -> Option<Request> {
         acts.sort_by_key(|act| {
-            (act.start, act.kind != Kind::Announced, std::cmp::Reverse(act.end), act.kind)
+            let is_opening = matches!(act.kind, Kind::Announced | Kind::Resumed);
+            (act.start, !is_opening, std::cmp::Reverse(act.end), act.kind)
         });
         let report = acts.iter().rfind(|act| act.kind == Kind::Reported).map(|act| act.end);
         let (first, end) = (acts.first()?, report.or(acts.iter().map(|act| act.end).max())?);
@@ -63,6 +64,10 @@ impl Request {
         request.waited = shares.queued + shares.no_leader + shares.other_waits;
         request.worked = shares.working;
         Some(request)
+    }
+
+    pub(super) fn is_announced(&self) -> bool {
+        self.acts.iter().any(|act| act.kind == Kind::Announced)
     }
 
     /// How it ended: `done`. `None` if nobody tells.
@@ -176,6 +181,12 @@ impl Request {
         let task = self.task.as_ref().map_or("a request".to_owned(), Name::to_string);
         write!(f, "{task}, {}: {}", self.from, spoken(self.lasted))?;
         self.error().map_or(Ok(()), |error| write!(f, ", FAILED: {error}"))?;
+        if self.task.is_some() && !self.is_announced() {
+            f.write_str(" or more, as its announcement is not in the input")?;
+        }
+        if self.task.is_some() && !self.acts.iter().any(|act| act.kind == Kind::Reported) {
+            f.write_str(", with no recorded end")?;
+        }
         match self.resumed {
             0 => writeln!(f)?,
             1 => writeln!(f, ", resumed by another leader")?,

@@ -8,7 +8,10 @@ use serde_json::{Value, json};
 use super::request::takeovers;
 use super::{Act, Cost, Kind, Request};
 use crate::trace::Name;
-use crate::trace::explain::{Moment, Spread};
+use crate::trace::explain::{History, Moment, Spread};
+
+/// How long the SDK holds a span back by default.
+const EXPORT_DELAY: Duration = Duration::from_secs(5);
 
 /// The figures of tasks. Where nobody names tasks, each trace is one.
 #[derive(Debug, Clone, Default)]
@@ -20,7 +23,7 @@ pub struct TaskStats {
     /// How many have no end in the trace, and may have had one: they were new, or their leader died, and
     /// took its last spans along.
     pub untold: u64,
-    /// From the beginning of a task to its report.
+    /// From the announcement of a task to its report, where both are recorded.
     pub duration: Spread,
     /// After a change of leader: for how long a task stalled.
     pub time_to_resume: Spread,
@@ -36,6 +39,17 @@ impl TaskStats {
     /// Measures tasks.
     #[must_use]
     pub fn of(requests: &[&Request]) -> TaskStats {
+        TaskStats::measure(requests, None)
+    }
+
+    /// Measures the tasks of one group. Its history shows that a leader lived on even if it then
+    /// recorded no task, as when a step hangs.
+    #[must_use]
+    pub fn during(requests: &[&Request], history: &History) -> TaskStats {
+        TaskStats::measure(requests, Some(history))
+    }
+
+    fn measure(requests: &[&Request], history: Option<&History>) -> TaskStats {
         let are_named = requests.iter().any(|request| request.task.is_some());
         let tasks: Vec<&Request> =
             requests.iter().copied().filter(|task| task.task.is_some() == are_named).collect();
@@ -47,12 +61,13 @@ impl TaskStats {
             let outcome = task.outcome().cloned().unwrap_or_else(by_status);
             *stats.outcomes.entry(outcome).or_default() += 1;
         }
-        stats.duration = over.iter().map(|task| task.lasted).collect();
-        stats.overhead = over.iter().map(|task| task.overhead()).collect();
+        let whole = || over.iter().filter(|task| !are_named || task.is_announced());
+        stats.duration = whole().map(|task| task.lasted).collect();
+        stats.overhead = whole().map(|task| task.overhead()).collect();
         stats.time_to_resume = tasks.iter().flat_map(|task| task.resumptions()).collect();
         stats.take_costs(&over);
         if are_named {
-            stats.take_open(&tasks);
+            stats.take_open(&tasks, history);
         }
         stats
     }
@@ -75,7 +90,7 @@ impl TaskStats {
     }
 
     /// Tells tasks that were left open from those whose end may only be missing.
-    fn take_open(&mut self, tasks: &[&Request]) {
+    fn take_open(&mut self, tasks: &[&Request], history: Option<&History>) {
         let longest = self.duration.percentile(100).unwrap_or_default();
         // The last sign of each leader, and of anybody.
         let mut last: BTreeMap<Option<&Name>, u64> = BTreeMap::new();
@@ -87,7 +102,11 @@ impl TaskStats {
         }
         for task in tasks.iter().filter(|task| task.outcome().is_none()) {
             let leader = task.acts.iter().rev().find_map(|act| act.election.as_ref());
-            let lived = Moment(last.get(&leader).copied().unwrap_or_default());
+            let term = leader.and_then(|id| id.rsplit('/').next()?.parse::<u64>().ok());
+            let mut eras = history.into_iter().flat_map(History::eras);
+            let era = eras.rfind(|era| term.is_none_or(|term| era.term == term));
+            let led = era.map(|era| era.led_until().before(EXPORT_DELAY)).unwrap_or_default();
+            let lived = Moment(last.get(&leader).copied().unwrap_or_default()).max(led);
             match lived.since(task.from.after(task.lasted)) > longest {
                 true => self.stuck += 1,
                 false => self.untold += 1,
@@ -98,7 +117,7 @@ impl TaskStats {
     /// How many tasks there are.
     #[must_use]
     pub fn count(&self) -> u64 {
-        self.stuck + self.untold + self.duration.len() as u64
+        self.stuck + self.untold + self.outcomes.values().sum::<u64>()
     }
 
     /// For programs.

@@ -164,7 +164,9 @@ async fn a_lost_lease_ends_the_step_and_the_successor_records_only_the_outage() 
     assert_eq!(attributes(named(&trip, "task.resume"))["agent.task.resumed_from"], former);
     let during = spans("during");
     assert_eq!(names(&during), ["task.announce", "task.wait"]);
-    assert_eq!(during[1].start_time, during[0].end_time);
+    let (announced, waited) = (during[0].end_time, during[1].start_time);
+    let apart = announced.duration_since(waited).unwrap_or_else(|error| error.duration());
+    assert!(apart < Duration::from_millis(20), "the wait begins with the task: {apart:?}");
     assert_eq!(names(&spans("after")), ["task.announce"]);
     assert_eq!(names(&spans("undated")), ["task.resume"]);
 }

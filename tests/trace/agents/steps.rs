@@ -54,7 +54,10 @@ fn ran(request: &Request) -> Vec<Option<u128>> {
 fn a_killed_step_is_lost_work_and_no_part_of_the_outage() {
     let failover = [wait(15_000, 15_600), resume(2, 15_600, "n1/fence 1"), award(2, 15_601, "n2")];
     let killed = request(&[&[award(1, 0, "n1")], &failover[..]].concat());
-    assert_eq!((killed.waited, ran(&killed)), (Duration::from_millis(600), vec![Some(15_000)]));
+    assert_eq!(
+        (killed.shares().no_leader, ran(&killed)),
+        (Duration::from_millis(600), vec![Some(15_000)])
+    );
     let told = killed.to_string();
     assert!(told.contains("n1 begins write") && told.contains("Lost work: write ran on n1 for 15"));
 
@@ -81,7 +84,7 @@ fn a_dropped_step_ran_as_long_as_its_span() {
 fn what_the_trace_does_not_show_is_unknown() {
     let restarted =
         request(&[award(1, 0, "n1"), of(2, "task.resume", 9000, &[]), award(2, 9001, "n2")]);
-    assert_eq!((restarted.waited, ran(&restarted)), (Duration::ZERO, vec![None]));
+    assert_eq!((restarted.shares().no_leader, ran(&restarted)), (Duration::ZERO, vec![None]));
     assert!(restarted.summary().contains("includes an unknown time without a leader"));
     assert_eq!(TaskStats::of(&[&restarted]).time_to_resume.len(), 0);
 

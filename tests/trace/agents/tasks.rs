@@ -227,3 +227,55 @@ fn shares_add_up_and_totals_do_not_depend_on_how_tasks_are_spread_over_traces() 
         assert!(totals[0] == totals[1] && totals[0] == totals[2], "seed {seed}: {totals:#?}");
     }
 }
+
+#[test]
+fn a_call_below_a_killed_step_belongs_to_its_task_unless_two_tasks_could_own_it() {
+    let killed = |name, id: u64| {
+        let award = span("task.award", [1, id + 1, id], 100, 100).of(name).led(1);
+        [span("task.announce", [1, id, 0], 0, 0).of(name), award.step("write", "n1")]
+    };
+    let mut spans = [&killed("a", 10)[..], &[chat(5, [1, 3, 99], 110, 120)]].concat();
+    let told = details(&spans, "a");
+    assert!(told.contains("; 5 tokens") && told.contains("with no recorded end"), "{told}");
+    spans.extend(killed("b", 20));
+    assert!(["a", "b"].iter().all(|name| !details(&spans, name).contains("5 tokens")));
+}
+
+#[test]
+fn a_task_without_its_announcement_has_no_duration() {
+    let spans = &task("a", [1, 10, 0], 0, 5)[1..];
+    assert!(details(spans, "a").contains("or more, as its announcement is not in the input"));
+    let stats = TaskStats::of(&[&requests(&read(spans).0)[0]]);
+    assert_eq!((stats.count(), stats.duration.len()), (1, 0));
+}
+
+#[test]
+fn a_repeated_submission_belongs_to_the_task_before_it() {
+    let repeat = span("task.announce", [2, 1, 0], 50, 50).of("a");
+    let spans = [task("a", [1, 10, 0], 0, 5), vec![repeat], task("a", [3, 10, 0], 900, 5)].concat();
+    let (acts, notes) = read(&spans);
+    let all = requests(&acts);
+    let is_repeated = |at| RequestDetails::of(&all, at, &acts, &notes).to_string().contains("Also");
+    assert_eq!([0, 1].map(is_repeated), [true, false]);
+}
+
+#[test]
+fn a_workers_call_under_the_leaders_election_is_no_call_of_the_leader() {
+    let mut spans = task("a", [1, 10, 0], 0, 5);
+    spans[2] = spans[2].clone().with("raft.election.id", "c/g/1");
+    spans.push(agent("critic", [1, 20, 12], 70, 80).client());
+    spans.push(agent("critic", [1, 21, 20], 71, 79).with("raft.election.id", "c/g/1"));
+    let graph = Graph::of(&read(&spans).0);
+    let edges: Vec<_> = graph.edges.keys().map(|(from, to)| format!("{from} {to}")).collect();
+    assert_eq!(edges, ["n1 writer", "writer critic", "writer small"]);
+}
+
+#[test]
+fn a_task_whose_step_hangs_is_stuck_although_its_leader_records_no_other() {
+    let (history, _) = super::super::incidents::whole("child_exits_0.spans");
+    let (mut acts, _) = read(&task("a", [1, 10, 0], 0, 5)[..2]);
+    let began = history.eras()[0].since.0;
+    acts.iter_mut().for_each(|act| (act.start, act.end) = (began, began));
+    let task = &requests(&acts)[0];
+    assert_eq!((TaskStats::of(&[task]).stuck, TaskStats::during(&[task], &history).stuck), (0, 1));
+}

@@ -276,8 +276,9 @@ impl SpanProcessor for Lane {
         if let Some(chars) = settings.value_length_max {
             truncate(&mut span, chars);
         }
-        // These tell what a leader was doing when it was killed.
-        let is_urgent = span.name.starts_with("raft.") || span.name.starts_with("task.");
+        // These show what a leader or a worker was doing when it was killed.
+        let is_urgent =
+            ["raft.", "task.", "agent.state"].iter().any(|it| span.name.starts_with(it));
         let (now, delay) = (Instant::now(), settings.delay(is_urgent));
         let mut state = self.outbox.state();
         if state.closed {
