@@ -1,0 +1,122 @@
+"""Stages incidents of the work, and scores `hustings why`. See docs/contributing.md."""
+
+import argparse
+import contextlib
+import json
+import random
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections import Counter, defaultdict
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from judge import Reading
+from kinds import KINDS
+from stage import ENV, HERE, HOST, OPEN, PORTS, Disturbed, Stage, read, until
+
+IN_JAEGER = ("fails_once", "exits_0", "stalls", "leader_killed", "transfer", "all_drained")
+
+
+@contextlib.contextmanager
+def jaeger():
+    """Yields the URLs of its query API and of its receiver."""
+    names = ("PAGE", "QUERY_GRPC", "OTLP_GRPC", "OTLP_HTTP")
+    env = {f"JAEGER_{name}": f"{HOST}:{next(PORTS)}" for name in names}
+    # Jaeger would export traces of its own queries to port 4317.
+    env.update(ENV, OTEL_TRACES_SAMPLER="always_off")
+    page, command = (
+        f"http://{env['JAEGER_PAGE']}",
+        ["jaeger", "--config", "examples/backends/jaeger.yaml"],
+    )
+
+    def is_ready():
+        with contextlib.suppress(OSError):
+            return OPEN(f"{page}/api/services")
+
+    with subprocess.Popen(command, cwd=HERE.parents[2], env=env, stderr=subprocess.DEVNULL) as it:
+        try:
+            until(is_ready, "Jaeger")
+            yield page, f"http://{env['JAEGER_OTLP_HTTP']}/v1/traces"
+        finally:
+            it.kill()
+
+
+def score(directory, page=None):
+    """Returns the source, the verdict and the reasons of each reading."""
+    truth = json.loads((directory / "truth.json").read_text())
+    log, end = (directory / "work.log").read_text(), ["--until", f"{truth['end']:.3f}"]
+    readings = [
+        ("journals", truth, 0, read(*end, *directory.glob("?.journal"))),
+        ("spans", truth, 0, read(*end, directory / "spans.jsonl")),
+    ]
+    if survivors := [directory / f"{node}.journal" for node in truth["running"]]:
+        is_all = len(survivors) == len(list(directory.glob("?.journal")))
+        readings += [("survivors", truth, 0, readings[0][3] if is_all else read(*end, *survivors))]
+        readings += [("live", truth, 0, truth["live"])]
+    if page:
+        # One window begins in the first leadership. The other also ends in it, before any fault.
+        since, calm = truth["calm"] - 2.5, truth["calm"]
+        query = ["--jaeger", page, "--cluster", directory.name, "--since", f"{since:.3f}"]
+        readings += [("jaeger", truth, since, read(*query, *end))]
+        before = truth | {"causes": [[["cold_start"]]], "state": "running", "running": "abc"}
+        query[-1], before["end"] = f"{calm - 6:.3f}", calm
+        readings += [("jaeger", before, calm - 6, read(*query, "--until", f"{calm:.3f}"))]
+    return [
+        (source, *Reading(truth, log, since).judge(*answers))
+        for source, truth, since, answers in readings
+    ]
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("names", nargs="*", metavar="KIND[.WAY]", help="default: all")
+    parser.add_argument("--seed", type=int, help="delay each step by up to 1.5 s")
+    parser.add_argument("--jobs", type=int, default=12, help="incidents at a time")
+    parser.add_argument("--jaeger", action="store_true", help="also read some from `jaeger`")
+    parser.add_argument("--into", type=Path, help="keep the evidence here, or score what is here")
+    options = parser.parse_args()
+    plays = {f"{kind.name}.{way}": (kind, way) for kind in KINDS for way in kind.ways.split()}
+    if wrong := set(options.names) - {*plays, *(kind.name for kind in KINDS)}:
+        parser.error(f"no such kind: {', '.join(wrong)}; see {HERE / 'kinds.py'}")
+    wanted = set(options.names or plays)
+    names = [name for name, (kind, _) in plays.items() if {name, kind.name} & wanted]
+    root = (options.into or Path(tempfile.mkdtemp(prefix="incidents-"))).resolve()
+
+    def play(name, attempt=1):
+        (kind, way), directory = plays[name], root / f"{name.replace('.', '-')}-{attempt}"
+        rng = random.Random(f"{options.seed} {name}")
+        longest = 0 if options.seed is None else 1.5
+        for staged in root.glob(f"{directory.name[:-1]}?/truth.json"):
+            return score(staged.parent)
+        urls = backend if kind.name in IN_JAEGER else (None, None)
+        try:
+            time.sleep(0.3 * (names.index(name) % options.jobs))
+            Stage(kind, way, directory, lambda: rng.uniform(0, longest), urls[1]).play()
+            return score(directory, urls[0])
+        except (OSError, RuntimeError, subprocess.SubprocessError) as error:
+            if isinstance(error, Disturbed) and attempt < 3:
+                print(f"staging {name} again: {error}", flush=True)
+                return play(name, attempt + 1)
+            return [("staging", "false", [repr(error)])]
+
+    counts = defaultdict(Counter)
+    backends = jaeger() if options.jaeger else contextlib.nullcontext((None, None))
+    with backends as backend, ThreadPoolExecutor(options.jobs) as pool:
+        for name, readings in zip(names, pool.map(play, names)):
+            for source, verdict, reasons in readings:
+                counts[source][verdict] += 1
+                if reasons:
+                    print(f"{verdict}: {name} from {source}: {'; '.join(reasons)}", flush=True)
+    total = counts["total"] = sum(counts.values(), Counter())
+    for source, count in counts.items():
+        print(f"{source:10}", *(f"{count[it]:4} {it}" for it in ("right", "unknown", "false")))
+    if total["false"] or total["right"] < 0.95 * sum(total.values()):
+        sys.exit(f"FAILED: a false reading, or less than 95 % right. The evidence is in {root}")
+    if not options.into:
+        shutil.rmtree(root)
+
+
+main()

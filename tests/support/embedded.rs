@@ -1,0 +1,55 @@
+//! A member with embedded work, for the incidents of `tests/chaos/work`. Its settings come from the
+//! environment. The work follows the same files and writes the same log as `worker.py` there.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use hustings::elector::GiveUp;
+use hustings::{BoxError, Leadership, Settings};
+use tokio::signal;
+
+const TICK: Duration = Duration::from_millis(100);
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<(), BoxError> {
+    let _exporter = hustings::telemetry::init("embedded")?;
+    #[cfg(unix)]
+    let mut shutdown = signal::unix::signal(signal::unix::SignalKind::terminate())?;
+    #[cfg(windows)]
+    let mut shutdown = signal::windows::ctrl_c()?;
+    let elector = Settings::from_env()?.builder()?.start().await?;
+    Ok(elector.while_leader_until(shutdown.recv(), work).await?)
+}
+
+async fn work(lead: Leadership) -> Result<(), BoxError> {
+    let (node, began) = (lead.node().to_string(), Instant::now());
+    let (order, log) = (format!("{node}.order"), File::options().append(true).open("work.log")?);
+    let write = |what: &str| -> Result<(), BoxError> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs_f64();
+        Ok((&log).write_all(format!("{now} {node} {} {what}\n", lead.fence()).as_bytes())?)
+    };
+    loop {
+        let mode = fs::read_to_string(&order).unwrap_or_default();
+        if matches!(&*mode, "fail_once" | "finish" | "panic" | "give_up") {
+            fs::remove_file(&order)?;
+        }
+        if mode == "fail"
+            || mode == "fail_once"
+            || mode == "fail_late" && began.elapsed().as_secs() >= 3
+        {
+            return write("failed").and(Err("the job is broken".into()));
+        }
+        match &*mode {
+            "finish" => return Ok(()),
+            "give_up" => return write("failed").and(Err(GiveUp::new("the job is broken").into())),
+            "panic" => write("failed").map(|()| panic!("the job is broken"))?,
+            "hang" => {}
+            _ => write("tick").map(|()| lead.alive())?,
+        }
+        match &*mode {
+            "deaf" => tokio::time::sleep(TICK).await,
+            _ => lead.sleep(TICK).await?,
+        }
+    }
+}
