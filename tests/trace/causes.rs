@@ -53,6 +53,8 @@ impl Said {
     fn is_wrong(&self, part: &Explanation) -> bool {
         let less = match self.incident.cause {
             "one_way_cut" | "flapping_link" => Cause::Cut,
+            // The votes split after a crash.
+            "split_vote" => Cause::Crash,
             _ => Cause::Unknown,
         };
         let former = [Cause::Unknown, Cause::ColdStart, Cause::Planned, less];

@@ -95,3 +95,73 @@ fn a_leadership_whose_beginning_was_removed_keeps_its_length() {
     let brief = review(&history, Wanted::Term(2)).expect("a review").brief();
     assert!(brief.contains("of T1 (led for 18.13 s)"), "{brief}");
 }
+
+// The recordings below are of `tests/chaos/work`.
+
+#[test]
+fn a_contested_first_election_or_a_quick_restart_is_no_alarm() {
+    for (sample, expected) in [
+        ("contested_start.journal", &["planned b"][..]),
+        ("split_start.journal", &["work_stalled a b c"]),
+        ("quick_restart.journal", &["planned b", "planned a", "planned c"]),
+    ] {
+        assert_eq!(findings(&whole(sample).1), expected, "{sample}");
+    }
+}
+
+#[test]
+fn work_that_was_killed_at_the_drain_limit_has_its_gap() {
+    let json = whole("contested_start.journal").1.to_json();
+    assert_eq!(json["dropped_work"][0]["workless_s"], json["gap"]["max_s"]);
+}
+
+#[test]
+fn neither_a_transfer_nor_an_early_sign_of_life_splits_a_run_of_failures() {
+    for (sample, failures) in [("fails_on_one.journal", 2), ("early_sign.journal", 9)] {
+        assert_eq!(whole(sample).1.to_json()["gap"]["failures"], failures, "{sample}");
+    }
+}
+
+#[test]
+fn a_command_that_its_guard_ended_is_no_planned_handover() {
+    assert_eq!(findings(&whole("guard_ends_command.journal").1), ["cut b"]);
+}
+
+fn part(sample: &str, keep: impl FnMut(&Record) -> bool) -> serde_json::Value {
+    let history = history(records(sample).into_iter().filter(keep)).expect("a group");
+    review(&history, Wanted::Newest).expect("a review").to_json()
+}
+
+#[test]
+fn a_window_that_begins_with_a_failure_shows_it() {
+    let all = records("fails_on_one.journal");
+    let walls = |is_it: fn(&Fact) -> bool| {
+        all.iter().filter(move |record| is_it(&record.fact)).map(|record| record.wall)
+    };
+    let failure = walls(|fact| matches!(fact, Fact::WorkOutcome { .. })).min().expect("a failure");
+    let end = walls(|fact| matches!(fact, Fact::Handover { .. })).max().expect("a handover");
+
+    let json = part("fails_on_one.journal", |record| failure <= record.wall);
+    assert!(json["gap"]["failures"] == 2 && json["gap"]["max_s"].is_number(), "{json}");
+    let json = part("fails_on_one.journal", |record| end <= record.wall);
+    assert_eq!(json["cause"]["candidates"], serde_json::json!(["work_failed", "work_stalled"]));
+}
+
+#[test]
+fn without_its_journal_a_leader_that_handed_over_may_have_failed() {
+    let json = part("contested_start.journal", |record| &*record.who.node != "b");
+    let candidates = json["cause"]["candidates"].as_array().expect("candidates");
+    assert!(candidates.contains(&"work_failed".into()), "{json}");
+}
+
+#[test]
+fn calls_that_fail_briefly_during_a_failover_are_no_cut() {
+    assert_eq!(findings(&whole("busy_failover.journal").1), ["crash a"]);
+}
+
+#[test]
+fn a_replaced_member_is_no_fault_with_or_without_its_journal() {
+    assert!(whole("follower_replaced.journal").1.is_nothing_to_do());
+    let json = part("follower_replaced.journal", |record| &*record.who.node != "a");
+    assert_eq!(json["nothing_to_do"], true, "{json}");
+}

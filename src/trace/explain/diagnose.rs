@@ -113,7 +113,7 @@ impl Scene<'_> {
         // A member that ran before the evidence begins has seen an earlier leader go.
         let ran_before =
             self.history.lives().any(|life| !life.has_start && life.first <= self.until);
-        let is_first = self.before.is_none()
+        let is_first = self.incident.is_start(self.history)
             && self.after.is_some_and(|era| {
                 era.term == 1 || !ran_before && self.roster.blocks_quorum(started.len(), self.from)
             });
@@ -249,7 +249,10 @@ impl Scene<'_> {
         let text =
             format!("in {split} of {failed} failed elections the votes went to several candidates");
         // One candidate alone also loses, if voters still hear their leader.
-        let is_split = (split > 1 || failures.contains_key("split_vote"))
+        // Members that start together often split their first vote.
+        let is_start = first.is_some_and(|first| first.cause() == Cause::ColdStart);
+        let is_split = !(is_start && lost < 2 * self.timeout)
+            && (split > 1 || failures.contains_key("split_vote"))
             && split * 2 >= failed
             && first.is_none_or(|first| first.cause() != Cause::ShortTimeouts);
         let blocks =

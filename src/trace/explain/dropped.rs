@@ -29,8 +29,8 @@ impl DroppedWork {
         let IncidentKind::Change { before: Some(before), .. } = incident.kind else { return None };
         let era = &history.eras()[before];
         let (at, cause, drain_limit) = era.dropped.clone()?;
-        let ended = era.work_ended.map_or(at, |ended| ended.min(at));
-        let gap = history.gaps_during(ended, ended.after(CLOCK_ERROR)).first();
+        let ended = era.work_ended.unwrap_or(at);
+        let gap = history.gaps_during(ended.min(at), ended.after(CLOCK_ERROR)).first();
         let gap = gap.filter(|gap| gap.after == Some(Work::Running)).cloned();
         let (node, term) = (era.leader.clone(), era.term);
         Some(DroppedWork { node, term, at, cause, drain_limit, gap })

@@ -125,6 +125,11 @@ impl Era {
         self.runs.all.last().is_some_and(Run::has_failed)
     }
 
+    /// Whether it handed over after a failure whose record is missing.
+    pub(super) fn hides_failure(&self) -> bool {
+        self.handover.as_deref() == Some("failure") && !self.has_beginning && !self.has_failed()
+    }
+
     /// Whether the leader gave up in order, and for no fault of its own.
     pub(super) fn is_given_up(&self) -> bool {
         const FAULTS: [&str; 2] = ["storage_stalled", "lease_lapsed"];
@@ -132,6 +137,8 @@ impl Era {
         let end = self.end.as_deref();
         ["transferred", "resigned", "shutdown", "removed"].map(Some).contains(&end)
             && !FAULTS.map(Some).contains(&revoked)
+            // The guard of `hustings run` ends the command just before the lease lapses.
+            && self.dropped.as_ref().is_none_or(|(_, cause, _)| *cause == "drain_limit")
     }
 
     /// `own`: the leader's newest record. `stopped`: when its process or its lease had surely ended.
@@ -201,6 +208,19 @@ impl Era {
             "end": self.end.as_deref(),
             "handover": self.handover.as_deref(),
         })
+    }
+}
+
+impl Fact {
+    /// The term under which the work began, in a record of its end.
+    fn work_term(&self) -> Option<u64> {
+        match self {
+            Fact::WorkEnded { term }
+            | Fact::WorkOutcome { term, .. }
+            | Fact::WorkStalled { term, .. }
+            | Fact::WorkDropped { term, .. } => Some(*term),
+            _ => None,
+        }
     }
 }
 
@@ -283,7 +303,12 @@ impl<'h> Drafts<'h> {
             }
             Fact::Elected { .. } => Some(me),
             // The evidence may begin with the end of a leadership.
-            Fact::GuardRevoked { .. } | Fact::Handover { .. } | Fact::LeadershipEnded { .. }
+            Fact::GuardRevoked { .. }
+            | Fact::Handover { .. }
+            | Fact::LeadershipEnded { .. }
+            | Fact::WorkEnded { .. }
+            | Fact::WorkOutcome { .. }
+            | Fact::WorkStalled { .. }
                 if self.by_term.is_empty() =>
             {
                 Some(me)
@@ -293,7 +318,7 @@ impl<'h> Drafts<'h> {
             Fact::Alive(sign) => sign.leader.as_ref(),
             _ => None,
         };
-        if let (Some(leader), Some(term)) = (leader, event.record.term) {
+        if let (Some(leader), Some(term)) = (leader, fact.work_term().or(event.record.term)) {
             // What a process reports as it wakes from a stall held when the stall began.
             let stalls = self.roster.stalls(me, at.before(self.roster.timeout(at)), at).iter();
             let stall = stalls
@@ -315,12 +340,8 @@ impl<'h> Drafts<'h> {
             }
         }
         let term = match fact {
-            Fact::LeadershipEnded { term, .. }
-            | Fact::WorkEnded { term }
-            | Fact::WorkOutcome { term, .. }
-            | Fact::WorkStalled { term, .. }
-            | Fact::WorkDropped { term, .. } => Some(*term),
-            _ => event.record.term.or(self.led.get(me).copied()),
+            Fact::LeadershipEnded { term, .. } => Some(*term),
+            _ => fact.work_term().or(event.record.term).or(self.led.get(me).copied()),
         };
         let own = term.and_then(|term| self.by_term.get_mut(&term));
         if let Some(draft) = own.filter(|draft| draft.era.leader == *me) {

@@ -52,6 +52,13 @@ impl<'h> Scene<'h> {
         if let Some(run) = era.runs.all.last().filter(|run| run.has_failed()) {
             return failed(&[(node, run)]);
         }
+        if era.hides_failure() {
+            let text = format!("{node} gave up leadership because its work failed or stalled");
+            return Some(Finding::new(Cause::Unknown, &[node], self.from, text).one_of(
+                &[Cause::WorkFailed, Cause::WorkStalled],
+                "to find out, add its records from a few seconds earlier",
+            ));
+        }
         let revoked = era.revoked.as_ref().map(|(_, cause)| &**cause);
         let (to, cause) = era.transfer.as_ref().map(|(to, cause)| (to, cause.as_deref())).unzip();
         // Releases up to b7a8ccd record a drain as a transfer on request.
@@ -243,6 +250,13 @@ impl<'h> Scene<'h> {
             // Under a leader, such a recording has nothing of members that are well.
             None => life.last < first && self.is_change(),
         });
+        // Members never start at the same moment.
+        let is_absent = self.history.absent.iter().any(|(absent, _)| absent == node);
+        let is_start = self.is_change() && self.before.is_none() && self.after.is_some();
+        if is_start && life.is_none() && !is_absent && self.was_reached(node) {
+            return None;
+        }
+        let has_left = self.is_lost_leader(node) && self.has_resigned();
         let records = match self.roster.lives(node).first() {
             Some(later) if later.has_lost_disk => {
                 format!("its records begin at {}, without its stored state", later.first.clock())
@@ -251,6 +265,9 @@ impl<'h> Scene<'h> {
             None => "there are no records from it".to_owned(),
         };
         let text = match life {
+            None if has_left => {
+                format!("{node} gave up leadership, and {records}")
+            }
             Some(life) => {
                 format!("{node} does not answer, and its records end at {}", life.last.clock())
             }
@@ -261,10 +278,13 @@ impl<'h> Scene<'h> {
         };
         let decides = "to find out, check the process and its host, or add a current journal";
         // A paused process still accepts connections, and a leader that stops in order resigns.
-        let is_lost = self.is_lost_leader(node) && !self.has_resigned();
+        let is_lost = self.is_lost_leader(node) && !has_left;
         let candidates: &[Cause] = match life {
             _ if is_lost && self.is_refusing(node) => &[Cause::Crash, Cause::Cut],
             _ if is_lost => &[Cause::Crash, Cause::Paused, Cause::Cut],
+            None if has_left => {
+                &[Cause::Planned, Cause::WorkFailed, Cause::WorkStalled, Cause::Crash, Cause::Cut]
+            }
             None if self.is_refusing(node) && self.was_reached(node) => {
                 &[Cause::Crash, Cause::Planned, Cause::Cut]
             }
@@ -283,7 +303,7 @@ impl<'h> Scene<'h> {
 
     /// Whether another member has been in contact with it.
     fn was_reached(&self, node: &Name) -> bool {
-        let lives = self.voters().iter().filter_map(|other| self.roster.life(other, self.from).0);
+        let lives = self.voters().iter().filter_map(|other| Some(self.process(other)?.0));
         lives.into_iter().any(|life| life.reached.contains(node))
     }
 

@@ -98,7 +98,12 @@ impl History {
                 .collect(),
             None => voters.iter().filter(|node| self.is_down(node, recent)).collect(),
         };
-        let (conditions, in_contact) = reported(recent, era, &missing);
+        let has_left = |node: &&Name| {
+            !voters.contains(*node)
+                && self.roster.lives(node).last().is_some_and(|it| it.is_stopped)
+        };
+        let gone = self.roster.nodes().filter(has_left).chain(missing.iter().copied()).collect();
+        let (conditions, in_contact) = reported(recent, era, &gone);
         let work = WorkNow::of(self);
         let status = match era {
             _ if self.is_stopped() && self.silent().is_empty() => Status::Stopped,
@@ -155,7 +160,7 @@ impl History {
 fn reported<'h>(
     recent: &'h [Event],
     era: Option<&'h Era>,
-    missing: &BTreeSet<&Name>,
+    gone: &BTreeSet<&Name>,
 ) -> (BTreeMap<Name, Vec<Name>>, BTreeSet<&'h Name>) {
     let (mut signs, mut ended, mut in_contact) =
         (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
@@ -176,7 +181,7 @@ fn reported<'h>(
     }
     let mut conditions = BTreeMap::<Name, Vec<Name>>::new();
     for (node, (when, sign)) in signs {
-        if era.is_some_and(|era| era.since > when || missing.contains(node)) {
+        if era.is_some_and(|era| era.since > when || gone.contains(node)) {
             continue;
         }
         // A member measures long round trips also on a link that has just healed.

@@ -49,7 +49,7 @@ impl Incident {
         let era = |at: &usize| &history.eras()[*at];
         match &self.kind {
             IncidentKind::Change { after: None, .. } if !history.is_stopped() => 4,
-            IncidentKind::Change { before: None, .. } => 0,
+            IncidentKind::Change { .. } if self.is_start(history) => 0,
             IncidentKind::Change { before: Some(before), .. }
                 if era(before).is_given_up()
                     && era(before).dropped.is_none()
@@ -66,6 +66,20 @@ impl Incident {
                 _ => 2,
             },
         }
+    }
+
+    /// Whether no leader had settled before it. At a first start, a member that is already a
+    /// candidate for a higher term can depose the first leader at once.
+    pub(super) fn is_start(&self, history: &History) -> bool {
+        let IncidentKind::Change { before, .. } = self.kind else { return false };
+        let is_contested = |era: &Era| {
+            let life = history.roster.life(&era.leader, era.since).0;
+            era.end.as_deref() == Some("higher_term")
+                && era.led_until().since(era.since) < history.roster.timeout(era.since) / 2
+                && life.is_some_and(|life| life.has_start)
+        };
+        let earlier = &history.eras()[..before.map_or(0, |at| at + 1)];
+        earlier.iter().all(|era| !era.is_established() || is_contested(era))
     }
 
     pub(super) fn end(&self) -> Moment {
@@ -250,7 +264,15 @@ impl<'h> Troubles<'h> {
                     let has_answered =
                         peer.round_trip.is_some() && life.is_none_or(|life| at <= life.last);
                     match peer.in_contact {
-                        Some(false) => self.open((&peer.node, false), from, false),
+                        Some(false) => {
+                            // A member follows its leader before the leader has its answer.
+                            let last = self.newest.get(&(&peer.node, false));
+                            if let Some(last) = last.map(|place| &mut self.found[*place]) {
+                                last.until
+                                    .take_if(|until| at.since(*until) < sign.election_timeout);
+                            }
+                            self.open((&peer.node, false), from, false);
+                        }
                         Some(true) if has_answered => self.close((&peer.node, false), at),
                         _ => {}
                     }

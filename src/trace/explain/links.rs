@@ -140,7 +140,8 @@ impl<'h> Scene<'h> {
                 && self.ran(miss.peer, miss.at, miss.at.before(2 * self.timeout))
         };
         let mut broken: Vec<Miss<'h>> = self.misses.iter().filter(is_broken).copied().collect();
-        // One call may fail on a busy host. A lost leader or a lapsed lease is more than that.
+        // A few calls may fail on a busy host. A lost leader or a lapsed lease is more than that.
+        let is_quick = self.after.is_some() && self.until.since(self.from) < 2 * self.timeout;
         let mut lasting = BTreeSet::new();
         let mut first: BTreeMap<Link<'h>, Miss<'h>> = BTreeMap::new();
         for miss in &broken {
@@ -149,7 +150,8 @@ impl<'h> Scene<'h> {
             let is_leaders =
                 !self.is_change() || leaders.any(|node| [miss.by, miss.peer].contains(&node));
             let is_loss = is_leaders && matches!(miss.cause, "silent" | "unheard" | REFUSED);
-            if is_loss || miss.at.since(first.at) >= self.timeout || miss.by != first.by {
+            let is_mutual = miss.by != first.by && !is_quick;
+            if is_loss || is_mutual || miss.at.since(first.at) >= self.timeout {
                 lasting.insert(miss.link());
             }
         }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::moment::Moment;
+use super::roster::CLOCK_ERROR;
 use super::{Fact, Role, SignOfLife};
 
 /// Records of one end of a run lie within this time of each other.
@@ -65,6 +66,13 @@ impl Runs {
         match fact {
             Fact::Elected { .. } => {}
             Fact::WorkStarted => {
+                // A sign of life can announce the run just before its start is recorded.
+                let is_early = |run: &mut Run| {
+                    run.end == End::Open && !run.has_start && at.since(run.from) <= CLOCK_ERROR
+                };
+                if self.all.pop_if(is_early).is_some() {
+                    self.unrecorded.pop();
+                }
                 self.close(known, End::Stopped);
                 self.open(at, true);
             }

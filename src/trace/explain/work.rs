@@ -1,5 +1,6 @@
 //! The timeline of the work: when it ran, when it did not, and when the evidence does not say.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
@@ -91,6 +92,10 @@ pub(super) fn gaps(history: &History) -> Vec<Gap> {
     let eras = history.eras().iter().enumerate();
     let runs = eras.flat_map(|(at, era)| era.runs.all.iter().map(move |run| (at, run.clone())));
     let mut failures = runs.filter(|(_, run)| run.has_failed()).peekable();
+    // The recorded end of a run shows that work ran just before, even if nothing else does.
+    let eras = history.eras().iter().filter(|era| !era.hides_failure());
+    let ended = eras.flat_map(|era| &era.runs.all).filter(|run| run.end != End::Open);
+    let ends: BTreeSet<_> = ended.filter(|run| run.is_work()).map(|run| run.until).collect();
     let (all, mut gaps, mut at) = (&history.work, Vec::new(), 0);
     let is_gap = |one: &Stretch| matches!(one.work, Work::Idle | Work::Unobserved);
     for part in all.chunk_by(|one, next| is_gap(one) == is_gap(next)) {
@@ -103,7 +108,7 @@ pub(super) fn gaps(history: &History) -> Vec<Gap> {
         gaps.push(Gap {
             from,
             until,
-            before: before.map(|one| one.work),
+            before: ends.contains(&from).then_some(Work::Running).or(before.map(|one| one.work)),
             after: after.map(|one| one.work),
             at_least: part.iter().filter(|one| one.work == Work::Idle).map(Stretch::lasted).sum(),
             at_most: until.since(from),
@@ -118,7 +123,7 @@ pub(super) fn gaps(history: &History) -> Vec<Gap> {
     let follows = |within| {
         move |one: &Gap, next: &Gap| {
             !one.failures.is_empty()
-                && next.failures.first().is_some_and(|(_, run)| run.until <= next.from)
+                && !next.failures.is_empty()
                 && next.from.since(one.until) <= within
         }
     };

@@ -27,7 +27,7 @@ class Reading:
     def judge(self, why, stats):
         """Returns `right`, `unknown` or `false`, and the reasons."""
         if "error" in why or "error" in stats:
-            refused = "certificate" in why.get("error", "")
+            refused = "(tls: " in why.get("error", "")
             return "unknown" if refused else "false", [why.get("error") or stats["error"]]
         self.end = unix(why["state"]["at"])
         self.state(why["state"].get("work", {}))
@@ -113,7 +113,7 @@ class Reading:
             self.unknown.append(f"the gap is {least:.2f} to {most:.2f} s")
         if self.truth["causes"][0][0][0] not in ROUTINE and gaps:
             gaps = [(gaps[0][0], gaps[-1][1])]
-        reach = SLACK + min(most - least, WIDTH)
+        reach = SLACK + (WIDTH if most == math.inf else most - least)
         # While the work keeps failing, the evidence can end in any phase of a run.
         is_open = self.truth["state"] == "failing"
         fits = [abs(a - begin) < reach and abs(b - end) < reach + 5 * is_open for a, b in gaps]
