@@ -103,6 +103,7 @@ fn a_contested_first_election_or_a_quick_restart_is_no_alarm() {
     for (sample, expected) in [
         ("contested_start.journal", &["planned b"][..]),
         ("split_start.journal", &["work_stalled a b c"]),
+        ("split_drain.journal", &["drained a b c"]),
         ("quick_restart.journal", &["planned b", "planned a", "planned c"]),
     ] {
         assert_eq!(findings(&whole(sample).1), expected, "{sample}");
@@ -157,6 +158,11 @@ fn without_its_journal_a_leader_that_handed_over_may_have_failed() {
 #[test]
 fn calls_that_fail_briefly_during_a_failover_are_no_cut() {
     assert_eq!(findings(&whole("busy_failover.journal").1), ["crash a"]);
+}
+
+#[test]
+fn the_handover_of_a_witness_does_not_hide_the_crash_before_it() {
+    assert_eq!(findings(&whole("witness_succeeds.journal").1)[0], "crash b");
 }
 
 #[test]

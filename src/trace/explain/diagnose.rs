@@ -249,9 +249,9 @@ impl Scene<'_> {
         let text =
             format!("in {split} of {failed} failed elections the votes went to several candidates");
         // One candidate alone also loses, if voters still hear their leader.
-        // Members that start together often split their first vote.
-        let is_start = first.is_some_and(|first| first.cause() == Cause::ColdStart);
-        let is_split = !(is_start && lost < 2 * self.timeout)
+        // Members that start together, or are released together, often split their first vote.
+        let is_routine = first.is_some_and(Finding::is_routine);
+        let is_split = !(is_routine && lost < 2 * self.timeout)
             && (split > 1 || failures.contains_key("split_vote"))
             && split * 2 >= failed
             && first.is_none_or(|first| first.cause() != Cause::ShortTimeouts);

@@ -160,8 +160,11 @@ impl<'h> Scene<'h> {
 
     /// Whether the followers were released by their leader, which a crash does not do.
     pub(super) fn has_resigned(&self) -> bool {
+        // A witness that succeeds it hands over at once.
+        let is_later = |term: &u64| self.before.is_some_and(|era| era.term < *term);
         self.events.iter().any(|event| match &event.record.fact {
-            Fact::LeaderLost { cause, .. } => *cause == "resigned",
+            Fact::LeaderLost { cause, term, .. } => *cause == "resigned" && !is_later(term),
+            Fact::ElectionStarted { previous: Some((_, term)), .. } if is_later(term) => false,
             Fact::ElectionStarted { trigger, .. } => {
                 *trigger == "transfer" || *trigger == "leader_resigned"
             }

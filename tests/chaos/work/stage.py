@@ -26,7 +26,7 @@ PORTS = itertools.count(21000)
 ENV = {"PATH": os.environ["PATH"]}
 OPEN = urllib.request.build_opener(urllib.request.ProxyHandler({})).open
 WATCH = 8  # seconds from the last step to the readings
-VALID = 15  # seconds until certificates expire
+VALID = 25  # seconds until certificates expire
 
 
 def cli(*arguments, check=False):
