@@ -59,7 +59,7 @@ pub(crate) const INCIDENTS: &[Incident] = &[
         name: "candidates that stand at once",
         cause: "split_vote",
         setting: "timing slot=0ms\nlink all delay=1ms..1ms\ndisk a b c write=1ms..1ms",
-        story: "transfer F L\nrun 1s\ncrash L\nrun 2s",
+        story: "transfer F L\nrun 3012ms\ncrash L\nrun 2s",
     },
 ];
 
