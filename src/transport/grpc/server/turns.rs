@@ -18,6 +18,8 @@ const IN_A_ROW: usize = 8;
 const PART: u32 = 4;
 /// How far ahead of their part they may be before they pause.
 const AHEAD_MAX: Duration = Duration::from_millis(16);
+/// A longer turn was a pause of the whole process, which must not keep probes and peers waiting.
+const TURN_MAX: Duration = Duration::from_millis(50);
 
 /// Lets one task at a time run until it waits for something; next is who has waited longest.
 #[derive(Debug)]
@@ -82,7 +84,8 @@ impl Drop for Turn<'_> {
     fn drop(&mut self) {
         if let Some(pace) = &self.turns.pace {
             let (mut pace, now) = (lock(pace), Instant::now());
-            pace.earned_at = pace.earned_at.max(self.begun) + (now - self.begun) * PART;
+            pace.earned_at =
+                pace.earned_at.max(self.begun) + (now - self.begun).min(TURN_MAX) * PART;
             pace.ended_at = now;
         }
     }
@@ -123,6 +126,17 @@ mod tests {
     use tokio::task::{JoinSet, yield_now};
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pause_of_the_process_during_a_turn_does_not_delay_the_next_turn() {
+        let turns = Turns::limited();
+        let turn = turns.begin().await;
+        tokio::time::advance(Duration::from_secs(7)).await;
+        drop(turn);
+        let resumed = Instant::now();
+        drop(turns.begin().await);
+        assert!(resumed.elapsed() <= TURN_MAX * PART, "{:?}", resumed.elapsed());
+    }
 
     /// However many are ready, whoever takes no part waits for a few of them.
     #[tokio::test]
