@@ -260,11 +260,13 @@ def test_a_span_links_to_the_election(lab, client):
     holder = lab.driver(client.command, member.socket)
     started = holder.expect("started")
     fence, (_, trace_id, span_id, _) = started["fence"], started["traceparent"].split("-")
-    election = {"raft.term": fence, "raft.election.id": f"jobs/mail/{fence}"}
+    election = {"raft.election.id": f"jobs/mail/{fence}"}
+    leader = {"raft.node.id": "single", "raft.fence": fence, **election}
+    relation = {"raft.link.type": "authorized_by", "raft.term": fence, **election}
     assert holder.ask("span", "job") == {
         "name": "job",
-        "attributes": {"raft.fence": fence, "raft.link.authorized_by": trace_id, **election},
-        "links": [[trace_id, span_id, {"raft.link.type": "authorized_by", **election}]],
+        "attributes": {"raft.link.authorized_by": trace_id, **leader},
+        "links": [[trace_id, span_id, relation]],
     }
 
 

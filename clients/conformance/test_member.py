@@ -77,19 +77,7 @@ def test_connections_lead_in_turn_each_with_its_own_fence(lab):
     assert leaver.is_silent(0.01) and not member.work()["failures"]
 
 
-SLOW_RELEASE = pytest.mark.xfail(
-    reason="the member resigns, and waits a lease before it campaigns again", raises=TimeoutError
-)
-
-
-@pytest.mark.parametrize(
-    "outcome",
-    [
-        pytest.param({}, marks=SLOW_RELEASE, id="stopped"),
-        pytest.param({"finished": True}, marks=SLOW_RELEASE, id="finished"),
-        pytest.param({"error": "no disk"}, id="failed"),
-    ],
-)
+@pytest.mark.parametrize("outcome", [{}, {"finished": True}, {"error": "no disk"}], ids=str)
 def test_a_release_hands_over_at_once_within_a_member(lab, outcome):
     member = lab.member(LONG_LEASE)
     holder, grant = lead(member)
@@ -246,12 +234,13 @@ def test_leadership_goes_to_the_member_with_a_client(members):
 
 
 def test_a_release_hands_over_at_once_to_another_member(lab):
-    members = [member.start() for member in lab.cluster(LONG_LEASE)]
+    # A member that joins a moment after the bootstrap is ready only a lease later.
+    members = [member.start() for member in lab.cluster("--tolerate-pauses=8s")]
     wait_until(lambda: all(member.is_ready() for member in members), "the cluster has formed")
     holder, grant = lead(members[0])
     successor = queue(members[1])
     holder.request("release")
-    assert successor.receive()["fence"] > grant["fence"]
+    assert successor.receive(5)["fence"] > grant["fence"]
 
 
 def test_no_granted_lease_outlasts_that_of_a_frozen_member(members):

@@ -42,14 +42,15 @@ function load(): typeof OpenTelemetry | null {
 }
 
 function optionsOf(api: typeof OpenTelemetry, grant: Grant): OpenTelemetry.SpanOptions {
-  const { cluster, group, fence } = grant;
-  const election = { "raft.term": fence, "raft.election.id": `${cluster}/${group}/${fence}` };
-  const attributes = { "raft.fence": fence, ...election };
+  const { cluster, group, node, fence } = grant;
+  const election = { "raft.election.id": `${cluster}/${group}/${fence}` };
+  const attributes = { "raft.node.id": node, "raft.fence": fence, ...election };
+  const relation = { "raft.link.type": "authorized_by", "raft.term": fence, ...election };
   const [, traceId = "", spanId = "", flags = ""] = TRACEPARENT.exec(grant.traceparent ?? "") ?? [];
   const context = { traceId, spanId, traceFlags: parseInt(flags, 16), isRemote: true };
   if (!api.isSpanContextValid(context)) return { attributes };
   return {
     attributes: { ...attributes, "raft.link.authorized_by": traceId },
-    links: [{ context, attributes: { "raft.link.type": "authorized_by", ...election } }],
+    links: [{ context, attributes: relation }],
   };
 }

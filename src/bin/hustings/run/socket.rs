@@ -10,8 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hustings::Settings;
-use hustings::elector::{DRAIN_LIMIT, Elector, WorkEnd, WorkFailure};
+use hustings::elector::{DRAIN_LIMIT, Elector, LossCause, WorkEnd, WorkFailure};
+use hustings::message::Willingness;
 use hustings::settings::TOLERATE_PAUSES;
+use hustings::types::NodeId;
 use rustix::process::geteuid;
 use tokio::net::UnixStream;
 use tokio::sync::Mutex;
@@ -46,6 +48,8 @@ struct Turn {
     lock: LockFile,
     /// The newest fence that a client got.
     fence: Option<u64>,
+    /// That client has released, and no other member was willing to take over.
+    is_vacant: bool,
 }
 
 #[derive(Debug)]
@@ -75,7 +79,7 @@ impl Server {
                 lock.free_at.remaining().as_millis()
             );
         }
-        let turn = Arc::new(Mutex::new(Turn { lock, fence: None }));
+        let turn = Arc::new(Mutex::new(Turn { lock, fence: None, is_vacant: false }));
         Ok(Server { endpoint, turn, clients: JoinSet::new() })
     }
 
@@ -163,9 +167,13 @@ impl Client {
     ) -> Option<Option<Result<Request, protocol::Refusal>>> {
         let asked = Moment::now();
         let elected = async {
-            let turn = turn.lock().await;
+            let mut turn = turn.lock().await;
             while !turn.lock.free_at.has_passed() {
                 sleep(turn.lock.free_at.remaining()).await;
+            }
+            // A member that has resigned would first leave the others an election timeout.
+            if std::mem::take(&mut turn.is_vacant) {
+                elector.campaign_now().ok()?;
             }
             loop {
                 let lead = elector.campaign().await.ok()?;
@@ -198,10 +206,19 @@ impl Client {
             );
         }
         info!(fence, "the client leads no more");
+        let has_resigned = !lead.is_valid() && lead.lost().await == LossCause::Resigning;
+        let has_released = matches!(end, WorkEnd::Finished) || has_resigned;
+        turn.is_vacant = has_released && !is_another_willing(elector, lead.node()).await;
         match end {
             WorkEnd::Failed(WorkFailure::Error(text)) => lead.fail(text),
             end => lead.end(end),
         }
         None
     }
+}
+
+async fn is_another_willing(elector: &Elector, own: &NodeId) -> bool {
+    let members = elector.collective_state().await.into_iter().flat_map(|state| state.members);
+    let mut others = members.filter(|it| it.node != *own && it.in_contact == Some(true));
+    others.any(|it| it.willingness == Some(Willingness::Willing))
 }
