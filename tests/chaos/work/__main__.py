@@ -18,6 +18,8 @@ from kinds import KINDS
 from stage import ENV, HERE, HOST, OPEN, PORTS, Disturbed, Stage, read, until
 
 IN_JAEGER = ("fails_once", "exits_0", "stalls", "leader_killed", "transfer", "all_drained")
+# Survivors and a live cluster lack the journal of a dead leader, which alone shows why it went.
+RIGHT_MIN = {("journals", "spans", "jaeger"): 0.95, ("survivors", "live"): 0.75}
 
 
 @contextlib.contextmanager
@@ -113,8 +115,12 @@ def main():
     total = counts["total"] = sum(counts.values(), Counter())
     for source, count in counts.items():
         print(f"{source:10}", *(f"{count[it]:4} {it}" for it in ("right", "unknown", "false")))
-    if total["false"] or total["right"] < 0.95 * sum(total.values()):
-        sys.exit(f"FAILED: a false reading, or less than 95 % right. The evidence is in {root}")
+    if total["false"]:
+        sys.exit(f"FAILED: a false reading. The evidence is in {root}")
+    for sources, share in RIGHT_MIN.items():
+        count = sum((counts[source] for source in sources), Counter())
+        if count["right"] < share * sum(count.values()):
+            sys.exit(f"FAILED: below {share:.0%} right from {sources}. The evidence is in {root}")
     if not options.into:
         shutil.rmtree(root)
 
