@@ -146,6 +146,15 @@ fn members_without_disks_refuse_another_timing() {
     assert_eq!(verdict(&out), refused(Reason::Unsupported));
 }
 
+/// E1: it may have forgotten a vote for this leader's successor.
+#[test]
+fn a_volatile_member_gives_no_promise_during_its_quarantine() {
+    let mut a = abc().with(|setup| setup.config.volatile = true).quarantined().start();
+    assert_eq!(acked(&a.heartbeat("b", 1)).0, Duration::ZERO);
+    a.pass(Duration::from_secs(60));
+    assert!(acked(&a.heartbeat("b", 1)).0 > Duration::ZERO);
+}
+
 /// Times that contradict each other come from no leader.
 #[test]
 fn nobody_follows_a_timing_that_cannot_work() {

@@ -136,8 +136,10 @@ fn the_collector_keeps_every_request_that_met_a_change_of_leader() {
     let met = |request: &&Request| {
         request.acts.iter().any(|act| act.kind == Kind::Waited || act.error.is_some())
     };
-    let others: Vec<String> =
-        kept.iter().filter(|request| !met(request)).map(ToString::to_string).collect();
+    // The collector keeps whole traces, and a batch of tasks shares one.
+    let traces: BTreeSet<u128> = kept.iter().filter(met).map(|request| request.trace).collect();
+    let others = kept.iter().filter(|request| !traces.contains(&request.trace));
+    let others: Vec<String> = others.map(ToString::to_string).collect();
     assert!(others.is_empty(), "{}", others.join("\n"));
 }
 

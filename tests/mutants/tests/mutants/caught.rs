@@ -129,7 +129,6 @@ macro_rules! tests {
 
 seeds! {
     // Votes and disks
-    a_volatile_node_that_backs_two_leaders: VolatileBacksTwo, Volatile, 2000, ["E1"];
     a_vote_that_is_not_written: VolatileVote, Disks, 20, ["S3"];
     a_vote_forgotten_at_a_restart: SecondVoteAfterRestart, Promises, 400, ["S2"];
     a_vote_before_it_is_durable: VoteBeforeDurable, Disks, 20, ["S3"];
@@ -245,6 +244,8 @@ tests! {
     a_former_life_that_is_not_awaited: FormerLifeNotAwaited,
         "elector::leaving::a_member_that_was_dropped_can_be_started_again_at_once";
     a_call_given_up_that_ends_the_leadership: UnclaimedEndsLeadership, "elector::leaving::a_campaign_that_is_dropped_keeps_the_leadership";
+    a_volatile_node_that_backs_two_leaders: VolatileBacksTwo,
+        "protocol::rules::timing::a_volatile_member_gives_no_promise_during_its_quarantine";
     non_voters_counted: NonVotersCounted, "protocol::rules::strangers::non_voters_do_not_count";
     a_deleted_file_that_is_written_on: LostFileUnnoticed,
         "storage::lost::what_vanishes_under_a_storage_is_noticed_and_written_anew";

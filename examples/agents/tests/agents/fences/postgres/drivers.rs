@@ -46,7 +46,10 @@ fn the_python_package_has_the_same_statements_and_group_keys() {
         ("_POSTGRES_TABLES".to_owned(), Fence::POSTGRES_TABLES_SQL.to_owned()),
         ("_BIND".to_owned(), Fence::BIND_SQL.to_owned()),
         ("_ENTER".to_owned(), Fence::ENTER_SQL.to_owned()),
-        ("_WAIT_MAX".to_owned(), format!("{:?}", FENCE_WAIT_MAX.as_secs_f64())),
+        (
+            "transaction.__wrapped__.__kwdefaults__['wait_max']".to_owned(),
+            format!("{:?}", FENCE_WAIT_MAX.as_secs_f64()),
+        ),
     ];
     for wait_max in [FENCE_WAIT_MAX, Duration::from_millis(7501)] {
         let seconds = wait_max.as_secs_f64();
