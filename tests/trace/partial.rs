@@ -59,6 +59,13 @@ fn work_that_keeps_exiting_with_0_is_reported() {
 }
 
 #[test]
+fn a_stall_that_began_before_the_window_keeps_its_time() {
+    let brief = window("stalled_then_killed.journal", "20:21:15", "20:21:41").brief();
+    assert!(brief.contains("stopped showing progress at 20:21:14.531"), "{brief}");
+    assert!(brief.contains("Gap: no work for at least"), "{brief}");
+}
+
+#[test]
 fn a_crash_after_a_stall_did_not_begin_the_incident() {
     let (_, review) = whole("stalled_then_killed.journal");
     assert_eq!(findings(&review), ["work_stalled a", "crash a"]);

@@ -157,6 +157,12 @@ impl Runs {
         if self.all.is_empty() {
             self.open(last_progress, false);
         }
+        // In a window, the first sign of the run can be later than its last progress.
+        if let Some(run) = self.all.last_mut().filter(|run| run.end == End::Open && !run.has_start)
+        {
+            run.from = run.from.min(last_progress);
+            self.unrecorded.iter_mut().for_each(|(_, end)| *end = last_progress.min(*end));
+        }
         self.close(last_progress, End::Stalled);
         self.is_masked = true;
     }
