@@ -205,7 +205,7 @@ impl Review {
                 Cause::Drained | Cause::NoWorker | Cause::WorkFinished
             ) && !(at == 0 && is_open)
             {
-                finding.advice.insert_str(0, "the work has resumed. Next time, ");
+                finding.advice.insert_str(0, "next time (the work has resumed), ");
             }
         }
         let is_lost = |scene: &Scene<'_>| {
