@@ -1,13 +1,13 @@
-//! The clock: time that counts suspend.
+//! The protocol's monotonic clock, which on Linux keeps counting while the machine is suspended.
 //!
-//! On Linux `CLOCK_BOOTTIME`. `std::time::Instant` stands still while a machine sleeps, and a lease
-//! that is measured by it would outlive its promises. Elsewhere it is `Instant`, which counts
+//! On Linux it is `CLOCK_BOOTTIME`. `std::time::Instant` stops while a machine sleeps, so a lease
+//! measured with it would outlast the followers' promises. Elsewhere it is `Instant`, which counts
 //! sleep on Windows, according to Microsoft, but not on macOS.
 //!
 //! A hypervisor can stop every clock of a guest: QEMU/KVM does while a virtual machine is paused,
-//! including the pause of a migration. A leader whose clock stood still believes its lease until the
-//! rest of it has run out, or a message tells it otherwise. Only the fencing token protects its
-//! writes then.
+//! including the pause of a migration. A leader whose clock was stopped considers its lease valid
+//! until the remainder has run out, or a message tells it otherwise. Only the fencing token
+//! protects its writes then.
 
 mod alarm;
 #[cfg(feature = "testing")]
@@ -149,7 +149,7 @@ impl Clock {
     }
 }
 
-/// Now, on the clock of the protocol.
+/// Returns the current time on the protocol's clock.
 #[must_use]
 #[cfg(target_os = "linux")]
 pub fn now() -> Time {
@@ -159,7 +159,7 @@ pub fn now() -> Time {
     Time::ZERO + Duration::new(seconds, nanos)
 }
 
-/// Now, on the clock of the protocol.
+/// Returns the current time on the protocol's clock.
 #[must_use]
 #[cfg(not(target_os = "linux"))]
 pub fn now() -> Time {
@@ -169,7 +169,7 @@ pub fn now() -> Time {
     Time(1) + ORIGIN.get_or_init(Instant::now).elapsed()
 }
 
-/// One reading of both clocks: turns points of protocol time into wall-clock time.
+/// A paired reading of the wall clock and the protocol's clock, to convert to wall-clock time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Anchor {
     /// The wall clock.

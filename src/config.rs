@@ -1,4 +1,4 @@
-//! The configuration of a member. Each default has its reason.
+//! A member's protocol parameters, set in code; `settings` reads files, environment and flags.
 
 mod tolerance;
 
@@ -14,38 +14,40 @@ pub(crate) use tolerance::RECONNECT_BACKOFF;
 pub(crate) use tolerance::tolerance_for;
 pub use tolerance::{TOLERANCE_MAX, TOLERANCE_MIN};
 
-/// The times of the protocol. Give all members the same. While a rolling restart changes them, every
-/// member follows the timing of its leader; members with volatile storage refuse each other instead
-/// (E10).
+/// The protocol's intervals and timeouts. Give all members the same values.
+///
+/// While a rolling restart changes them, every member follows its leader's timing. Members with
+/// volatile storage refuse each other instead (E10).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timing {
-    /// The interval between two heartbeats. Should be at least four round trips: a follower that
-    /// was there lately and does not answer within a quarter of the interval gets the heartbeat
+    /// The interval between two heartbeats. It should be at least four round trips: a recently
+    /// responsive follower that does not answer within a quarter of the interval gets the heartbeat
     /// again, so that a lost message does not look like a dead node. Default 50 ms: on a shared
-    /// two-core machine such heartbeats never came later than 1.5 intervals, even busy.
+    /// two-core machine, even a busy one, such heartbeats were never more than 1.5 intervals apart.
     pub heartbeat: Duration,
     /// The shortest time without a heartbeat after which a follower campaigns (paper §5.2). Default
     /// 150 ms, three heartbeats: two may be lost.
     pub election_timeout_min: Duration,
     /// The longest election timeout that is drawn. Default 300 ms, twice the shortest: the range is
-    /// wide against a round trip, so that two nodes without a rank seldom collide.
+    /// much wider than a round trip, so that two nodes without a succession rank seldom collide.
     pub election_timeout_max: Duration,
-    /// How long a follower refuses the rivals of its leader after each heartbeat. The leader's
-    /// lease follows from it. Default 150 ms, the shortest election timeout: with a longer promise
-    /// voters would refuse a candidate that has waited long enough, and a shorter one only shortens
-    /// the lease.
+    /// The length of a lease grant: how long a follower refuses other candidates after each
+    /// heartbeat. The leader's lease is derived from it. Default 150 ms, the shortest election
+    /// timeout: with a longer promise voters would refuse a candidate whose timeout has expired,
+    /// and a shorter one only shortens the lease.
     pub promise: Duration,
     /// The longest promise that a leader may ever ask for. A node that restarts, or starts on a new
     /// disk, votes only after this time (E3). Default: [`Timing::promise`].
     pub promise_max: Duration,
-    /// The longest round trip with which a leader keeps its lease. Its margins ([`Timing::margin`])
-    /// and the lateness of the machine ([`LATENESS_MAX`]) come on top. Default 20 ms.
+    /// The longest round trip with which a leader keeps its lease. The margins ([`Timing::margin`])
+    /// and timer lateness ([`LATENESS_MAX`]) are allowed for separately. Default 20 ms.
     pub round_trip_max: Duration,
-    /// How much later each next successor campaigns when the leader is gone: a round trip, a write
-    /// and a margin. Default 15 ms. A member with many groups takes at least 0.2 ms for each.
+    /// The delay between the campaigns of consecutive successors when the leader is gone. It covers
+    /// a round trip, a write and a margin. Default 15 ms. A member with many groups uses at least
+    /// 0.2 ms per group.
     pub succession_slot: Duration,
-    /// How far a clock's rate may be from true time, in parts per million. Default 10,000 (1 %): a
-    /// hundred times the error of a quartz, at the price of 2 % of the lease.
+    /// The maximum clock drift, in parts per million. Default 10,000 (1 %): a hundred times the
+    /// error of a quartz oscillator, at the cost of 2 % of the lease.
     pub drift_ppm: u32,
 }
 
@@ -93,24 +95,27 @@ impl Timing {
         (fastest < self.heartbeat && self.paced(fastest).validate().is_ok()).then_some(fastest)
     }
 
-    /// How long a leader may rely on a promise, by its own clock: `promise x (1-rho)/(1+rho)`,
-    /// since the follower's clock may run fast and the leader's slow.
+    /// Returns the lease that a promise gives the leader, on the leader's clock.
+    ///
+    /// It is `promise x (1-rho)/(1+rho)` for the drift `rho`, because the follower's clock may run
+    /// fast and the leader's slow.
     #[must_use]
     pub fn lease_of(&self, promise: Duration) -> Duration {
         let drift = u64::from(self.drift_ppm);
         scaled(promise, MILLION.saturating_sub(drift), MILLION + drift, false)
     }
 
-    /// The reverse: how long a node must wait by its own clock until `lease` has passed on every
-    /// other.
+    /// Returns how long a node must wait on its own clock until `lease` has passed on every other
+    /// clock. The inverse of `lease_of`.
     #[must_use]
     pub fn outlasting(&self, lease: Duration) -> Duration {
         let drift = u64::from(self.drift_ppm);
         scaled(lease, MILLION + drift, MILLION.saturating_sub(drift), true)
     }
 
-    /// How long before the end of a lease the user's work must have ended; the work is told twice
-    /// as long before the end. A 32nd of the lease, at least 1 ms, at most 50 ms.
+    /// Returns how long before the lease expires the user's work must have ended: 1/32 of the
+    /// lease, between 1 ms and 50 ms. The work is told to stop two margins before the lease
+    /// expires.
     #[must_use]
     pub fn margin(&self) -> Duration {
         margin_of(self.lease_of(self.promise))
@@ -143,7 +148,7 @@ impl Timing {
         self.outlasting(renewal.saturating_add(share).saturating_add(self.heartbeat / 2))
     }
 
-    /// A hash of the times that members must have in common (E10).
+    /// Returns a hash of the timing values that members must share (E10).
     #[must_use]
     pub fn fingerprint(&self) -> u32 {
         let parts = [
@@ -240,8 +245,8 @@ impl Timing {
     }
 }
 
-/// How late a timer may fire on a sound machine, its scheduler included. A lease must outlast that,
-/// too.
+/// The longest expected timer delay on a healthy machine, including scheduling. A lease must allow
+/// for it.
 pub const LATENESS_MAX: Duration = Duration::from_millis(5);
 
 const MARGIN_MIN: Duration = Duration::from_millis(1);
@@ -270,26 +275,26 @@ pub struct Config {
     pub group: GroupId,
     /// This member.
     pub node: NodeId,
-    /// The members that form the cluster at its first start, this one among them. A node that joins
-    /// later lists the present members and itself. After that the stored record decides, and the
-    /// list means nothing.
+    /// The members that bootstrap the cluster, including this one. A node that joins later lists
+    /// the current members and itself. After that the stored record decides, and this list is
+    /// ignored.
     pub members: Vec<NodeId>,
-    /// The times; see [`Timing`].
+    /// The intervals and timeouts; see [`Timing`].
     pub timing: Timing,
     /// Among successors that are equally up to date, the one with the largest priority campaigns
     /// first. A low priority delays a campaign and never forbids it. Default 100.
     pub priority: u8,
-    /// The shortest interval between heartbeats that this member goes to as leader, while the machine
-    /// and the network are quick and even. Default none: [`Timing::heartbeat`] throughout.
+    /// The shortest heartbeat interval that this member adapts to as leader, while the machine and
+    /// the network are fast and steady. Default none: always [`Timing::heartbeat`].
     pub fastest_heartbeat: Option<Duration>,
-    /// Whether as leader it sends an unanswered heartbeat again within the interval, up to three times
+    /// Whether the leader resends an unanswered heartbeat within the interval, up to three times
     /// (V12). Default yes.
     pub repeat_heartbeats: bool,
     /// Whether the storage forgets everything at a restart. All members must agree. Default no.
     pub volatile: bool,
-    /// Whether this node only joins a cluster that exists. It never forms a new one, and waits
-    /// until the leader has added it, or has admitted its new disk. Means nothing once the node
-    /// holds a record. Default no.
+    /// Whether this node only joins an existing cluster. It never bootstraps one, and waits until
+    /// the leader has added it or admitted its new disk. Ignored once the node holds a record.
+    /// Default no.
     ///
     /// Set it on every node once the members have changed. Otherwise a node that lost its disk, and
     /// still lists the members of the first start, might form a second cluster with them.
@@ -299,13 +304,13 @@ pub struct Config {
     /// firewall's REJECT and a service without ready endpoints refuse connections as well, and then
     /// two leaders are exclusive at once.
     pub trust_connection_refused: bool,
-    /// A write that takes longer than this counts as stalled. The node then does not campaign, and
-    /// as leader makes way for a member whose disk is sound. Members may differ. Default 1 s: a
-    /// sound disk under load takes a tenth of that. An elector raises it to half a second more than
-    /// the longest pause that its timing bears.
+    /// The time after which a write counts as stalled. The node then does not campaign, and as
+    /// leader hands over to a member with a healthy disk. Members may differ. Default 1 s: a
+    /// healthy disk under load takes a tenth of that. An elector raises it to at least half a
+    /// second more than the longest pause that its timing tolerates.
     pub storage_stall: Duration,
-    /// The terms of a new cluster, and so its fencing tokens, begin above this number. Means
-    /// nothing to a node that holds a record, or learns one from others. Default 0; at most
+    /// The terms of a new cluster, and so its fencing tokens, begin above this number. Ignored by a
+    /// node that holds a record, or receives one from others. Default 0; at most
     /// [`FENCE_FLOOR_MAX`].
     pub fence_floor: u64,
 }
@@ -315,7 +320,7 @@ pub struct Config {
 pub const FENCE_FLOOR_MAX: u64 = 1 << 31;
 
 impl Config {
-    /// The defaults for a member of a cluster.
+    /// Returns the default configuration for the member `node` of `cluster`.
     #[must_use]
     pub fn new(cluster: ClusterId, node: NodeId, members: Vec<NodeId>) -> Config {
         Config {
@@ -335,10 +340,10 @@ impl Config {
         }
     }
 
-    /// Checks that the numbers go together.
+    /// Checks that the values are in range and consistent with each other.
     ///
     /// # Errors
-    /// [`ConfigError`] names the numbers that clash, and one that would work. Nothing was changed.
+    /// [`ConfigError`] names the offending values and, for a conflict, suggests one that works.
     pub fn validate(&self) -> Result<(), ConfigError> {
         self.timing.validate()?;
         if let Some(fastest) = self.fastest_heartbeat {
@@ -369,14 +374,14 @@ impl Config {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// Two numbers clash.
+    /// Two timing values conflict.
     #[error("{} {} is too small for {} {}: {what}; {} {suggestion} would work", .smaller.0, .smaller.1, .larger.0, .larger.1, .smaller.0)]
     Clash {
-        /// The rule.
+        /// The rule that is violated.
         what: &'static str,
-        /// The number that is too small.
+        /// The name and value of the parameter that is too small.
         smaller: (&'static str, Millis),
-        /// The number that it clashes with.
+        /// The name and value of the parameter that it conflicts with.
         larger: (&'static str, Millis),
         /// A value of the smaller one that works.
         suggestion: Millis,
@@ -393,7 +398,7 @@ pub enum ConfigError {
     ShortLease {
         /// The promise that was given.
         promise: Millis,
-        /// For how long its lease is of use.
+        /// The usable length of its lease, after clock drift and margins.
         usable: Millis,
         /// The heartbeat interval.
         heartbeat: Millis,
@@ -402,7 +407,7 @@ pub enum ConfigError {
         /// A promise that works.
         suggestion: Millis,
     },
-    /// A time is out of range.
+    /// The heartbeat interval is below 1 ms, or the longest election timeout is above an hour.
     #[error(
         "heartbeat {heartbeat} must be at least 1ms, and election_timeout_max {election_timeout_max} at most 1h"
     )]
@@ -412,25 +417,25 @@ pub enum ConfigError {
         /// The largest election timeout.
         election_timeout_max: Millis,
     },
-    /// A time is longer than an hour. A promise that long would be owed that long after each
-    /// restart.
+    /// `promise_max` or `succession_slot` is longer than an hour. With such a `promise_max`, a node
+    /// could not vote for that long after each restart.
     #[error("{what} {given} must be at most 1h")]
     TooLong {
-        /// Which time.
+        /// The name of the parameter.
         what: &'static str,
-        /// What was given.
+        /// The given value.
         given: Millis,
     },
-    /// The drift bound is absurd.
+    /// `drift_ppm` is above 200,000 (20 %).
     #[error("drift_ppm {drift_ppm} is more than 200000 (20 %): the default is 10000 (1 %)")]
     Drift {
-        /// What was given.
+        /// The given value.
         drift_ppm: u32,
     },
     /// Too many members.
     #[error("{members} members are more than the maximum of {MEMBERS_MAX}: use 3 or 5")]
     TooManyMembers {
-        /// How many.
+        /// The number of members given.
         members: usize,
     },
     /// A member is listed twice.
@@ -441,7 +446,7 @@ pub enum ConfigError {
         /// The position of the second entry, from 0.
         at: usize,
     },
-    /// The node is not on its own list.
+    /// This node is not in its own member list.
     #[error(
         "node {node} is not among the members {members:?}: list every member, this one included"
     )]
@@ -451,13 +456,13 @@ pub enum ConfigError {
         /// The list.
         members: Vec<NodeId>,
     },
-    /// The floor for fences is further up than members follow.
+    /// `fence_floor` is above `FENCE_FLOOR_MAX`.
     #[error(
         "fence_floor {given} is more than {FENCE_FLOOR_MAX}: terms cannot go that high. If another system \
          issued the earlier fencing tokens, reset the token that the resource has stored"
     )]
     FenceFloor {
-        /// What was given.
+        /// The given value.
         given: u64,
     },
     /// The tolerance for pauses is out of range.
@@ -465,10 +470,10 @@ pub enum ConfigError {
         "tolerate_pauses {given} must be between 10ms and 5 minutes; tolerate_pauses 2000ms would work"
     )]
     ToleranceRange {
-        /// What was given.
+        /// The given value.
         given: Millis,
     },
-    /// The given timing does not bear the tolerance for pauses.
+    /// The given timing tolerates only shorter pauses than `tolerate_pauses` requires.
     #[error(
         "tolerate_pauses {tolerance} contradicts the given timing, which tolerates pauses of {borne}: {}",
         tolerance::remedy(*.borne)
@@ -476,10 +481,10 @@ pub enum ConfigError {
     ToleranceAndTiming {
         /// The tolerance that was given.
         tolerance: Millis,
-        /// The longest pause that the timing bears.
+        /// The longest pause that the timing tolerates.
         borne: Millis,
     },
-    /// The fastest heartbeat does not go with the tolerance for pauses.
+    /// `fastest_heartbeat` conflicts with `tolerate_pauses`.
     #[error(
         "tolerate_pauses {tolerance} contradicts fastest_heartbeat {fastest}: the lease shrinks with the heartbeat \
          interval, which is {heartbeat} at most. Remove fastest_heartbeat; fastest_heartbeat {heartbeat} would work too"

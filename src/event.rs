@@ -1,8 +1,11 @@
-//! The typed events of the Raft machine: the only source of spans, metrics, logs, the journal and
-//! `explain`.
+//! The typed events of the Raft state machine.
 //!
-//! Every event carries the complete state *after* the change. An event that states an intent comes
-//! before the message it announces; one that states a promise comes after the promise is durable.
+//! Spans, metrics, logs, the journal and `explain` are derived from them. Spans and the journal
+//! also record member reports (`observer::MemberReport`), which are not events.
+//!
+//! Every event carries the complete state *after* the change. An event that announces a message is
+//! emitted before the message is sent; one that reports a promise is emitted after the promise is
+//! durable.
 
 mod evidence;
 pub mod notation;
@@ -28,12 +31,12 @@ pub use vocabulary::{
     TransferOutcome, Trigger,
 };
 
-/// One thing that happened on one node.
+/// An event on one node, with the node's state after it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// When, on that node's clock.
+    /// The time of the event, on that node's clock.
     pub at: Time,
-    /// Rises by one with each event of an incarnation: the order, where wall clocks have none.
+    /// Increases by one with each event of an incarnation. Orders events where wall clocks cannot.
     pub sequence: u64,
     /// The node that reports it.
     pub who: Arc<Identity>,
@@ -45,56 +48,56 @@ pub struct Event {
     pub leader: Option<NodeId>,
     /// The node's vote in `term`, as decided in memory.
     pub voted_for: Option<NodeId>,
-    /// What happened.
+    /// The kind of event, with its details.
     pub kind: EventKind,
 }
 
-/// A number that the driver gives to an inbound request, so that its reply and its events find it.
+/// An id that the driver assigns to an inbound request, to match it with its reply and its events.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 #[serde(transparent)]
 pub struct CallId(pub u64);
 
-/// Numbers the writes of an incarnation; rises.
+/// The number of a hard state write, which increases within an incarnation.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 #[serde(transparent)]
 pub struct WriteId(pub u64);
 
-/// The timeout that was waited for.
+/// An election timeout that expired, and the range that it was drawn from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TimeoutWait {
     /// The smallest timeout that could be drawn.
     pub min: Duration,
     /// The largest timeout that could be drawn.
     pub max: Duration,
-    /// The one that was drawn, or that the node's rank gave it.
+    /// The actual timeout: drawn at random, or set by the node's rank among the successors.
     pub drawn: Duration,
-    /// How long it has been since the last contact with a leader, or since the wait began.
+    /// The time since the last contact with a leader, or since the wait began.
     pub elapsed: Duration,
 }
 
-/// What happened. Named by past participles.
+/// The kinds of events, with their details. Variants are named by past participles.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum EventKind {
-    /// The node recovered its hard state and takes part.
+    /// The node loaded its hard state and started.
     Started {
-        /// Whether its disk may not vote yet.
+        /// Whether its disk is not admitted, and so may not vote yet.
         amnesiac: bool,
-        /// How long it refuses votes.
+        /// The restart quarantine: how long it refuses to vote.
         quarantine: Duration,
         /// The record that it recovered.
         record: Option<RecordId>,
     },
-    /// The first start waits for members.
+    /// The bootstrap is waiting for members.
     MembersAwaited {
-        /// Those not heard yet.
+        /// The members not yet heard from.
         missing: Vec<NodeId>,
     },
-    /// The cluster's first record was formed or learned.
+    /// The cluster's first record was created or received.
     Bootstrapped {
         /// Its hash.
         cluster_hash: ClusterHash,
@@ -116,60 +119,60 @@ pub enum EventKind {
         /// The term before.
         from: Term,
     },
-    /// A leader is known.
+    /// The node learned of a new leader.
     LeaderChanged {
         /// The leader.
         leader: NodeId,
-        /// The context of the election that made it leader, as it told.
+        /// The trace context of the election that it won, as sent by the leader.
         election: TraceContext,
-        /// The last accepted contact with the leader before it, or when the node started or stepped
-        /// down.
+        /// The time of the last accepted contact with the previous leader, or when this node
+        /// started or stepped down.
         leaderless_since: Time,
-        /// The leader before it, if there was one.
+        /// The previous leader, if there was one.
         lost: Option<LostLeader>,
     },
-    /// The leader is forgotten.
+    /// The node no longer knows a leader.
     LeaderLost {
-        /// Who led.
+        /// The former leader.
         leader: NodeId,
-        /// In which term.
+        /// The term that it led.
         leader_term: Term,
-        /// The last accepted contact.
+        /// The time of the last accepted contact with it.
         last_contact: Time,
-        /// Why it is forgotten.
+        /// The reason why it was lost.
         cause: LossOfLeader,
     },
     /// The outbound connection to the leader closed and an immediate reconnect failed.
     EvidenceFound {
         /// The leader.
         leader: NodeId,
-        /// Whether the reconnect was refused, and not only without answer.
+        /// Whether the reconnect was refused, rather than unanswered.
         refused: bool,
     },
     /// The node decided to campaign.
     ElectionStarted {
         /// Counts the attempts since a leader was known, from 1.
         attempt: u64,
-        /// Why.
+        /// The reason for campaigning.
         trigger: Trigger,
-        /// The timeout, where one was waited for.
+        /// The election timeout that expired, if any.
         waited: Option<TimeoutWait>,
-        /// The wait that was planned after the attempt before, if this one repeats it.
+        /// For a retry, the delay that was planned after the previous attempt.
         retry_after: Option<Duration>,
-        /// The leader before, and its term.
+        /// The previous leader and its term.
         previous: Option<(NodeId, Term)>,
-        /// The last accepted contact with it.
+        /// The time of the last accepted contact with that leader.
         last_contact: Option<Time>,
-        /// The inbound call that ordered it (transfer).
+        /// In a leadership transfer, the inbound call that started the election.
         call: Option<CallId>,
     },
     /// A round of pre-votes or votes started.
     RoundStarted {
-        /// What is asked.
+        /// Pre-vote or vote.
         ballot: Ballot,
         /// Counts the rounds of the election, from 1.
         round: u64,
-        /// The term that is asked for.
+        /// The term for which votes are requested.
         asked_term: Term,
         /// The newest record held.
         last: Option<RecordId>,
@@ -178,50 +181,50 @@ pub enum EventKind {
         /// How many members vote.
         voters: usize,
     },
-    /// A request is about to leave.
+    /// A request is about to be sent.
     RequestSent {
-        /// Its number.
+        /// The request's number.
         id: RequestId,
         /// The receiver.
         to: NodeId,
         /// Its kind.
         kind: RequestKind,
-        /// The term that it names.
+        /// The term in the request.
         asked_term: Term,
     },
-    /// A reply to one of this incarnation's requests came.
+    /// A reply to a request of this incarnation arrived.
     ReplyReceived {
         /// The request.
         id: RequestId,
-        /// Who answered.
+        /// The responder.
         from: NodeId,
         /// The kind of request.
         kind: RequestKind,
         /// The verdict.
         verdict: Verdict,
-        /// The answerer's term.
+        /// The responder's term.
         reply_term: Term,
-        /// For how long a promise to another node lasts, or the reason of the refusal.
+        /// The time left on the responder's promise to another node, or on its reason for refusing.
         remainder: Duration,
-        /// How long the answerer took, on its own clock.
+        /// The time that the responder took, on its own clock.
         processing_time: Duration,
-        /// Whether it counts.
+        /// Whether the reply was counted.
         counted: Counted,
     },
-    /// A request brought no reply.
+    /// A request got no reply.
     CallFailed {
         /// The request.
         id: RequestId,
-        /// Who was asked.
+        /// The recipient.
         to: NodeId,
         /// The kind of request.
         kind: RequestKind,
-        /// Why.
+        /// The reason for the failure.
         error: CallError,
     },
-    /// A quorum granted.
+    /// A quorum granted a pre-vote or a vote.
     QuorumReached {
-        /// What was asked.
+        /// Pre-vote or vote.
         ballot: Ballot,
         /// How many granted, this node included.
         granted: usize,
@@ -230,32 +233,32 @@ pub enum EventKind {
     },
     /// A round was decided.
     RoundEnded {
-        /// What was asked.
+        /// Pre-vote or vote.
         ballot: Ballot,
-        /// Which round of the election.
+        /// The round's number within the election.
         round: u64,
-        /// How.
+        /// The result of the round.
         outcome: RoundOutcome,
         /// How many granted, this node included.
         granted: usize,
         /// How many refused.
         denied: usize,
-        /// Who did not answer.
+        /// The voters that did not answer.
         unanswered: Vec<NodeId>,
     },
     /// The election is over for this node.
     ElectionEnded {
-        /// How.
+        /// The result of the election.
         outcome: Outcome,
         /// Why the node campaigned.
         trigger: Trigger,
-        /// From the decision to campaign to here.
+        /// The time since the decision to campaign.
         took: Duration,
         /// How many rounds it took.
         rounds: u64,
-        /// When the node retries, if it will.
+        /// The delay until the node retries, if it will.
         retry_in: Option<Duration>,
-        /// What the outcome follows from.
+        /// The facts that explain the outcome.
         #[serde(default)]
         evidence: ElectionEvidence,
     },
@@ -270,77 +273,78 @@ pub enum EventKind {
         id: RecordId,
         /// The one that it replaces.
         parent: RecordId,
-        /// Why.
+        /// The reason for the new record.
         cause: RecordCause,
     },
-    /// A follower holds a new record in memory; its disk comes later.
+    /// A follower accepted a new record in memory; it is not yet durable.
     RecordAccepted {
         /// The record.
         id: RecordId,
         /// The one that it replaced.
         parent: RecordId,
-        /// Who sent it.
+        /// The sender.
         from: NodeId,
     },
-    /// A record was learned before leading (PROPERTIES A1).
+    /// The node adopted a newer record from a voter before leading (PROPERTIES A1).
     RecordAdopted {
         /// The record.
         id: RecordId,
-        /// Whose refusal carried it.
+        /// The voter whose refusal carried the record.
         from: NodeId,
     },
-    /// A record is committed: durable on a quorum, or told so by the leader.
+    /// A record is committed: it is durable on a quorum, or the leader reported it as committed.
     Committed {
         /// The record.
         id: RecordId,
     },
     /// The no-op is committed: the leader is established.
     Established {
-        /// From the first candidacy to the quorum.
+        /// The time from the decision to campaign until a quorum had voted.
         time_to_election: Duration,
-        /// From the first RequestVote to the first accepted AppendEntries.
+        /// The time from the first `RequestVote` to the first accepted `AppendEntries`.
         time_to_leadership: Duration,
-        /// From the last accepted contact with the leader before, if there was one.
+        /// The time since the last accepted contact with the previous leader, if there was one.
         leaderless: Option<Duration>,
-        /// The leader before.
+        /// The previous leader.
         lost: Option<LostLeader>,
     },
     /// The leader is exclusive: no promise to a former leader is in force any more (E1).
     BecameExclusive {
-        /// From the election to here.
+        /// The time since the node was elected.
         after: Duration,
     },
     /// The leadership of this node ended.
     LeadershipEnded {
-        /// Why.
+        /// The reason why it ended.
         cause: LeadershipEnd,
         /// When it began.
         since: Time,
-        /// Whether user work still runs, so that nothing is released yet.
+        /// Whether user work is still running, in which case the promises are not released yet.
         work_running: bool,
-        /// Whose acknowledgements were missing, where the leadership ended for that: those of its
-        /// heartbeats, or of its no-op.
+        /// The voters that did not acknowledge the heartbeats or the no-op, if that is why the
+        /// leadership ended.
         #[serde(default)]
         missing: Vec<LastContact>,
     },
     /// The leader's guard was revoked ahead of a hand-over or a resignation; heartbeats go on while
     /// work drains.
     GuardRevoked {
-        /// Why. What ends the term afterwards cannot say it: see [`EventKind::LeadershipEnded`].
+        /// The reason for the revocation. The later [`EventKind::LeadershipEnded`] cannot report
+        /// it.
         cause: Revocation,
         /// Whether user work still runs.
         work_running: bool,
     },
-    /// `Resign` is about to leave: nothing of this node's work in `resigned_term` runs any more.
+    /// `Resign` is about to be sent: all of this node's work in `resigned_term` has ended.
     Resigned {
         /// The term.
         resigned_term: Term,
     },
-    /// The leader's `Resign` was taken.
+    /// The node accepted the leader's `Resign`.
     LeaderResigned {
-        /// Who resigned.
+        /// The leader that resigned.
         leader: NodeId,
-        /// In which term.
+        /// The term that it led.
         resigned_term: Term,
     },
     /// The user's work began under this term.
@@ -350,166 +354,164 @@ pub enum EventKind {
         /// The term it began under.
         work_term: Term,
     },
-    /// A change of the members began.
+    /// A membership change began.
     ChangeStarted {
-        /// What.
+        /// The kind of change.
         change: Change,
-        /// Whom it is about.
+        /// The node to add or remove.
         node: NodeId,
     },
-    /// A change of the members ended.
+    /// A membership change ended.
     ChangeEnded {
-        /// What.
+        /// The kind of change.
         change: Change,
-        /// Whom it is about.
+        /// The node to add or remove.
         node: NodeId,
-        /// How.
+        /// The result of the change.
         outcome: ChangeOutcome,
     },
-    /// The newest record that this node holds has other members, or other voters, than the one
-    /// before. They are in force at once, committed or not (dissertation §4.1).
+    /// The members or voters in this node's newest record changed. The change takes effect at once,
+    /// committed or not (dissertation §4.1).
     MembersChanged {
         /// The record.
         id: RecordId,
-        /// Who votes.
+        /// The voting members.
         voters: Vec<NodeId>,
-        /// Who is a member without a vote.
+        /// The non-voting members.
         non_voters: Vec<NodeId>,
     },
-    /// A transfer began.
+    /// A leadership transfer began.
     TransferStarted {
         /// The successor.
         to: NodeId,
-        /// Why.
+        /// The reason for the transfer.
         #[serde(default)]
         cause: TransferCause,
     },
-    /// A transfer ended.
+    /// A leadership transfer ended.
     TransferEnded {
         /// The successor.
         to: NodeId,
-        /// How.
+        /// The result of the transfer.
         outcome: TransferOutcome,
     },
-    /// A request came. Not reported for heartbeats.
+    /// A request arrived. Not emitted for heartbeats.
     RequestReceived {
-        /// Names the call until it is answered.
+        /// Identifies the call until it is answered.
         call: CallId,
-        /// The asker's number of it.
+        /// The sender's number for the request.
         id: RequestId,
-        /// Who asks.
+        /// The sender.
         from: Instance,
-        /// What.
+        /// The kind of request.
         kind: RequestKind,
-        /// The term that it names.
+        /// The term in the request.
         asked_term: Term,
-        /// The newest record of a candidate: a voter grants none that is behind its own.
+        /// The candidate's newest record. A voter refuses if it is older than the voter's own.
         #[serde(default)]
         last: Option<RecordId>,
         /// Its trace context.
         context: TraceContext,
     },
-    /// A request that was reported, or a heartbeat that is refused, is answered: the reply is about
-    /// to leave.
+    /// A reply is about to be sent. Emitted for a heartbeat only if it is refused.
     RequestAnswered {
         /// The call.
         call: CallId,
-        /// The asker's number of it.
+        /// The requester's number for the request.
         id: RequestId,
-        /// Who asked.
+        /// The requester.
         to: NodeId,
         /// The kind of request.
         kind: RequestKind,
-        /// The term that it named.
+        /// The term in the request.
         asked_term: Term,
         /// The verdict; a granted vote is durable.
         verdict: Verdict,
-        /// For how long a promise to another node lasts, or the reason of the refusal.
+        /// The time left on this node's promise to another node, or on its reason for refusing.
         remainder: Duration,
-        /// From the request to here, its disk included.
+        /// The time since the request arrived, including disk writes.
         processing_time: Duration,
-        /// The record it durably holds.
+        /// The newest record that is durable on this node.
         durable: Option<RecordId>,
     },
     /// A write of the hard state is about to start.
     PersistStarted {
-        /// Its number.
+        /// The write's number.
         write: WriteId,
-        /// Everything that waits for it.
+        /// The changes that wait for this write.
         causes: Vec<PersistCause>,
     },
     /// A write is durable.
     PersistEnded {
-        /// Its number.
+        /// The write's number.
         write: WriteId,
-        /// From its start to here.
+        /// The duration of the write.
         took: Duration,
     },
-    /// A write failed, or the copy that follows it: the node refuses votes and promises nothing
-    /// until its storage has started over.
+    /// A write, or the copy made after it, failed. The node refuses votes and gives no promises
+    /// until its storage has recovered.
     PersistFailed {
-        /// Its number.
+        /// The write's number.
         write: WriteId,
-        /// From its start to here.
+        /// The time from the start of the write to the failure.
         took: Duration,
-        /// What the storage said.
+        /// The storage's error message.
         error: String,
     },
-    /// After a failed write the storage has started over, and the whole state is durable again.
+    /// The storage recovered from a failed write, and the whole state is durable again.
     StorageHealed {
-        /// For how long it had failed.
+        /// The duration of the outage.
         failed_for: Duration,
         /// The attempts that it took.
         attempts: u32,
     },
     /// The driver, or the whole process, was paused.
     Paused {
-        /// How late it served its deadline.
+        /// The time by which the driver missed its deadline.
         duration: Duration,
     },
-    /// Something that an operator must know.
+    /// An alarm was raised: a fault that an operator must know about.
     Alarmed {
-        /// What.
+        /// The kind of fault.
         alarm: Alarm,
-        /// About whom.
+        /// The node concerned, if any.
         about: Option<NodeId>,
     },
-    /// The node left.
+    /// The node stopped.
     Stopped {
-        /// Its disk, for the record.
+        /// The node's disk id.
         disk: DiskId,
-        /// Why.
+        /// The reason why it stopped.
         cause: StopCause,
     },
-    /// The node is willing to lead from here on, or is not any more.
+    /// The node's availability to lead changed.
     WillingnessChanged {
         /// Whether it is willing, or why not.
         willingness: Willingness,
-        /// What the application says of it.
+        /// The application's explanation, if any.
         why: Option<String>,
     },
-    /// The leader has been established for a while, nobody works under it, and nobody who would is
-    /// in contact.
+    /// The leader has been established for a while without running work, and no member that would
+    /// run it is in contact.
     LeaderIdled {
-        /// Why nobody works.
+        /// The reason why the leader runs no work.
         willingness: Willingness,
-        /// Since when.
+        /// The start of the idle period.
         since: Time,
     },
-    /// A write has been under way for too long: the node does not stand until it ends, and a leader
-    /// gives way to a member whose disk is sound. `PersistEnded` or `PersistFailed` tells how it
-    /// ended.
+    /// A write has stalled. The node does not campaign until it ends, and a leader hands over to a
+    /// member with a healthy disk. `PersistEnded` or `PersistFailed` reports the result.
     PersistStalled {
-        /// Its number.
+        /// The write's number.
         write: WriteId,
-        /// For how long it has been under way.
+        /// The time since the write started.
         outstanding: Duration,
     },
-    /// The leader sends its heartbeats at another interval from here on.
+    /// The leader changed its heartbeat interval.
     PaceChanged {
-        /// The interval.
+        /// The new interval.
         heartbeat: Duration,
-        /// The promise that it asks for.
+        /// The promise (lease grant) that the leader now requests.
         promise: Duration,
     },
 }

@@ -1,6 +1,6 @@
-//! What nodes say to each other: requests, and replies with their verdicts.
+//! The requests and replies that nodes exchange.
 //!
-//! No bool travels: every refusal has a name, and carries the refuser's term.
+//! A verdict is never a bare bool: every refusal names its reason and carries the refuser's term.
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,36 +18,37 @@ use crate::types::{
 pub const PROTOCOL_VERSION: u16 = 1;
 /// The oldest protocol version that this release understands.
 pub const PROTOCOL_VERSION_MIN: u16 = 1;
-/// The longest text that a leader advertises, in bytes.
+/// The maximum length of the text that a leader advertises, in bytes.
 pub const ADVERTISED_LEN_MAX: usize = 1024;
-/// The longest text that an application says of itself, in bytes.
+/// The maximum length of an application's status text, in bytes.
 pub const STATUS_LEN_MAX: usize = 256;
 
-/// Who speaks: on every message, since an address is never an identity (PROPERTIES D1).
+/// The sender's identity. Every message carries it, because an address does not identify a node
+/// (PROPERTIES D1).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// The protocol version of the sender.
     pub version: u16,
-    /// Its cluster's name.
+    /// The cluster's name.
     pub cluster: ClusterId,
-    /// The hash of its cluster's first record, 0 while it has none.
+    /// The hash of the cluster's first record; 0 while the sender has no record.
     pub cluster_hash: ClusterHash,
-    /// Its group.
+    /// The group's name.
     pub group: GroupId,
-    /// Its name.
+    /// The sender's name.
     pub node: NodeId,
-    /// Its disk.
+    /// The sender's disk id.
     pub disk: DiskId,
-    /// How often it has started on that disk.
+    /// The number of times that the sender has started on that disk.
     pub incarnation: Incarnation,
-    /// What tells this start from any other; 0 where an earlier release speaks.
+    /// The random id of this start; 0 from an earlier release.
     #[serde(default)]
     pub start_id: StartId,
-    /// The fingerprint of its [`Timing`].
+    /// The fingerprint of the sender's [`Timing`].
     pub timing: u32,
-    /// Its priority as a successor.
+    /// The sender's priority as a successor.
     pub priority: u8,
-    /// Whether its disk may not vote yet (PROPERTIES D2).
+    /// Whether the sender's disk is not admitted, and so may not vote yet (PROPERTIES D2).
     pub amnesiac: bool,
 }
 
@@ -69,7 +70,7 @@ impl Identity {
         }
     }
 
-    /// The parts that a promise is made to.
+    /// Returns the fields that identify this run of the node.
     #[must_use]
     #[inline]
     pub fn instance(&self) -> Instance {
@@ -82,23 +83,23 @@ impl Identity {
     }
 }
 
-/// One life of one node on one disk: what a promise is given to, apart from the term.
+/// One run of one node on one disk. A promise (lease grant) is given to an instance in a term.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Instance {
     /// The node.
     pub node: NodeId,
-    /// Its disk.
+    /// The node's disk id.
     pub disk: DiskId,
-    /// Its start.
+    /// The number of times that the node has started on that disk.
     pub incarnation: Incarnation,
-    /// What tells that start from any other; 0 where an earlier release speaks.
+    /// The random id of this start; 0 from an earlier release.
     #[serde(default)]
     pub start_id: StartId,
 }
 
 impl Instance {
-    /// Whether both are one start of one node on one disk. Lives are compared where both are known:
-    /// a member of an earlier release says none, and repeats none.
+    /// Whether both are the same run of the same node on the same disk. A start id of 0 matches any
+    /// other, because earlier releases neither send nor echo start ids.
     #[must_use]
     #[inline]
     pub fn is(&self, other: &Instance) -> bool {
@@ -111,9 +112,10 @@ impl Instance {
             && lives
     }
 
-    /// Whether another start of the same disk is none any more beside this one: it is an earlier
-    /// one, or has the same incarnation, which two starts share only where one is of a copy. Of
-    /// those whoever is heard first stands.
+    /// Whether this instance supersedes `other`, a different run of the same node and disk.
+    ///
+    /// It does if its incarnation is higher or equal. Two runs share an incarnation only if one
+    /// uses a copy of the disk. Each then supersedes the other, and the one heard first wins.
     #[must_use]
     pub fn outlives(&self, other: &Instance) -> bool {
         let later = self.incarnation > other.incarnation;
@@ -128,7 +130,7 @@ impl fmt::Display for Instance {
     }
 }
 
-/// Numbers a request among all of one incarnation of one node. Rises; a reply echoes it.
+/// A request's number, which increases within one incarnation of its sender. The reply echoes it.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -141,79 +143,81 @@ impl fmt::Display for RequestId {
     }
 }
 
-/// A question from one node to another.
+/// A request from one node to another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
-    /// Who asks.
+    /// The sender.
     pub from: Arc<Identity>,
-    /// Who is asked.
+    /// The recipient.
     pub to: NodeId,
     /// The number of this request.
     pub id: RequestId,
-    /// The term of the asker; in a pre-vote the term that it *would* enter.
+    /// The sender's term; in a pre-vote, the term that it *would* enter.
     pub term: Term,
-    /// What is asked.
+    /// The kind of request, with its arguments.
     pub body: RequestBody,
-    /// That a later start of the asked node's disk is known, if the asked one speaks as an earlier
-    /// one.
+    /// Set if the sender knows a newer start of the recipient's disk than the one that the
+    /// recipient is running as.
     #[serde(default)]
     pub newer_start: Option<Box<NewerStart>>,
 }
 
-/// What a node is told that speaks as an earlier start of its disk than the newest one known: it
-/// cannot know itself.
+/// A notice to a node that a newer start of its disk is known. The node cannot detect this itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewerStart {
     /// The newest start of that disk.
     pub by: Instance,
-    /// Whether that one has spoken since the earlier one did: two processes run on copies of one
-    /// disk. Otherwise an older image of the disk was restored.
+    /// Whether the newest start was heard after the earlier one, so that two processes run on
+    /// copies of one disk. Otherwise an older image of the disk was restored.
     pub twin: bool,
 }
 
-/// The questions.
+/// The kind of a request, with its arguments.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RequestBody {
-    /// Would you vote for me? Changes nothing at the voter (dissertation §9.6).
+    /// Asks whether the voter would grant its vote, without changing its state (dissertation §9.6).
     PreVote {
-        /// The newest record that the asker holds.
+        /// The term and index of the sender's newest record.
         last: Option<RecordId>,
     },
-    /// Vote for me (paper §5.2).
+    /// Asks for a vote (paper §5.2).
     RequestVote {
-        /// The newest record that the candidate holds.
+        /// The term and index of the candidate's newest record.
         last: Option<RecordId>,
-        /// The leader that handed over, and its term: the candidacy of a transfer.
+        /// In a leadership transfer, the leader that handed over and its term.
         transfer: Option<(Instance, Term)>,
     },
-    /// I lead (paper §5.2, §5.3): a heartbeat, with a record when the receiver may lack it.
+    /// The leader's heartbeat, with a record if the receiver may lack it (paper §5.2, §5.3).
     AppendEntries {
-        /// The promise that is asked for.
+        /// The requested promise (lease grant): how long the receiver is to refuse other
+        /// candidates.
         promise: Duration,
-        /// The newest record, if the receiver may lack it. The answer to a request that carries one
-        /// waits for the disk.
+        /// The newest record, if the receiver may lack it. The receiver then replies only once the
+        /// record is durable.
         record: Option<Arc<Record>>,
         /// The newest record of this leader's term that is committed.
         committed: Option<RecordId>,
-        /// The receiver's place among the successors, 0 stands first; `None` while unknown.
+        /// The receiver's place in the succession order (0 campaigns first); `None` while unknown.
         rank: Option<u8>,
         /// The trace context of the election that made the sender leader.
         election: TraceContext,
-        /// What the sender's application wants others to know, if the receiver may lack it. At most
+        /// The text that the leader's application advertises, if the receiver may lack it. At most
         /// [`ADVERTISED_LEN_MAX`] bytes.
         advertised: Option<Arc<str>>,
         /// The leader's timing, unless the receiver is known to have the same.
         #[serde(default)]
         timing: Option<Arc<Timing>>,
     },
-    /// Campaign now, I have given up my lease (dissertation §3.10).
+    /// Tells the receiver to campaign now; the sender has given up its lease (dissertation §3.10).
     TimeoutNow,
-    /// I no longer lead in this term, and no work of mine runs: promises to me are over.
+    /// Releases the promises given to the sender: it no longer leads this term, and its work has
+    /// ended.
     Resign,
 }
 
 impl Request {
-    /// Whether it is a heartbeat: an AppendEntries without a record, which no event announces.
+    /// Whether this is a heartbeat: an `AppendEntries` without a record. Sending one emits no
+    /// event.
     #[must_use]
     pub fn is_heartbeat(&self) -> bool {
         matches!(self.body, RequestBody::AppendEntries { record: None, .. })
@@ -234,7 +238,7 @@ impl RequestBody {
         }
     }
 
-    /// The kind without its content.
+    /// Returns the kind of request, without its arguments.
     #[must_use]
     pub fn kind(&self) -> RequestKind {
         match self {
@@ -275,72 +279,73 @@ impl fmt::Display for RequestKind {
     }
 }
 
-/// An answer.
+/// A reply to a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reply {
-    /// Who answers.
+    /// The responder.
     pub from: Arc<Identity>,
-    /// Who asked: that life of that node and no other.
+    /// The requester. The reply is valid only for this run of that node.
     pub to: Instance,
     /// The request that is answered.
     pub id: RequestId,
     /// The kind of that request.
     pub kind: RequestKind,
-    /// The answerer's term; a granted pre-vote echoes the requested term.
+    /// The responder's term; a granted pre-vote echoes the requested term.
     pub term: Term,
-    /// Yes, or why not.
+    /// Whether the request was granted, and if not, why.
     pub verdict: Verdict,
-    /// How long the answerer worked on it, its disk included, on its own clock.
+    /// The time that the responder took, including disk writes, on its own clock.
     pub processing_time: Duration,
-    /// What else the kind of request calls for.
+    /// The fields specific to the kind of request.
     pub body: ReplyBody,
-    /// With [`Reason::DuplicateNode`]: the later start of the asker's disk.
+    /// With [`Reason::DuplicateNode`]: the newer start of the requester's disk.
     #[serde(default)]
     pub newer_start: Option<Box<NewerStart>>,
 }
 
-/// What an answer carries beside its verdict.
+/// The fields of a reply that are specific to the kind of request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReplyBody {
-    /// Nothing: to `Resign`, and to anything that was refused unread.
+    /// No fields: the reply to `Resign`, and to any request that was refused without being
+    /// processed.
     None,
-    /// To `PreVote` and `RequestVote`.
+    /// The reply to `PreVote` and `RequestVote`.
     Vote {
-        /// How much of its promises the voter still owes to others; what a refusal for a promise
-        /// waits for.
+        /// The time left on the voter's promises to other nodes. If a promise caused a refusal,
+        /// this is how long the refusal lasts.
         remainder: Duration,
-        /// The voter's newest record, when the asker's is behind it.
+        /// The voter's newest record, if the candidate's is older.
         record: Option<Arc<Record>>,
-        /// Whom the voter knows as leader, when that is why it refuses.
+        /// The leader that the voter knows, if that is why it refuses.
         leader_hint: Option<LeaderHint>,
-        /// Whom the voter has voted for, when that is why it refuses. Only told; an older member
-        /// does not say.
+        /// The candidate that the voter voted for, if that is why it refuses. Informational only;
+        /// older releases omit it.
         #[serde(default)]
         voted_for: Option<NodeId>,
     },
-    /// To `AppendEntries`.
+    /// The reply to `AppendEntries`.
     Append {
-        /// The promise that was given, from receipt on the voter's clock; zero if none was.
+        /// The length of the promise given, counted from receipt on the voter's clock; zero if
+        /// none.
         promised: Duration,
-        /// What the voter's disk holds.
+        /// The newest record that is durable on the voter's disk.
         durable: Option<RecordId>,
         /// Whether the voter is available to lead; an older member omits it and counts as willing.
         /// Serde writes only the values that every release reads; [`wire`](crate::wire) keeps all.
         #[serde(default, serialize_with = "serialize_for_any_release")]
         willingness: Willingness,
-        /// The answerer's wall clock, since 1970, if the request was traced and otherwise every few
-        /// seconds; filled in beside the core, which reads no wall clock.
+        /// The responder's wall clock, since the Unix epoch. Sent if the request was traced, and
+        /// otherwise every few seconds. Set outside the state machine, which reads no wall clock.
         #[serde(default)]
         clock: Option<Duration>,
-        /// What the application of the answerer says of itself, about once a second; filled in
-        /// beside the core. `None` if the reply does not say, and empty if the application says
-        /// nothing.
+        /// The status text of the responder's application, sent about once a second and set outside
+        /// the state machine. `None` if this reply omits it; empty if the application has set none.
         #[serde(default)]
         status: Option<Arc<str>>,
     },
-    /// To `TimeoutNow`: the trace context of the election that it caused.
+    /// The reply to `TimeoutNow`.
     TimeoutNow {
-        /// The context; filled in beside the core.
+        /// The trace context of the election that it caused; set outside the state machine.
         election: TraceContext,
     },
 }
@@ -351,18 +356,17 @@ pub enum ReplyBody {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Willingness {
-    /// Somebody there waits for leadership, or works.
+    /// The application is waiting for leadership, or running its work.
     #[default]
     Willing,
-    /// Nobody there waits for leadership: it would lead without work.
+    /// The application is not waiting for leadership: the member would lead without running work.
     Idle,
     /// The application says that it is not fit to lead.
     Unfit,
-    /// The work of a former leadership has not ended: it could begin no other, and does not
-    /// stand at all.
+    /// Work from an earlier term is still running. The member could start no new work, so it does
+    /// not campaign.
     WorkRunning,
-    /// A write has been under way for too long: its own vote would not be durable, and it does not
-    /// stand at all.
+    /// A write has stalled. The member could not persist its own vote, so it does not campaign.
     StorageStalled,
     /// Willing, but its work failed in the last ten minutes: other willing members come first.
     WorkFailed,
@@ -416,7 +420,7 @@ impl Willingness {
         }
     }
 
-    /// It in words, as the notation writes it.
+    /// Returns the description used in the text notation of events.
     #[must_use]
     pub fn words(self) -> &'static str {
         match self {
@@ -439,41 +443,41 @@ impl Willingness {
         matches!(self, Willingness::Willing | Willingness::WorkFailed)
     }
 
-    /// Whether it may stand at all, be it as the last.
+    /// Whether the member may campaign at all, if only after all others.
     #[must_use]
     pub fn can_campaign(self) -> bool {
         !matches!(self, Willingness::WorkRunning | Willingness::StorageStalled)
     }
 }
 
-/// What a node says of a leader that the asker may not reach.
+/// A node's report of the current leader, for a requester that may be unable to reach it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaderHint {
     /// The leader.
     pub leader: NodeId,
     /// Its term.
     pub term: Term,
-    /// How long ago anybody was in *direct* contact with it: hearsay never refreshes itself.
+    /// The time since the last *direct* contact with the leader. Relaying a hint never resets it.
     pub age: Duration,
 }
 
-/// Yes, or why not.
+/// The result of a request: granted, or refused with a reason.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Verdict {
-    /// Granted, accepted.
+    /// The request was granted.
     Granted,
     /// Refused for this reason; unless its docs say otherwise, the refuser's state is unchanged.
     Refused(Reason),
 }
 
 impl Verdict {
-    /// Whether it is a yes.
+    /// Whether the request was granted.
     #[must_use]
     pub fn is_granted(&self) -> bool {
         matches!(self, Verdict::Granted)
     }
 
-    /// The reason, `ok` for a yes: the value of `raft.vote.reason`.
+    /// Returns the value of `raft.vote.reason`: the reason's code, or `ok` if granted.
     #[must_use]
     pub fn code(&self) -> &'static str {
         match self {
@@ -501,7 +505,7 @@ macro_rules! reasons {
                 match self { $(Reason::$name => $code,)* }
             }
 
-            /// The reason in words, as the notation writes it.
+            /// Returns the description used in the text notation of events.
             #[must_use]
             pub fn words(self) -> &'static str {
                 match self { $(Reason::$name => $words,)* }
@@ -511,51 +515,54 @@ macro_rules! reasons {
 }
 
 reasons! {
-    /// The asker's term is over (paper §5.1).
+    /// The requester's term is out of date (paper §5.1).
     StaleTerm "stale_term" "stale term",
-    /// This voter's vote of the term went to another (paper §5.2).
+    /// The voter has already voted for another candidate in this term (paper §5.2).
     AlreadyVoted "already_voted" "already voted",
-    /// The voter has heard from a leader, or is one, and its promise is not over (dissertation
-    /// §4.2.3).
+    /// The voter is the leader or has heard from one, and its promise (lease grant) has not expired
+    /// (dissertation §4.2.3).
     LeaderAlive "leader_alive" "leader alive",
-    /// The voter restarted and waits for its longest promise.
+    /// The voter has restarted, and is waiting out the longest promise that it may have given.
     RestartQuarantine "restart_quarantine" "restart quarantine",
-    /// The asker's record is older than the voter's (paper §5.4.1). The refuser may have entered
-    /// the asker's term.
+    /// The candidate's record is older than the voter's (paper §5.4.1). The voter may have advanced
+    /// to the candidate's term.
     RecordBehind "record_behind" "record behind",
-    /// The asker is not in the record.
+    /// The requester is not in the membership record.
     NotAMember "not_a_member" "not a member",
-    /// The asker, or the voter, is in the record without a vote.
+    /// The requester or the responder is a non-voting member.
     NotAVoter "not_a_voter" "not a voter",
-    /// Another cluster, group or founding.
+    /// The cluster name, group or cluster hash differs, or the request was addressed to another
+    /// node.
     WrongCluster "wrong_cluster" "wrong cluster",
-    /// A newer start of the asker's disk is known.
+    /// A newer start of the requester's disk is known, or the requester has the responder's name.
     DuplicateNode "duplicate_node" "duplicate node",
-    /// The voter's disk is not yet named by a committed record (PROPERTIES D2), or the asker's is
-    /// not.
+    /// The voter's or the candidate's disk is not yet admitted by a committed record (PROPERTIES
+    /// D2).
     Amnesiac "amnesiac" "amnesiac",
-    /// The protocol version, the kind, the timing or the term cannot be dealt with.
+    /// The request's protocol version, kind, timing or term is not supported.
     Unsupported "unsupported" "unsupported",
     /// The voter's disk failed.
     StorageError "storage_error" "storage error",
     /// The voter is stopping.
     Stopping "stopping" "stopping",
-    /// The voter has too much to do.
+    /// The voter is overloaded.
     Overloaded "overloaded" "overloaded",
-    /// A heartbeat of a term that its leader has resigned.
+    /// The heartbeat belongs to a term whose leader has resigned.
     Resigned "resigned" "resigned",
     /// `TimeoutNow` from a node that does not lead the current term.
     NotLeader "not_leader" "not the leader",
-    /// What the asker says of a newer record leads beyond what the refuser holds: it asks the
-    /// members that it lists first (PROPERTIES S13).
+    /// The requester claims a newer record that the responder cannot verify. The responder first
+    /// checks with the members in its own record (PROPERTIES S13). A node that has no record yet
+    /// can also refuse with this reason.
     Unverified "unverified" "record unverified",
-    /// `TimeoutNow` to a node whose work of a former term has not ended: it could begin no other.
+    /// `TimeoutNow` to a node that still runs work from an earlier term, and so cannot start new
+    /// work.
     WorkRunning "work_running" "work running",
-    /// `TimeoutNow` to a node with a write that has been under way for too long.
+    /// `TimeoutNow` to a node with a stalled write.
     StorageStalled "storage_stalled" "storage stalled",
 }
 
-/// Why a call brought no reply. The state of the peer is unknown, unless the variant says more.
+/// The reason why a call got no reply. The peer's state is unknown, unless the variant says more.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -563,7 +570,7 @@ pub enum CallError {
     /// The deadline passed. The peer may have acted.
     #[error("no answer within the deadline")]
     Timeout,
-    /// Nobody listens there. The peer did not see the request.
+    /// The connection was refused. The peer did not see the request.
     #[error("connection refused")]
     Refused,
     /// The connection broke. The peer may have acted.
@@ -595,12 +602,12 @@ impl CallError {
     }
 }
 
-/// A request or a reply: what the core hands out.
+/// A request or a reply produced by the state machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {
-    /// A question.
+    /// A request.
     Request(Request),
-    /// An answer.
+    /// A reply.
     Reply(Reply),
 }
 

@@ -1,18 +1,18 @@
-//! The Raft election state machine: `(state, now, input) -> output`, deterministic. Time and chance
-//! are arguments.
+//! The deterministic Raft election state machine: `(state, now, input) -> output`. Time and
+//! randomness are arguments.
 //!
-//! A [`Node`] has a role and a common part. A role owns its data and its answers, and returns what
-//! the node is to become next. `Node::enter` is the one place where the role changes.
+//! A [`Node`] consists of a role and the state that all roles share. A role owns its data, handles
+//! its inputs, and returns the next transition. Only `Node::enter` changes the role.
 //!
 //! | to read about | look into |
 //! |---|---|
-//! | who is elected, and by whom | `follower`, `pre_candidate`, `candidate`, `campaign`, `vote` |
-//! | when somebody campaigns | `succession` |
+//! | elections and voting | `follower`, `pre_candidate`, `candidate`, `campaign`, `vote` |
+//! | the order and timing of campaigns | `succession` |
 //! | what a leader does | `leader` and the files beside it |
 //! | what must be on disk before it counts | `persistence` |
-//! | who may speak | `admission`, `claims` (strangers), `starts` (twins and old images) |
-//! | how a cluster and its disks begin | `bootstrap`, `disks` |
-//! | the one record | `log`, `leader/commit` |
+//! | message validation | `admission`, `claims` (unknown senders), `starts` (copied disks) |
+//! | bootstrap and disk admission | `bootstrap`, `disks` |
+//! | replication of the record | `log`, `leader/commit` |
 
 mod admission;
 mod bootstrap;
@@ -68,10 +68,10 @@ use pre_candidate::PreCandidate;
 use role::Role;
 use succession::Wait;
 
-/// One member of one group.
+/// The Raft state machine of one member of one group.
 ///
-/// **Invariant:** no clock, no I/O, no chance but its own seeded generator: the same configuration,
-/// state, seed and inputs give the same outputs.
+/// **Invariant:** no clock, no I/O, and no randomness except its own seeded generator. The same
+/// configuration, state, seed and inputs give the same outputs.
 #[derive(Debug)]
 pub struct Node {
     role: Role,
@@ -81,12 +81,11 @@ pub struct Node {
 }
 
 impl Node {
-    /// A node that has just started on a recovered state, whose incarnation is already raised and
-    /// durable.
+    /// Creates a node from a recovered state, whose incarnation must already be raised and durable.
     ///
-    /// It owes the promises that it may have given before, and says so in its first event. The seed
-    /// must be random and new for each start: the number that tells this start from any other is
-    /// drawn from it, too (D1).
+    /// The node honours any promises (lease grants) from before the restart, and reports this
+    /// quarantine in its first event. `seed` must be random and new for each start, because the
+    /// start id is also drawn from it (D1).
     pub fn new(config: Config, state: HardState, seed: u64, now: Time, out: &mut Output) -> Node {
         Node::begun(Bootstrap::new(), config, state, seed, now, out)
     }
@@ -136,7 +135,7 @@ impl Node {
         self.enter(Next::Wait(wait));
     }
 
-    /// Takes one input at `now`, and appends to `out`. Total: no input makes it fail or panic.
+    /// Processes one input at `now`, and appends to `out`. No input makes it fail or panic.
     #[expect(clippy::needless_pass_by_value, reason = "an input happens once")]
     pub fn step(&mut self, now: Time, input: Input, out: &mut Output) {
         std::mem::swap(&mut self.common.out, out);
@@ -148,7 +147,7 @@ impl Node {
         std::mem::swap(&mut self.common.out, out);
     }
 
-    /// When to step [`Input::Tick`] next.
+    /// Returns the time at which to call `step` with [`Input::Tick`] next.
     #[must_use]
     pub fn deadline(&self) -> Time {
         if let Role::Stopped(_) = self.role {

@@ -1,5 +1,5 @@
-//! What survives a restart: the hard state of a node, and in it the record, which is the whole
-//! replicated log.
+//! A node's persistent state: the hard state and, within it, the membership record, which is the
+//! whole replicated log.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{ClusterHash, DiskId, Incarnation, NodeId, Term};
 
-/// The largest value a leader may proclaim, in bytes.
+/// The maximum size of the value that a leader replicates (proclaims) to all members, in bytes.
 pub const PROCLAIMED_LEN_MAX: usize = 64 * 1024;
 /// The largest number of members.
 pub const MEMBERS_MAX: usize = 64;
@@ -80,19 +80,19 @@ impl Record {
         self.members.iter().find(|m| m.node == *node)
     }
 
-    /// Whether this node is a voter on this disk.
+    /// Whether `node` is a voter with this disk id.
     #[must_use]
     pub fn has_voter(&self, node: &NodeId, disk: DiskId) -> bool {
         self.member(node).is_some_and(|m| m.voter && m.disk == disk)
     }
 
-    /// Whether this node is a member on this disk, with a vote or without.
+    /// Whether `node` is a member, voting or not, with this disk id.
     #[must_use]
     pub fn has_member(&self, node: &NodeId, disk: DiskId) -> bool {
         self.member(node).is_some_and(|m| m.disk == disk)
     }
 
-    /// Whether both records have the same members and voters, on whatever disks.
+    /// Whether both records have the same members and voters, ignoring disk ids.
     #[must_use]
     pub fn has_members_of(&self, other: &Record) -> bool {
         let same = |(a, b): (&Member, &Member)| a.node == b.node && a.voter == b.voter;
@@ -100,15 +100,14 @@ impl Record {
             && self.members.iter().zip(&other.members).all(same)
     }
 
-    /// How many members vote.
+    /// Returns the number of voters.
     #[must_use]
     pub fn voters(&self) -> usize {
         self.members.iter().filter(|m| m.voter).count()
     }
 
-    /// Whether an honest member could hold this record: it keeps the limits, lists each member once
-    /// and in the order of their names, leaves room for successors, and is of no later term than
-    /// `term`.
+    /// Whether the record is valid: it is within the size limits, lists each member once and sorted
+    /// by name, has an index far from overflow, and has a term no later than `term`.
     #[must_use]
     pub fn is_sound(&self, term: Term) -> bool {
         let ordered = self.members.is_sorted_by(|a, b| a.node < b.node);
@@ -117,7 +116,7 @@ impl Record {
         ordered && small && self.id.index <= INDEX_MAX && self.id.term <= term
     }
 
-    /// Its successor in `term`: the next index, the same content.
+    /// Returns the next record in `term`, with the next index and the same content.
     #[must_use]
     pub fn successor(&self, term: Term) -> Record {
         let id = RecordId { term, index: self.id.index.saturating_add(1) };
@@ -148,13 +147,14 @@ impl Record {
     }
 }
 
-/// What a node must not forget: the paper's persistent state (figure 2). Term, vote and record
-/// change in one atomic, checksummed write.
+/// A node's persistent state (paper, figure 2). Term, vote and record change in one atomic,
+/// checksummed write.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HardState {
-    /// The random id of the disk, made with its file.
+    /// The random id of the disk, generated when its state file is created.
     pub disk: DiskId,
-    /// How often the node has started on this disk; raised durably before each start.
+    /// The number of times that the node has started on this disk; raised durably before each
+    /// start.
     pub incarnation: Incarnation,
     /// The disk votes only in terms above this one. `None` until it is admitted: it is *amnesiac*,
     /// and may not vote yet (D2).
@@ -166,15 +166,15 @@ pub struct HardState {
     pub term: Term,
     /// The candidate that got this node's vote in the current term.
     pub voted_for: Option<NodeId>,
-    /// The longest promise that this node may give. After a restart it votes only when so much time
-    /// has passed (E3).
+    /// The longest promise (lease grant) that this node may give. After a restart it waits this
+    /// long before it votes (E3).
     pub promise_max: Duration,
     /// The newest record; `None` before the first.
     pub record: Option<Arc<Record>>,
 }
 
 impl HardState {
-    /// The state of a new disk.
+    /// Returns the initial state for a new disk.
     ///
     /// `promise_max` must be the longest promise that the configuration permits: the disk that this
     /// one replaces may have given it (D2).

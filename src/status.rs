@@ -1,27 +1,26 @@
-//! What a member tells whoever asks: who leads and since when, how each member is, what is wrong, and
-//! what to do about it.
+//! A member's status report (leader, members, problems and remedies), and admin commands.
 //!
-//! An application has it from [`Elector::status`](crate::Elector::status). With the gRPC transport
-//! the members' port answers the same as JSON, and `hustings status ADDRESS` shows it as a
+//! An application gets the report from [`Elector::status`](crate::Elector::status). With the gRPC
+//! transport, the member's port also serves it as JSON, and `hustings status ADDRESS` shows it as a
 //! table:
 //!
 //! ```sh
 //! curl http://127.0.0.1:7300/status
 //! ```
 //!
-//! The same port takes an [`Order`] as an HTTP/2 `POST` to `/order`: on a loopback listener, and with TLS
-//! from whoever has the certificate of an operator
+//! The same port accepts an [`Order`] (admin command) as an HTTP/2 `POST` to `/order`: on a
+//! loopback listener, or over TLS from a client with an operator's certificate
 //! ([`Tls::operators`](crate::transport::grpc::Tls::operators)). With
-//! [`insecure`](crate::ElectorBuilder::insecure) anyone may ask, and admin commands need
-//! [`local_admin`](crate::ElectorBuilder::local_admin).
+//! [`insecure`](crate::ElectorBuilder::insecure) anyone may read the status, and admin commands
+//! need [`local_admin`](crate::ElectorBuilder::local_admin).
 //!
-//! Releases add fields, and take none away. A reader ignores those that it does not know.
+//! Releases add fields and never remove them. A reader ignores unknown fields.
 
 use serde::{Deserialize, Serialize};
 
 use crate::types::{ClusterId, GroupId, NodeId};
 
-/// What a member tells of itself and of its group.
+/// A member's report on itself and its group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Status {
@@ -31,11 +30,11 @@ pub struct Status {
     pub cluster: ClusterId,
     /// The group.
     pub group: GroupId,
-    /// The groups of that member: [`Elector::status`](crate::Elector::status) names its own, the
-    /// members' port names all. `GET /status?group=NAME` asks about another one than the first.
+    /// The member's groups. [`Elector::status`](crate::Elector::status) lists only its own; the
+    /// member's port lists all. `GET /status?group=NAME` selects a group other than the first.
     #[serde(default)]
     pub groups: Vec<GroupId>,
-    /// The member that tells it.
+    /// The reporting member.
     pub node: NodeId,
     /// Its role: `follower`, `pre_candidate`, `candidate`, `leader`, `stopped`.
     pub role: String,
@@ -43,28 +42,30 @@ pub struct Status {
     pub term: u64,
     /// The leader that it knows.
     pub leader: Option<NodeId>,
-    /// For how many milliseconds it has known it.
+    /// The time since this member learned of that leader, in milliseconds.
     pub leader_ms: Option<u64>,
     /// Whether this member leads, and the leases of all former leaders have ended. `None` if its
     /// driver does not answer, and from releases up to b7a8ccd.
     pub exclusive: Option<bool>,
-    /// What that leader advertises: [`ElectorBuilder::advertise`](crate::ElectorBuilder::advertise).
+    /// The leader's advertised text:
+    /// [`ElectorBuilder::advertise`](crate::ElectorBuilder::advertise).
     pub advertised: Option<String>,
     /// The interval between heartbeats that is in force, in milliseconds:
     /// [`ElectorBuilder::fastest_heartbeat`](crate::ElectorBuilder::fastest_heartbeat). `None` if its
     /// driver does not answer.
     pub heartbeat_ms: Option<u64>,
-    /// The promise that goes with it: the longest that work waits after a crash of the leader.
+    /// The current promise (lease grant), in milliseconds: the longest that work waits after the
+    /// leader crashes.
     pub promise_ms: Option<u64>,
     /// Its [`Health::code`](crate::Health::code).
     pub health: String,
     /// Whether it is ready: [`Readiness`](crate::Readiness).
     pub ready: bool,
-    /// Why it is not, as a sentence.
+    /// The reason why it is not ready, as a sentence.
     pub unready: Option<String>,
     /// Whether work runs under its leadership: `no`, `yes`, `stalled`.
     pub working: String,
-    /// The state of its work; `None` from a release that does not say.
+    /// The state of its work; `None` from older releases.
     #[serde(default)]
     pub work: Option<WorkStatus>,
     /// How many log lines its process has dropped, because the log was blocked or closed.
@@ -76,14 +77,15 @@ pub struct Status {
     /// Whether it is a witness: [`ElectorBuilder::witness`](crate::ElectorBuilder::witness).
     #[serde(default)]
     pub witness: bool,
-    /// In how many milliseconds the first certificate of its chain expires; `None` without TLS.
+    /// The time until the first certificate of its chain expires, in milliseconds; `None` without
+    /// TLS.
     pub certificate_remaining_ms: Option<u64>,
-    /// Whether its elections are exported as traces; `None` from a release that does not say.
+    /// Whether its elections are exported as traces; `None` from older releases.
     #[serde(default)]
     pub telemetry: Option<TelemetryStatus>,
-    /// The members as it has seen them last. Empty if its driver does not answer.
+    /// The last known state of each member. Empty if this member's driver does not answer.
     pub members: Vec<MemberStatus>,
-    /// What lasts and should not.
+    /// The active conditions: ongoing problems, such as `no_quorum`.
     pub conditions: Vec<ConditionStatus>,
     /// The addresses of nodes that belong to another cluster with the same name.
     #[serde(default)]
@@ -92,29 +94,29 @@ pub struct Status {
     pub elections: Vec<ElectionStatus>,
 }
 
-/// One member, as another one or itself has seen it last.
+/// The last known state of one member, as seen by the reporting member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct MemberStatus {
     /// Its name.
     pub node: NodeId,
-    /// Where members reach it; `None` if that is not known.
+    /// Its address for other members; `None` if unknown.
     pub address: Option<String>,
     /// Whether it votes.
     pub voter: bool,
-    /// Its role; `None` if it was never heard.
+    /// Its role; `None` if it was never heard from.
     pub role: Option<String>,
-    /// How many milliseconds ago it was heard; `None` if never.
+    /// The time since it was last heard from, in milliseconds; `None` if never.
     pub heard_ms: Option<u64>,
     /// Its disk: `unknown`, `good`, `amnesiac`, `failed`.
     pub disk: String,
-    /// By how many records its disk is behind; `None` if that is not known.
+    /// The number of records by which its disk is behind; `None` if unknown.
     pub lag: Option<u64>,
     /// Whether it is willing to lead, or why not:
     /// [`Willingness::code`](crate::message::Willingness::code).
     pub willingness: Option<String>,
-    /// What the application says of itself ([`Elector::set_status`](crate::Elector::set_status));
-    /// known of the member that is asked, and to the leader of all. It begins with `[drained]` or
+    /// The application's status text ([`Elector::set_status`](crate::Elector::set_status)). A
+    /// member knows its own, and the leader knows everyone's. It begins with `[drained]` or
     /// `[witness]` for such a member.
     pub says: Option<String>,
 }
@@ -163,17 +165,17 @@ pub struct TelemetryStatus {
     pub message: String,
 }
 
-/// A condition, as long as it lasts.
+/// An active condition: an ongoing problem, with advice.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ConditionStatus {
     /// Its [`ConditionKind::code`](crate::observer::ConditionKind::code).
     pub kind: String,
-    /// For how many milliseconds it has lasted.
+    /// The time since it began, in milliseconds.
     pub for_ms: u64,
-    /// What is wrong, with what is known of each node concerned.
+    /// A description of the problem, with details of each affected node.
     pub message: String,
-    /// What to do about it.
+    /// The suggested remedy.
     pub advice: String,
 }
 
@@ -187,18 +189,19 @@ pub struct ElectionStatus {
     pub term: u64,
     /// How many milliseconds ago it began.
     pub ago_ms: u64,
-    /// How it ended in one sentence, and below it each request and each answer with its reason.
+    /// A one-sentence summary of the outcome, followed by each request and each reply with its
+    /// reason.
     pub told: String,
 }
 
 impl Status {
-    /// What it says of that member.
+    /// Returns the status of the member named `node`.
     #[must_use]
     pub fn member(&self, node: &NodeId) -> Option<&MemberStatus> {
         self.members.iter().find(|member| member.node == *node)
     }
 
-    /// One line of JSON.
+    /// Serializes the status as one line of JSON.
     #[must_use]
     pub fn to_json(&self) -> String {
         // Names, numbers and texts: nothing in it can fail to be JSON.
@@ -221,17 +224,17 @@ impl TelemetryStatus {
     }
 }
 
-/// What an operator may have a member do.
+/// An admin command that an operator sends to a member.
 ///
-/// Where a member runs several groups and the order names none, it goes to the first group. A change
-/// of members goes to all groups instead, and is refused unless that member leads them all.
+/// If a member runs several groups and the command names none, it goes to the first group. A
+/// membership change goes to all groups instead, and is refused unless that member leads them all.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Order {
     /// Hand leadership over: [`Elector::transfer_to`](crate::Elector::transfer_to).
     Transfer {
-        /// To whom; `None` is the best successor.
+        /// The successor; `None` picks the best one.
         to: Option<NodeId>,
     },
     /// Give leadership up: [`Elector::resign`](crate::Elector::resign).
@@ -242,7 +245,7 @@ pub enum Order {
     AddMember {
         /// Its name.
         node: NodeId,
-        /// Where it is reached.
+        /// Its address.
         address: String,
     },
     /// Remove a member: [`Elector::remove_member`](crate::Elector::remove_member).
@@ -253,7 +256,7 @@ pub enum Order {
     /// Keep work off the member that receives this, in all groups:
     /// [`Elector::drain`](crate::Elector::drain).
     Drain {
-        /// The name that it must have, as a guard against a wrong address.
+        /// The name that the receiving member must have, as a guard against a wrong address.
         member: Option<NodeId>,
         /// Drain it even if no other member can run work.
         #[serde(default)]
@@ -261,7 +264,7 @@ pub enum Order {
     },
     /// End the drain of the member that receives this: [`Elector::undrain`](crate::Elector::undrain).
     Undrain {
-        /// The name that it must have.
+        /// The name that the receiving member must have.
         member: Option<NodeId>,
     },
     /// Like a transfer to the best successor, and recorded as the first step of the leader's removal.
@@ -269,7 +272,7 @@ pub enum Order {
 }
 
 impl Order {
-    /// Whether only the leader can carry it out.
+    /// Whether only the leader can execute this command.
     #[must_use]
     pub fn is_for_leader(&self) -> bool {
         !matches!(self, Order::Campaign | Order::Drain { .. } | Order::Undrain { .. })

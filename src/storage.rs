@@ -1,4 +1,5 @@
-//! Where the hard state lives. The contract, and [`recover`], which starts a new incarnation.
+//! Storage for the hard state: the `Storage` trait, and [`recover`], which starts a new
+//! incarnation.
 //!
 //! A storage serves every group of a process. It is called from one writer thread, off the driver's
 //! loop, and may block.
@@ -19,14 +20,14 @@ pub mod memory;
 /// their failures.
 pub(crate) const FEW_GROUPS: usize = 8;
 
-/// Keeps hard states.
+/// A store for the hard state of each group.
 ///
 /// **Contract** (checked by [`contract`]): when `save` returns `Ok`, a later `load`, by this value
 /// or by another one after a crash, returns exactly the saved states. When it fails, the state on
 /// disk is unknown (the old one or the new one, never a mixture), and until `start_over` has
 /// succeeded nothing but `start_over` is called.
 pub trait Storage: Send + 'static {
-    /// The state of a group, `None` if there never was one.
+    /// Loads the state of a group; `None` if none was ever saved.
     ///
     /// # Errors
     /// [`StorageError`]; nothing was changed.
@@ -38,8 +39,8 @@ pub trait Storage: Send + 'static {
     /// [`StorageError`]; the content of the disk is unknown, and the node must not rely on it.
     fn save(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError>;
 
-    /// Does work that can wait: called once the caller knows that its state is durable and nothing
-    /// else waits to be written, and after every 16th `save` at the latest.
+    /// Performs deferred work. Called once the caller knows that its state is durable and no other
+    /// write is pending, and after every 16th `save` at the latest.
     ///
     /// # Errors
     /// [`StorageError`]; the saved state is durable all the same.
@@ -57,10 +58,11 @@ pub trait Storage: Send + 'static {
         Ok(())
     }
 
-    /// Starts over after a `save`, a `settle` or a `verify` that failed: makes these states
-    /// durable, the newest of each group, in the place of whatever is there, without relying on
-    /// anything that the failure has touched. Called again after a while if it fails. Once it
-    /// returned `Ok` the storage is as good as one that never failed.
+    /// Recovers from a failed `save`, `settle` or `verify` by rewriting the storage.
+    ///
+    /// It must durably replace the stored content with `states`, the newest of each group, without
+    /// relying on anything that the failure touched. If it fails, it is called again after a while.
+    /// After `Ok`, the storage is as good as one that never failed.
     ///
     /// # Errors
     /// [`StorageError`]; the content of the disk is still unknown. A storage that cannot start over
@@ -72,7 +74,7 @@ pub trait Storage: Send + 'static {
         ))
     }
 
-    /// The text that [`Storage::save_addresses`] saved last; `None` if there is none.
+    /// Loads the text that [`Storage::save_addresses`] saved last; `None` if there is none.
     ///
     /// # Errors
     /// [`StorageError`]; the member does not start.
@@ -80,9 +82,10 @@ pub trait Storage: Send + 'static {
         Ok(None)
     }
 
-    /// Durably replaces a text with the addresses of added and moved members, a few kilobytes. A
-    /// member whose storage keeps the default learns them again from its peers after a restart, so
-    /// that after a restart of all members its list of peers must be up to date.
+    /// Durably replaces the stored addresses of added and moved members, a few kilobytes of text.
+    ///
+    /// With the default implementation, a restarted member learns them again from its peers. Its
+    /// configured peer list must then be up to date if all members restart.
     ///
     /// # Errors
     /// [`StorageError`]; it is logged, and tried again. The member goes on voting.
@@ -109,14 +112,14 @@ pub trait Storage: Send + 'static {
         Ok(false)
     }
 
-    /// Whether it forgets at a restart.
+    /// Whether the storage loses its content at a restart.
     fn is_volatile(&self) -> bool {
         false
     }
 }
 
-/// Loads a group's state or mints a new disk, raises the incarnation durably, and returns the state
-/// to start with.
+/// Loads a group's state or creates one with a new disk id, raises the incarnation durably, and
+/// returns the state to start with.
 ///
 /// # Errors
 /// [`StorageError`]; the incarnation may have been raised.
@@ -179,12 +182,11 @@ fn instance(by_this_process: bool) -> &'static str {
     }
 }
 
-/// Why a storage cannot be used. Every variant that concerns a file names it, with advice.
+/// A storage failure. Every variant that concerns a file names it, with advice.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StorageError {
-    /// The operating system refused. After a failed write the state on disk is the old or the new
-    /// one.
+    /// An I/O operation failed. After a failed write, the state on disk is the old or the new one.
     #[error("cannot {action} {}: {source}; {advice}", path.display())]
     Io {
         /// The call that failed: `open`, `write`, `sync`.
@@ -193,7 +195,7 @@ pub enum StorageError {
         path: PathBuf,
         /// The system's error.
         source: std::io::Error,
-        /// Advice.
+        /// The suggested remedy.
         advice: &'static str,
     },
     /// Another process holds the file, or this one does. Nothing was changed.
@@ -201,7 +203,7 @@ pub enum StorageError {
     Locked {
         /// The file.
         path: PathBuf,
-        /// Whether that is this very process.
+        /// Whether this process holds the lock.
         by_this_process: bool,
     },
     /// The file belongs to another cluster, node or group. Nothing was changed.
@@ -209,9 +211,9 @@ pub enum StorageError {
     WrongOwner {
         /// The file.
         path: PathBuf,
-        /// Whose it is: `cluster/group/node`.
+        /// The actual owner: `cluster/group/node`.
         found: String,
-        /// Whose it should be.
+        /// The expected owner.
         wanted: String,
     },
     /// The file is of a version that this release does not know. Nothing was changed.
@@ -235,14 +237,14 @@ pub enum StorageError {
         /// The fault of the second.
         second: String,
     },
-    /// A restart would not find the state any more: the directory, its lock or the file was
-    /// deleted, renamed or replaced under a running node. What was saved since is nowhere.
+    /// The directory, its lock or the file was deleted, renamed or replaced while the node was
+    /// running. A restart would not find the state, and anything saved since is lost.
     #[error("{} was deleted, renamed or replaced while this node was running: keep the data directory out of temporary storage and cleanup jobs", path.display())]
     Lost {
         /// The missing path.
         path: PathBuf,
     },
-    /// The state of another disk of this node stands in the place of this one's: a process was
+    /// The file now holds this node's state with a different disk id, because another process was
     /// started there meanwhile. Nothing was changed.
     #[error("{} was replaced by the state of another disk: restart this node to use that state, or move it away", path.display())]
     Replaced {
@@ -254,13 +256,13 @@ pub enum StorageError {
     TooLarge {
         /// The file.
         path: PathBuf,
-        /// Its size, in bytes.
+        /// The state's size, in bytes.
         size: usize,
         /// The largest size, in bytes.
         max: usize,
     },
-    /// An earlier write failed, so that the content of the disk is unknown. Nothing was tried: only
-    /// starting over helps.
+    /// An earlier write failed, so the disk's content is unknown. The operation was not attempted:
+    /// only `Storage::start_over` clears this error.
     #[error("{} is out of use after a failed write ({cause})", path.display())]
     Poisoned {
         /// The file.
@@ -268,7 +270,7 @@ pub enum StorageError {
         /// The failure: the call, and the system's error.
         cause: String,
     },
-    /// A storage of the user's own failed.
+    /// Any other failure, such as that of a custom storage or a refused recovery.
     #[error("{0}")]
     Other(String),
 }

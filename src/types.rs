@@ -1,4 +1,4 @@
-//! The words of the protocol: identities, terms and points in time.
+//! The protocol's basic types: names, ids, terms and points in time.
 
 mod text;
 
@@ -13,7 +13,7 @@ use text::Text;
 /// The longest name that a cluster, a group or a node may have, in bytes.
 pub const NAME_LEN_MAX: usize = 253;
 
-/// A name that cannot be used.
+/// The error for an invalid cluster, group or node name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NameError {
@@ -23,7 +23,7 @@ pub enum NameError {
     /// The name is too long. Nothing was created.
     #[error("the name of {len} bytes is longer than {NAME_LEN_MAX}: {start}...")]
     TooLong {
-        /// How long it is, in bytes.
+        /// The name's length, in bytes.
         len: usize,
         /// Its first characters.
         start: String,
@@ -129,12 +129,13 @@ name!(
     ClusterId
 );
 name!(
-    /// The name of a group: one election of its own within a cluster. Most clusters have one,
+    /// The name of a group: an independent election within a cluster. Most clusters have only one,
     /// `main`.
     GroupId
 );
 name!(
-    /// The name of a member. It outlives addresses, restarts and disks.
+    /// The name of a member. It stays the same across restarts, address changes and disk
+    /// replacements.
     NodeId
 );
 
@@ -160,47 +161,46 @@ macro_rules! number {
 }
 
 number!(
-    /// A term (Raft paper §5.1): it rises with each election, and has at most one leader, whose
-    /// fencing token it is.
+    /// A Raft term (paper §5.1). It increases with each election, has at most one leader, and is
+    /// that leader's fencing token.
     Term, "T"
 );
 number!(
-    /// How often the node has started on its disk. Durable; the first start is 1.
+    /// The number of times that a node has started on its disk. Durable; the first start is 1.
     Incarnation, "i"
 );
 number!(
-    /// A random number that each start draws. It tells two processes on copies of one disk apart,
-    /// which have the same incarnation (D1). Members of an earlier release send 0, which tells
-    /// nothing.
+    /// A random id drawn at each start. It distinguishes two processes that run on copies of one
+    /// disk, and so have the same incarnation (D1). Earlier releases send 0, which means unknown.
     StartId, ""
 );
 number!(
-    /// A hash of a cluster's first record, its members and their disks. It tells two clusters of
-    /// one name apart. 0 before the first record.
+    /// A hash of the members and disks in a cluster's first record. It distinguishes two clusters
+    /// with the same name. 0 before the first record.
     ClusterHash, ""
 );
 
 impl ClusterHash {
-    /// Sent to strangers in place of the cluster's hash (S13). No record has this hash.
+    /// Sent to non-members in place of the cluster's hash (S13). No record has this hash.
     pub const WITHHELD: ClusterHash = ClusterHash(u64::MAX);
 }
 
 impl Term {
-    /// The next term; `None` at the end of the numbers.
+    /// Returns the next term, or `None` on overflow.
     #[must_use]
     pub fn next(self) -> Option<Term> {
         self.0.checked_add(1).map(Term)
     }
 }
 
-/// The random id of a disk, made with the file that holds a node's hard state. A member is a node
-/// on a disk (D1).
+/// The random id of a disk, generated when the node's hard state file is created. A member is
+/// identified by its node name and its disk id (D1).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct DiskId(pub u128);
 
 impl DiskId {
-    /// In place of a disk, for volatile storage.
+    /// The placeholder id for volatile storage, which has no disk.
     pub const NONE: DiskId = DiskId(0);
 }
 
@@ -241,18 +241,18 @@ impl TryFrom<String> for DiskId {
 pub struct Time(pub u64);
 
 impl Time {
-    /// Before everything.
+    /// The earliest point in time.
     pub const ZERO: Time = Time(0);
-    /// After everything: never.
+    /// The latest point in time: a deadline that never expires.
     pub const NEVER: Time = Time(u64::MAX);
 
-    /// How long it is from `earlier` to here; zero if `earlier` is later.
+    /// Returns the time elapsed from `earlier` to `self`, or zero if `earlier` is later.
     #[must_use]
     pub fn since(self, earlier: Time) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 
-    /// The point `duration` before this one, at least [`Time::ZERO`].
+    /// Returns `self` minus `duration`, saturating at [`Time::ZERO`].
     #[must_use]
     pub fn before(self, duration: Duration) -> Time {
         Time(self.0.saturating_sub(nanos(duration)))
@@ -274,8 +274,8 @@ impl fmt::Display for Time {
     }
 }
 
-/// A duration as the notation writes it: `153ms`, `0.24ms`, at most three decimals, no trailing
-/// zeros.
+/// Displays a duration in milliseconds, with at most three decimals and no trailing zeros: `153ms`,
+/// `0.24ms`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Millis(pub Duration);
 
@@ -308,11 +308,11 @@ pub(crate) fn truncated(text: &str, len_max: usize) -> &str {
     (0..=len_max.min(text.len())).rev().find_map(|end| text.get(..end)).unwrap_or_default()
 }
 
-/// A trace context on its way between nodes: the W3C trace id, span id and flags.
+/// A W3C trace context, as propagated between nodes: trace id, span id and flags.
 ///
-/// The core passes it on and never reads it: untrusted input of fixed size, without effect on the
-/// protocol. Serialized as its `traceparent`, since JSON has no 128-bit numbers and people search
-/// for the header; an empty text without a context.
+/// The state machine forwards it and never reads it: it is untrusted input of fixed size, with no
+/// effect on the protocol. It is serialized as its `traceparent` header, because JSON has no
+/// 128-bit numbers and people search for the header. An absent context is an empty string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
 pub struct TraceContext {
@@ -328,13 +328,13 @@ impl TraceContext {
     /// No context.
     pub const NONE: TraceContext = TraceContext { trace_id: 0, span_id: 0, flags: 0 };
 
-    /// Whether it names a trace and a span.
+    /// Whether both the trace id and the span id are nonzero.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         self.trace_id != 0 && self.span_id != 0
     }
 
-    /// Whether its trace is recorded where it comes from.
+    /// Whether the sampled flag is set, meaning that the sender records this trace.
     #[must_use]
     pub fn is_sampled(&self) -> bool {
         self.flags & 1 != 0

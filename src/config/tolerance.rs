@@ -5,9 +5,9 @@ use std::time::Duration;
 use super::{ConfigError, LATENESS_MAX, MILLION, Timing, margin_of, scaled};
 use crate::types::{Millis, nanos, whole_millis};
 
-/// The shortest tolerance. A sound machine's timers are late by half of it.
+/// The shortest pause tolerance. Timers on a healthy machine can be late by half of it.
 pub const TOLERANCE_MIN: Duration = Duration::from_millis(10);
-/// The longest tolerance. After a crash, exclusive work waits at least as long.
+/// The longest pause tolerance. After a crash, exclusive work waits at least the tolerance.
 pub const TOLERANCE_MAX: Duration = Duration::from_secs(300);
 
 /// Slower heartbeats would save little CPU, and lengthen the lease.
@@ -20,8 +20,8 @@ pub(crate) const RECONNECT_BACKOFF: Duration = Duration::from_millis(60);
 const HANDSHAKE_ROUND_TRIPS: u32 = 3;
 
 impl Timing {
-    /// A timing with which a leader keeps its lease through a pause of that length: of its own
-    /// process, of its followers, or of the network. Elections are as quick as by default.
+    /// Returns a timing with which a leader keeps its lease through a `pause` of its own process,
+    /// its followers or the network. Elections are as quick as by default.
     /// [`ElectorBuilder::tolerate_pauses`](crate::ElectorBuilder::tolerate_pauses) uses it.
     ///
     /// The heartbeat interval is an eighth of the pause, between 50 and 250 ms. The promise and the

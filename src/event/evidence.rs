@@ -10,28 +10,28 @@ use crate::types::{NodeId, Term, Time};
 /// A leader that this node has lost.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LostLeader {
-    /// Who led.
+    /// The former leader.
     pub leader: NodeId,
-    /// In which term.
+    /// The term that it led.
     pub term: Term,
-    /// The last accepted contact.
+    /// The time of the last accepted contact with it.
     pub last_contact: Time,
-    /// Why it is forgotten.
+    /// The reason why it was lost.
     pub cause: LossOfLeader,
 }
 
-/// What the outcome of an election follows from.
+/// The facts that explain the outcome of an election.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 pub struct ElectionEvidence {
-    /// The leader before.
+    /// The previous leader.
     pub lost: Option<LostLeader>,
-    /// What the other voters answered in the last round.
+    /// The other voters' answers in the last round.
     pub votes: Vec<Vote>,
-    /// Who won the term instead, as far as it is known.
+    /// The node that won the term instead, if known.
     pub lost_to: Option<NodeId>,
 }
 
-/// What a voter answered to a candidate.
+/// One voter's answer to a candidate.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Vote {
     /// The voter.
@@ -40,35 +40,35 @@ pub struct Vote {
     pub answer: VoterAnswer,
 }
 
-/// The answer of a voter, or what there was in its place.
+/// A voter's answer, or the reason why there was none.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum VoterAnswer {
-    /// It granted.
+    /// The voter granted the request.
     Granted,
-    /// It refused.
+    /// The voter refused the request.
     Refused {
-        /// Why.
+        /// The reason for the refusal.
         reason: Reason,
-        /// Whom it had voted for, if that is why and it said so.
+        /// The candidate that it voted for, if that is the reason and the reply named one.
         voted_for: Option<NodeId>,
     },
-    /// It answered the pre-vote, and not the request for its vote.
+    /// The voter answered the pre-vote, but not the vote request.
     Late,
     /// The call failed.
     Failed {
-        /// Why.
+        /// The reason for the failure.
         error: CallError,
     },
-    /// Nothing came.
+    /// No reply arrived.
     Missing,
 }
 
-/// When a leader was in contact with a voter last.
+/// A leader's last contact with a voter.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LastContact {
     /// The voter.
     pub voter: NodeId,
-    /// When the newest heartbeat was sent that it acknowledged; `None` if there was none.
+    /// The send time of the newest heartbeat that the voter acknowledged; `None` if there was none.
     pub at: Option<Time>,
 }

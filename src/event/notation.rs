@@ -1,4 +1,4 @@
-//! The one text notation of the project: an event as a line that a person on call can read.
+//! The text notation for events: one human-readable line per event.
 //!
 //! ```text
 //!        153ms n3  campaign 1 (election timeout 153ms of 150..300), leader n1 of T3 last heard 153ms ago
@@ -6,8 +6,8 @@
 //!      153.8ms n3  <- n2  PreVote #7 refused: leader alive, for another 42ms (T3, processed in 0.6ms)
 //! ```
 //!
-//! The columns are the time, the node that reports, and what happened. `->` leaves that node, `<-`
-//! came to it. Golden files of stories, examples, README and tool all show this and nothing else.
+//! The columns are the time, the reporting node, and the event. `->` marks a message that the node
+//! sent, `<-` one that it received. Golden files, examples, the README and the CLI all use it.
 
 mod parts;
 mod summary;
@@ -34,7 +34,7 @@ const AT_WIDTH: usize = 12;
 pub struct Line<'a> {
     /// The event.
     pub event: &'a Event,
-    /// What the time column counts from: zero shows the node's own clock.
+    /// The zero point of the time column; `Time::ZERO` shows the node's own clock.
     pub origin: Time,
     /// The width of the node column in characters: the longest name, so that texts line up.
     pub width: usize,
@@ -50,21 +50,21 @@ impl fmt::Display for Line<'_> {
 }
 
 impl Event {
-    /// What happened in words, without the columns for the time and the node.
+    /// Returns the event's description, without the time and node columns.
     pub fn text(&self) -> impl fmt::Display + '_ {
         Text { kind: &self.kind, event: Some(self) }
     }
 }
 
-/// The line with the node's own clock, the node unpadded.
+/// Formats the event as a line, with the node's own clock and no padding of the node's name.
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         Line { event: self, origin: Time::ZERO, width: 0 }.fmt(f)
     }
 }
 
-/// The text alone. What only the event around it knows (the role and the time after it) is left
-/// out: prefer to show the [`Event`].
+/// Formats the description only. It omits what needs the enclosing event (the role and the time),
+/// so prefer to display the [`Event`].
 impl fmt::Display for EventKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         Text { kind: self, event: None }.fmt(f)
@@ -74,7 +74,7 @@ impl fmt::Display for EventKind {
 macro_rules! words {
     ($($name:ident { $($variant:ident $words:literal,)* })*) => {$(
         impl $name {
-            /// It in words, as the notation writes it.
+            /// Returns the description used in the text notation of events.
             #[must_use]
             pub fn words(self) -> &'static str {
                 match self { $($name::$variant => $words,)* }
@@ -245,8 +245,8 @@ impl fmt::Display for TimeoutWait {
     }
 }
 
-/// A verdict with the time that goes with it: for how long the reason of a refusal lasts, or a
-/// promise that the granting voter gave to another leader.
+/// Displays a verdict with its remaining time: how long the reason for a refusal lasts, or how long
+/// a granting voter's promise to another leader lasts.
 #[derive(Debug, Clone, Copy)]
 pub struct Answer<'a> {
     /// The verdict.

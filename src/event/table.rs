@@ -335,8 +335,8 @@ macro_rules! define {
                 match self { $(EventKind::$kind { .. } => $name,)* }
             }
 
-            /// Whether a brief story leaves the event out: writes, single requests, and what
-            /// another event sums up. Verdicts on candidates and failures stay.
+            /// Whether brief timelines omit this event: writes, single requests, and events that
+            /// another one summarizes. Verdicts on candidates, and failures, are kept.
             #[must_use]
             pub fn is_routine(&self) -> bool {
                 match self {

@@ -8,7 +8,7 @@ use crate::codes::codes;
 use crate::message::RequestKind;
 
 codes! {
-    /// The part a node plays (paper §5.1).
+    /// A node's Raft role (paper §5.1).
     Role {
         /// Follows a leader, or waits for one.
         Follower "follower",
@@ -18,7 +18,7 @@ codes! {
         Candidate "candidate",
         /// Leads.
         Leader "leader",
-        /// Has left for good; a restart is a new incarnation.
+        /// Has stopped permanently; a restart is a new incarnation.
         Stopped "stopped",
     }
 }
@@ -32,30 +32,30 @@ codes! {
         Transferring "transferring",
         /// The user asked to shut down.
         ShuttingDown "shutting_down",
-        /// No quorum acknowledged in time: work was told so, and what is acknowledged later cannot
-        /// take it back.
+        /// No quorum acknowledged in time. The work was told so, and later acknowledgements cannot
+        /// undo that.
         LeaseLapsed "lease_lapsed",
-        /// The work came to its end.
+        /// The work ended.
         WorkEnded "work_ended",
-        /// The work had said nothing for longer than the user gives it.
+        /// The work reported no progress within the limit that the user set.
         WorkStalled "work_stalled",
-        /// A write has been under way for too long, and a member with a sound disk is in contact.
+        /// A write has stalled, and a member with a healthy disk is in contact.
         StorageStalled "storage_stalled",
     }
 }
 
 codes! {
-    /// What a round asks of the voters.
+    /// The kind of a round: pre-vote or vote.
     Ballot {
-        /// Whether they would vote (dissertation §9.6). Costs nobody anything (S9).
+        /// Asks whether the voters would vote (dissertation §9.6). Changes no node's state (S9).
         PreVote "pre_vote",
-        /// To vote, in this term.
+        /// Asks for votes in the current term.
         Vote "vote",
     }
 }
 
 impl Ballot {
-    /// The kind of request that asks for it.
+    /// Returns the kind of request that this ballot uses.
     #[must_use]
     pub fn kind(self) -> RequestKind {
         match self {
@@ -64,7 +64,7 @@ impl Ballot {
         }
     }
 
-    /// What a request of that kind asks; `None` if it asks for no vote.
+    /// Returns the ballot for a kind of request; `None` unless it is a pre-vote or a vote.
     #[must_use]
     pub fn of(kind: RequestKind) -> Option<Ballot> {
         match kind {
@@ -88,9 +88,9 @@ codes! {
 codes! {
     /// Whether a reply counts.
     Counted {
-        /// It does.
+        /// The reply was counted.
         Yes "yes",
-        /// It came too late, or from a disk that has no vote.
+        /// The reply came too late, repeated a granted vote, or came from a disk that has no vote.
         No "no",
     }
 }
@@ -106,9 +106,9 @@ codes! {
         LeaderResigned "leader_resigned",
         /// The leader handed over.
         Transfer "transfer",
-        /// The node never knew a leader since its start.
+        /// The node has known no leader since it started.
         Startup "startup",
-        /// The user asked.
+        /// The user requested a campaign.
         Manual "manual",
     }
 }
@@ -120,8 +120,8 @@ codes! {
         Won "won",
         /// It was elected, and its leadership ended before its no-op was committed.
         NotEstablished "not_established",
-        /// A quorum can no longer grant: another candidate has it, or may have it, or too many
-        /// refused.
+        /// A quorum is no longer possible: another candidate has or may have one, or too many
+        /// voters refused.
         Lost "lost",
         /// The votes went to several candidates, and none of them can have a quorum.
         SplitVote "split_vote",
@@ -131,7 +131,7 @@ codes! {
         HigherTerm "higher_term",
         /// A quorum would not vote for it.
         PreVoteRefused "pre_vote_refused",
-        /// Too few answered.
+        /// Too few voters answered.
         QuorumUnreachable "quorum_unreachable",
         /// A leader appeared before any vote was asked for, or this node voted for another.
         Superseded "superseded",
@@ -152,11 +152,11 @@ codes! {
         HigherTerm "higher_term",
         /// The user resigned.
         Resigned "resigned",
-        /// It handed over.
+        /// The leader transferred leadership.
         Transferred "transferred",
-        /// A write failed, or was under way for too long.
+        /// A write failed or stalled.
         StorageStalled "storage_stalled",
-        /// The process or its driver stood still past the lease.
+        /// The process or its driver was paused until after the lease expired.
         Paused "paused",
         /// It is no longer a member, or a later start of its disk is known.
         Removed "removed",
@@ -168,10 +168,10 @@ codes! {
 codes! {
     /// Why a node has stopped for good.
     StopCause {
-        /// It was asked to leave.
+        /// The node was asked to shut down.
         Shutdown "shutdown",
-        /// Another process runs on a copy of its disk, and started later. Started again, this one
-        /// would only make that one stop: a person must give each a disk of its own.
+        /// Another process started later on a copy of this node's disk. Restarting this node would
+        /// only stop the other one: an operator must give each its own disk.
         DuplicateNode "duplicate_node",
     }
 }
@@ -179,17 +179,17 @@ codes! {
 codes! {
     /// Why a node no longer knows a leader.
     LossOfLeader {
-        /// It was not heard for the election timeout.
+        /// The leader was not heard from for the election timeout.
         Timeout "timeout",
-        /// The connection to it closed and a reconnect failed.
+        /// The connection to the leader closed and a reconnect failed.
         ConnectionLost "connection_lost",
-        /// It resigned.
+        /// The leader resigned.
         Resigned "resigned",
         /// A higher term was seen.
         HigherTerm "higher_term",
-        /// This node led, and does no longer.
+        /// This node was the leader, and stepped down.
         SteppedDown "stepped_down",
-        /// This node campaigns by order.
+        /// This node was told to campaign.
         Campaign "campaign",
     }
 }
@@ -198,18 +198,18 @@ codes! {
     /// Why a leader transfers leadership. This set is closed;
     /// [`HandoverReason`](crate::observer::HandoverReason) is more precise.
     TransferCause {
-        /// The caller of the core asked: for the user, for a failback or for a removal.
+        /// The state machine's caller requested it: for the user, for a failback or for a removal.
         Api "api",
         /// The node shuts down.
         Shutdown "shutdown",
         /// The application says that it is not fit to lead, or its work has failed.
         Unfit "unfit",
-        /// Nobody works under this leader, and somebody would under another one.
+        /// This leader runs no work, and another member would.
         Idle "idle",
     }
 }
 
-/// What journals mean that do not tell it.
+/// The cause assumed for journals that do not record one.
 impl Default for TransferCause {
     fn default() -> Self {
         TransferCause::Api
@@ -229,23 +229,24 @@ codes! {
 }
 
 codes! {
-    /// Something that an operator must know.
+    /// A fault that an operator must know about.
     Alarm {
-        /// A message whose term is out of all proportion was refused.
+        /// A message with an implausibly high term was refused.
         AbsurdTerm "absurd_term",
         /// A message of another cluster or group was refused.
         WrongCluster "wrong_cluster",
         /// A newer start of this node's own disk is running: this one stops.
         DuplicateNode "duplicate_node",
-        /// A node speaks as an earlier start of its disk than one that is known: an older image of
-        /// it was restored, or two processes run on copies of it. What it says counts for nothing
-        /// until it has a new disk id, or has stopped.
+        /// A node runs as an earlier start of its disk than the newest known one: an older image
+        /// was restored, or two processes run on copies of the disk. Its messages are refused until
+        /// it has a new disk id, or has stopped.
         Outlived "outlived",
         /// A node that is not a member was refused.
         UnknownNode "unknown_node",
-        /// A record was refused that no member listed here knows: of a stranger, or of members that
-        /// this node cannot know any more. It then takes no part until it gets a new disk and the
-        /// present list.
+        /// A record was refused that is invalid, or that no member known to this node confirms.
+        /// Either the sender is not a member, or the membership has changed too much for this node
+        /// to verify. In that case the node takes no part until it gets a new disk and the current
+        /// member list.
         ForeignRecord "foreign_record",
         /// A member with another timing was refused.
         DifferentTiming "different_timing",
@@ -255,13 +256,13 @@ codes! {
         Amnesiac "amnesiac",
         /// Two leaders of one term, or two contents of one record, were seen.
         Equivocation "equivocation",
-        /// Too few members with their disks are left to admit a new disk: a person must decide.
+        /// Too few members still have their disks to admit a new disk: an operator must intervene.
         DiskAdmissionImpossible "disk_admission_impossible",
-        /// The terms are used up.
+        /// The term has reached its maximum.
         TermExhausted "term_exhausted",
         /// This node is not, or no longer, a member: it takes no part until a leader adds it.
         NotAMember "not_a_member",
-        /// A member of this cluster asked here for another node: an address is wrong in its list.
+        /// A message meant for another node of this cluster arrived here: a peer address is wrong.
         Misaddressed "misaddressed",
         /// A message of another cluster with the same name was refused: the two were bootstrapped
         /// separately.
@@ -287,15 +288,15 @@ pub enum PersistCause {
     },
     /// The leader's own copy of a record that it created.
     OwnRecord,
-    /// A record that was learned before leading.
+    /// A newer record adopted from a voter before leading.
     Adoption,
     /// The cluster's first record.
     Bootstrap,
-    /// This disk may vote from now on.
+    /// The admission of this disk, which may vote from now on.
     DiskAdmission,
-    /// A write failed before, or the disk got a new id: the storage starts over.
+    /// The storage is rewritten, after a failed write or because the disk got a new id.
     StorageRestart,
-    /// A longer promise may be given.
+    /// An increase of the longest promise that this node may give.
     PromiseMax,
     /// A higher term was seen.
     Term,
@@ -323,11 +324,11 @@ impl PersistCause {
 codes! {
     /// Why a leader created a record.
     RecordCause {
-        /// The first of its term: commits what came before (paper §8).
+        /// The no-op that begins a term, and commits earlier records (paper §8).
         NoOp "no_op",
         /// The user proclaimed a value.
         Proclaim "proclaim",
-        /// A member's new disk may vote.
+        /// A member's new disk is admitted, so that it may vote.
         DiskAdmission "disk_admission",
         /// A node becomes a member without a vote.
         AddNonVoter "add_non_voter",
@@ -339,25 +340,25 @@ codes! {
 }
 
 codes! {
-    /// What is done to the members.
+    /// The kind of a membership change.
     Change {
-        /// A node becomes a voter.
+        /// Adds a node as a voter.
         Add "add",
-        /// A member is one no longer.
+        /// Removes a member.
         Remove "remove",
     }
 }
 
 codes! {
-    /// How a change of the members ended, for the leader that made it.
+    /// The result of a membership change, as seen by the leader that made it.
     ChangeOutcome {
-        /// It is committed.
+        /// The change is committed.
         Completed "completed",
-        /// The newcomer did not answer, or was not brought up to date in time. It may be a member
-        /// without a vote: adding it again goes on from there, and removing it is possible.
+        /// The new node did not answer, or did not catch up in time. It may remain a non-voting
+        /// member: add it again to resume, or remove it.
         TimedOut "timed_out",
-        /// Leadership ended. A record of the change that was out may still be committed by a later
-        /// leader.
+        /// Leadership ended. A later leader may still commit a record of the change that was
+        /// already sent.
         LeadershipEnded "leadership_ended",
     }
 }

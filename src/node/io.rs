@@ -9,25 +9,25 @@ use crate::message::{CallError, Reply, Request, RequestId, Willingness};
 use crate::record::HardState;
 use crate::types::{NodeId, TraceContext};
 
-/// What can happen to a node: imperatives, and facts of the outside. No input makes a node panic.
+/// An input to a node: a command, or an external event. No input makes a node panic.
 #[derive(Debug, Clone)]
 pub enum Input {
-    /// The deadline has come.
+    /// The node's deadline was reached.
     Tick,
-    /// A request came. Its reply will leave with the same `call`.
+    /// A request arrived. Its reply will carry the same `call`.
     Request {
-        /// Names the call.
+        /// Identifies the call.
         call: CallId,
         /// The request.
         request: Request,
         /// The sender's trace context; the node copies it into events and never reads it.
         context: TraceContext,
-        /// The node that the transport authenticated, if it does: `request.from` must say the same.
+        /// The sender as authenticated by the transport, if any. `request.from` must match it.
         peer: Option<NodeId>,
     },
-    /// A reply came.
+    /// A reply arrived.
     Reply(Reply),
-    /// A request brought no reply.
+    /// A request got no reply.
     CallFailed {
         /// The request.
         id: RequestId,
@@ -38,9 +38,9 @@ pub enum Input {
     },
     /// Everything up to this write is durable.
     Persisted(WriteId),
-    /// This write failed, or a copy that followed it did. What the disk holds is unknown.
+    /// This write, or a copy made after it, failed. The disk's content is unknown.
     PersistFailed(WriteId, String),
-    /// The outbound connection to a peer stands.
+    /// The outbound connection to a peer was established.
     PeerConnected(NodeId),
     /// The outbound connection to a peer closed.
     PeerClosed(NodeId),
@@ -51,15 +51,15 @@ pub enum Input {
         /// Whether the connection was refused.
         refused: bool,
     },
-    /// Campaign now, by order of the user. Ignored unless this is a follower that can campaign.
+    /// Campaign now, at the user's request. Ignored unless this is a follower that can campaign.
     Campaign,
     /// Resign from leadership once the user's work has ended.
     Resign,
-    /// The driver has revoked the guard for this reason, and told the user's work: leadership ends
-    /// once that work has, whatever is acknowledged from here on (E11).
+    /// The driver has revoked the lease guard for this reason, and told the user's work to stop.
+    /// Leadership ends when the work does, regardless of later acknowledgements (E11).
     Revoke(Revocation),
-    /// The user's work did not end in the time that it had to drain. The leader steps down without
-    /// a word: the promises that it was given run out by themselves.
+    /// The user's work did not end within the drain limit. The leader steps down without sending
+    /// `Resign`, so the followers' promises expire on their own.
     DrainExpired,
     /// Transfer leadership to this member, or to the best successor. Ignored unless this node
     /// leads: ask [`Node::can_transfer`](super::Node::can_transfer).
@@ -73,33 +73,35 @@ pub enum Input {
     RemoveMember(NodeId),
     /// As leader, ask followers for this promise from now on, at most the configured `promise_max`.
     AskPromise(Duration),
-    /// The user's work began under this term. Ignored, so that
-    /// [`Node::working`](super::Node::working) stays empty, unless this node leads the term.
+    /// The user's work began in the current term. Ignored unless this node leads the term, so that
+    /// [`Node::working`](super::Node::working) stays `None`.
     WorkStarted,
     /// All of the user's work has ended.
     WorkEnded,
     /// As leader, send a round of heartbeats now.
     Heartbeat,
-    /// The process was paused, and the tick came this much too late.
+    /// The process was paused, and the tick is late by this duration.
     Paused(Duration),
-    /// Leave the cluster's process: drain the work, transfer leadership, stop.
+    /// Shut down gracefully: drain the work, transfer leadership, then stop.
     Shutdown,
-    /// Whether this node wants to lead from now on, with what the application says of it. A node
-    /// that was told nothing is willing.
+    /// Set this node's availability to lead, with the application's explanation. A node is willing
+    /// by default.
     SetWillingness(Willingness, Option<String>),
-    /// As leader, send heartbeats at this interval from now on, at most the configured one. The other
-    /// times of the term follow in proportion (E10).
+    /// As leader, send heartbeats at this interval from now on, at most the configured one. The
+    /// term's other timing values scale in proportion (E10).
     Pace(Duration),
 }
 
-/// What a step asks of its driver, **in this order**: publish [`Node::lease`](super::Node::lease)
-/// (so that a revoked guard is seen before anything else), start the write, show the events to the
-/// observers, send the requests and replies.
+/// The effects of a step, for the driver to carry out.
+///
+/// The driver must act **in this order**: publish [`Node::lease`](super::Node::lease) (so that a
+/// revoked guard is seen before anything else), start the write, pass the events to the observers,
+/// send the requests and replies.
 #[derive(Debug, Default)]
 pub struct Output {
     /// A state to write; the answer is [`Input::Persisted`]. At most one write is in flight.
     pub persist: Option<Persist>,
-    /// What happened, in order.
+    /// The events, in order.
     pub events: Vec<Event>,
     /// Requests to send.
     pub requests: Vec<Request>,
@@ -110,7 +112,7 @@ pub struct Output {
 }
 
 impl Output {
-    /// Empties it and keeps its memory: the steady state allocates nothing.
+    /// Clears the output but keeps its capacity, so that the steady state allocates nothing.
     #[inline]
     pub fn clear(&mut self) {
         self.persist = None;
@@ -121,10 +123,10 @@ impl Output {
     }
 }
 
-/// A state to write.
+/// A request to write the hard state.
 #[derive(Debug, Clone)]
 pub struct Persist {
-    /// The number to answer with.
+    /// The id to pass to `Input::Persisted` or `Input::PersistFailed`.
     pub write: WriteId,
     /// The state.
     pub state: HardState,

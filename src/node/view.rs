@@ -16,7 +16,7 @@ use crate::types::{NodeId, Term, Time};
 use super::leader::Leader;
 
 impl Node {
-    /// Its configuration.
+    /// Returns the node's configuration.
     #[must_use]
     pub fn config(&self) -> &Config {
         &self.common.config
@@ -28,37 +28,37 @@ impl Node {
         &self.common.timing
     }
 
-    /// Who it is on the wire.
+    /// Returns the identity that the node sends with its messages.
     #[must_use]
     pub fn identity(&self) -> &Arc<Identity> {
         &self.common.identity
     }
 
-    /// Its role.
+    /// Returns the current role.
     #[must_use]
     pub fn role(&self) -> event::Role {
         self.role.name()
     }
 
-    /// Its term.
+    /// Returns the current term.
     #[must_use]
     pub fn term(&self) -> Term {
         self.common.hard.term
     }
 
-    /// The leader that it follows, or itself.
+    /// Returns the known leader, which may be this node.
     #[must_use]
     pub fn leader(&self) -> Option<&NodeId> {
         self.common.leader.as_ref()
     }
 
-    /// A leader that only a neighbour is in contact with, with the age of that contact.
+    /// Returns a leader that only a peer is in contact with, and the age of that contact.
     #[must_use]
     pub fn leader_hint(&self) -> Option<LeaderHint> {
         self.common.leader_hint()
     }
 
-    /// The state as decided in memory; the disk may be behind.
+    /// Returns the in-memory hard state; the disk may be behind.
     #[must_use]
     pub fn hard_state(&self) -> &HardState {
         &self.common.hard
@@ -82,7 +82,8 @@ impl Node {
         self.common.committed.as_deref()
     }
 
-    /// What it owes to leaders, former leaders and itself.
+    /// Returns the promises (lease grants) that bind this node to leaders, former leaders and
+    /// itself.
     #[must_use]
     pub fn promises(&self) -> &Promises {
         &self.common.promises
@@ -100,20 +101,20 @@ impl Node {
         self.common.willingness()
     }
 
-    /// Whether it can campaign now; whether it would win is another matter.
+    /// Whether the node can campaign now. It may still lose.
     #[must_use]
     pub fn can_campaign(&self) -> bool {
         self.common.can_campaign()
     }
 
-    /// Whether its disk may not vote yet (PROPERTIES D2), or no longer: a newer start of it is
-    /// known (D1).
+    /// Whether the node's disk may not vote: it is not admitted yet (PROPERTIES D2), or a newer
+    /// start of it is known (D1).
     #[must_use]
     pub fn is_amnesiac(&self) -> bool {
         self.common.is_amnesiac()
     }
 
-    /// Why it has stopped, if it has.
+    /// Returns the reason why the node stopped; `None` while it runs.
     #[must_use]
     pub fn stopped(&self) -> Option<StopCause> {
         match self.role {
@@ -132,34 +133,34 @@ impl Node {
         }
     }
 
-    /// What it may claim as leader; `None` unless it leads. The user's guard is published from
-    /// this.
+    /// Returns the leader's lease; `None` unless this node leads. The user's guard is published
+    /// from it.
     #[must_use]
     pub fn lease(&self) -> Option<&Lease> {
         self.leading().map(|leader| &leader.lease)
     }
 
-    /// When it sent its newest round of heartbeats; repeated ones belong to their round.
+    /// Returns when the leader sent its latest round of heartbeats. Resends are not new rounds.
     #[must_use]
     pub fn heartbeats_sent_at(&self) -> Option<Time> {
         self.leading().map(Leader::heartbeats_sent_at)
     }
 
-    /// The newest moment at which a quorum was in contact: when the heartbeats were sent that it
-    /// answered.
+    /// Returns the leader's last contact with a quorum: the send time of the newest heartbeats that
+    /// a quorum acknowledged.
     #[must_use]
     pub fn quorum_contact(&self) -> Option<Time> {
         self.leading().map(|leader| leader.quorum_contact(self.common.now))
     }
 
-    /// Since when it has led without work, and without a member in contact that wants to lead;
-    /// `None` while it does not.
+    /// Returns since when this leader has been idle: running no work, with no willing member in
+    /// contact. `None` if it is not idle.
     #[must_use]
     pub fn idle_since(&self) -> Option<Time> {
         self.leading().and_then(Leader::idle_since)
     }
 
-    /// Whether a member wants to lead, as it said last; of this node what it would say.
+    /// Returns this node's own willingness or, on the leader, the one that `node` last reported.
     #[must_use]
     pub fn willingness_of(&self, node: &NodeId) -> Option<Willingness> {
         if *node == self.common.config.node {
@@ -168,14 +169,15 @@ impl Node {
         self.leading()?.willingness_of(node)
     }
 
-    /// Whether a member is in contact whose disk may not vote yet: it is being admitted, or about
-    /// to be (PROPERTIES D2).
+    /// Whether this leader is in contact with a member whose disk is being admitted, or is about to
+    /// be (PROPERTIES D2).
     #[must_use]
     pub fn is_admitting_disk(&self) -> bool {
         self.leading().is_some_and(|leader| leader.is_admitting_disk(&self.common))
     }
 
-    /// Whether a transfer to that member, or to the best one, can begin now, and to whom.
+    /// Checks that a transfer to `to`, or to the best successor, can begin now. Returns the
+    /// successor.
     ///
     /// # Errors
     /// [`TransferRefused`]; nothing was changed.
@@ -202,7 +204,7 @@ impl Node {
         self.is_handing_over() || self.leading().is_some_and(Leader::is_transferring)
     }
 
-    /// Whether that change of the members can begin now.
+    /// Checks that this membership change can begin now.
     ///
     /// # Errors
     /// [`MembershipRefused`]; nothing was changed.

@@ -1,4 +1,4 @@
-//! The contract of every [`Storage`], as a suite to run on a custom one: [`check`].
+//! A conformance suite for custom [`Storage`] implementations: [`check`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,11 +12,11 @@ use crate::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NAME_LEN_MAX, NodeId, Term,
 };
 
-/// Runs the whole contract on a storage.
+/// Checks that a storage keeps the contract of the `Storage` trait.
 ///
-/// `open` opens the same storage each time it is called; the one before has been dropped by then.
-/// The first time it must be empty, for cluster `contract` and node `a`. A storage that
-/// [is volatile](Storage::is_volatile) may come back empty, and must otherwise keep the same
+/// Each call of `open` must reopen the same storage; the previous handle has been dropped by then.
+/// On the first call it must be empty, and belong to cluster `contract` and node `a`. A storage
+/// that [is volatile](Storage::is_volatile) may come back empty, but must keep the rest of the
 /// contract.
 ///
 /// ```
@@ -27,7 +27,7 @@ use crate::types::{
 /// ```
 ///
 /// # Errors
-/// The first rule that was broken, in words. The storage's content is of no use then.
+/// A description of the first rule that was broken. Discard the storage's content afterwards.
 pub fn check<S: Storage>(mut open: impl FnMut() -> S) -> Result<(), String> {
     let mut open: Box<Open<'_>> = Box::new(move || Box::new(open()));
     nothing_before_the_first_save(&mut open)?;

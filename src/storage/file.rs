@@ -1,5 +1,5 @@
-//! Hard states in files: one for each group or [one for many](#many-groups), two checksummed slots
-//! in each.
+//! File storage for hard states: one file per group or [one for many](#many-groups), with two
+//! checksummed slots in each.
 //!
 //! A state is written to the slot that does not hold the newest one, synced once, and then counts
 //! as durable. [`Storage::settle`] copies it to the other slot, so that both hold it.
@@ -18,19 +18,19 @@
 //! To check an idle disk, [`Storage::verify`] writes, syncs and deletes a small file `probe`. If
 //! that fails, it tries a state file, by rewriting one byte outside of the newest state.
 //!
-//! What it does not survive: a slot that becomes unreadable *between* its sync and the copy,
-//! together with a crash in that time. Nothing on the disk tells it from a torn write that nobody
-//! was told of, and the state before it is used. An old copy of the file that is put back is not
-//! detected here; the incarnation in it is, by the cluster.
+//! One failure is not survived: a slot becomes unreadable *between* its sync and the copy, and the
+//! node crashes in that window. On disk this looks like a torn write that was never acknowledged,
+//! so the previous state is used. Restoring an old copy of the file is not detected here; the
+//! cluster detects it by the incarnation.
 //!
-//! The directory belongs to one node of one cluster, and is locked. It must be on a disk of this
-//! machine: whether a network file system locks and syncs is up to it.
+//! The directory belongs to one node of one cluster, and is locked. It must be on a local disk,
+//! because a network file system may not lock or sync reliably.
 //!
 //! On Linux the newest slot is synced, and then read from the disk rather than from the page cache,
 //! before anything relies on it. Other systems read their cache, which may show what a failed sync
 //! of an earlier process lost. macOS flushes the drive's own cache at each sync, which takes
 //! milliseconds. Windows locks by refusing to share the lock file, and gives no way to sync a
-//! directory. Where there is neither, nothing is locked.
+//! directory. On systems other than Unix and Windows, nothing is locked.
 //!
 //! # Addresses
 //!
@@ -45,20 +45,20 @@
 //!
 //! # Many groups
 //!
-//! A member with up to eight groups has a file `group-NAME.state` for each. Groups that are new in
-//! a save of more than eight, which the start of a larger member is, share `groups.state`, and so
-//! does every group that is new once it exists. A group stays in the file in which it was created,
-//! also while the member is started without it.
+//! A member with up to eight groups has a file `group-NAME.state` for each. New groups share
+//! `groups.state` if they are first saved in a batch of more than eight, as at the start of a
+//! larger member, or if that file already exists. A group stays in the file in which it was
+//! created, even while the member is started without it.
 //!
 //! Each slot of that file is a log of states under one checksum. A save of any number of groups
 //! adds them to one log and syncs once, and so does the copy. A full log is rewritten with the
 //! newest states, in the same single sync. If those fill three quarters of it, a larger file takes
 //! the place of this one: two syncs, and the time to write four times as much as all states.
 //!
-//! The table holds for the groups of that file together: two unreadable slots lose the votes of
-//! all, and one new file heals all. Rot in a log stays until it is rewritten, at the next start at
-//! the latest. No vote is forgotten for it, but a crash that tears the other slot meanwhile leaves
-//! both unreadable.
+//! The table above applies to all groups of that file together: two unreadable slots lose the votes
+//! of all, and one new file recovers all. Corruption in a log remains until the log is rewritten,
+//! at the next start at the latest. It loses no vote by itself, but a crash that tears the other
+//! slot meanwhile leaves both unreadable.
 
 use std::path::PathBuf;
 
@@ -125,9 +125,9 @@ impl FileStorage {
     }
 }
 
-/// After a failed `save` or `settle` they fail with [`StorageError::Poisoned`] until
-/// [`Storage::start_over`] has replaced the files: a failed sync is never retried on the file that
-/// failed, because the next one may report success for what was lost.
+/// After a failed `save` or `settle`, both fail with [`StorageError::Poisoned`] until
+/// [`Storage::start_over`] has replaced the files. A failed sync is never retried on the same file,
+/// because the retry may report success for data that was lost.
 impl Storage for FileStorage {
     fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError> {
         self.store.load(group)

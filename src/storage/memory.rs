@@ -1,4 +1,4 @@
-//! A storage that forgets.
+//! In-memory storage, which loses its state at a restart.
 
 use std::collections::BTreeMap;
 
@@ -8,24 +8,24 @@ use crate::types::GroupId;
 
 /// Keeps hard states in memory: **at a restart it forgets whom the node voted for**.
 ///
-/// A node that restarts within a term may therefore vote twice in it, and two leaders of one term
-/// become possible whenever a majority of votes is reached with the help of such a node. What
-/// stands against that is the restart quarantine alone: a node that has just started does not vote
-/// before its longest promise is over. That is enough where an election always ends sooner than a
-/// restart, and it is no guarantee. Use it for tests, and for services whose work survives two
-/// leaders. All members of a cluster must use one, or none.
+/// A node that restarts within a term may therefore vote twice in it, and the term may have two
+/// leaders if a majority depends on that vote. The only protection is the restart quarantine: a
+/// node that has just started does not vote until its longest promise has expired. That is enough
+/// if an election always ends sooner than a restart, but it is no guarantee. Use this storage for
+/// tests, and for services whose work tolerates two leaders. Either all members of a cluster use
+/// it, or none.
 ///
-/// It counts its starts by the wall clock: setting the clock back across a restart makes the
+/// Its incarnation comes from the wall clock: setting the clock back across a restart makes the
 /// cluster refuse the node as a duplicate until the clock has caught up.
 ///
-/// A clone is a store of its own: it starts with the same states and shares nothing.
+/// A clone is independent: it starts with the same states and shares nothing.
 #[derive(Debug, Clone, Default)]
 pub struct VolatileStorage {
     states: BTreeMap<GroupId, HardState>,
 }
 
 impl VolatileStorage {
-    /// An empty one.
+    /// Returns an empty storage.
     #[must_use]
     pub fn new() -> VolatileStorage {
         VolatileStorage::default()

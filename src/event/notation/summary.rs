@@ -16,8 +16,8 @@ use crate::event::{
 use crate::types::{Millis, NodeId, Time};
 
 impl Event {
-    /// What came to its end here, in one sentence: an election or a leadership of this node, or a
-    /// time without a leader. `None` for any other event.
+    /// Returns a one-sentence summary if this event ends an election or a leadership of this node,
+    /// or a leaderless period. Returns `None` for any other event.
     #[must_use]
     pub fn summary(&self) -> Option<String> {
         let term = self.term;

@@ -16,12 +16,12 @@ use crate::types::{ClusterHash, GroupId};
 
 mod terms;
 
-/// What a data directory holds.
+/// The contents of a data directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Contents {
-    /// Whether a process has it in use.
+    /// Whether a process is using the directory.
     pub held: bool,
-    /// The newest state of each group, by the names of their files, and within one by their own.
+    /// The newest state of each group, sorted by file name and then by group name.
     pub states: Vec<Slot>,
 }
 
@@ -84,8 +84,8 @@ fn read_file(path: &Path) -> Result<Slot, StorageError> {
     }
 }
 
-/// The state that recovery makes of this one: this member alone, at a term above every fence that
-/// was used, in a range that the recovery of no other member uses.
+/// Returns the state that recovery would write for `slot`: this member is the only one, at a term
+/// above every fencing token used, in a range of terms that no other member's recovery uses.
 ///
 /// # Errors
 /// [`StorageError::Other`] if the state has no record, if its record does not list this member, or
@@ -216,9 +216,9 @@ impl Plan {
     }
 }
 
-/// Makes the member that owns this data directory the only one of its cluster, above every fence
-/// that was used and above `fence_floor`. **Do this on one member only, and only after a majority
-/// of disks is lost for good**: see the [module](self).
+/// Makes the owner of this data directory the only member of its cluster, at a term above
+/// `fence_floor` and every fencing token used. **Do this on one member only, and only after a
+/// majority of disks is permanently lost**: see the [module](self).
 ///
 /// Groups that were never bootstrapped here, or from which this member was removed, are skipped and
 /// logged at `WARN`. [`Plan`] selects groups, and shows the changes first.
