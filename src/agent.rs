@@ -1,8 +1,10 @@
-//! Agents in the trace: what they plan, ask, call and pay for, and the work that a leader gives them.
+//! Tracing and metrics for AI agents: plans, model and tool calls, costs, and tasks that a leader
+//! assigns.
 //!
-//! A thin layer over `tracing`, with the names that OpenTelemetry has agreed on for agents and
-//! models. It takes the layer of `tracing-opentelemetry` in the application's subscriber; without it
-//! everything here does nothing. If a log filter hides [`TARGET`] from that layer, a warning says so once.
+//! A thin layer over `tracing` that follows OpenTelemetry's semantic conventions for generative AI.
+//! It needs the `tracing-opentelemetry` layer in the application's subscriber; without it
+//! everything here does nothing. If a log filter hides [`TARGET`] from that layer, a warning says
+//! so once.
 //!
 //! ```
 //! use hustings::agent::{Agent, AgentSpan, Usage};
@@ -21,22 +23,22 @@
 //! # }
 //! ```
 //!
-//! | for | take |
+//! | for | use |
 //! |---|---|
-//! | what an agent does | [`Agent`], and [`AgentSpan`] for what comes of it |
+//! | an agent's operations | [`Agent`], and [`AgentSpan`] for their results |
 //! | a message between agents | [`inject`] and [`Sender`] |
 //! | work that outlives its leader | [`Task`]: [`attempt`](Task::attempt) for each step, [`take_over`](Task::take_over) after a failover |
-//! | how much work waits | [`Backlog`] |
-//! | what the group knows of an agent | [`AgentState`]; [`Agent::publish`] for a worker that is no member |
+//! | the number of open tasks | [`Backlog`] |
+//! | an agent's state | [`AgentState`]; [`Agent::publish`] for a worker that is no member |
 //! | a service that obeys the newest leader only | [`FenceLayer`], [`FenceGate`](crate::elector::FenceGate), [`Fence::ENTER_SQL`](crate::elector::Fence::ENTER_SQL) |
 //!
-//! Nothing is recorded of what was said to a model or a tool, or by it, unless
-//! [`Agent::recording`] says how.
+//! Prompts, responses, tool arguments and tool results are recorded only if [`Agent::recording`]
+//! sets a rule.
 //!
-//! What these spans cover is measured, too, and so is the way of a [`Task`]: how long it waited, worked
-//! and was coordinated. Metrics go to the global meter provider. Those of spans need a subscriber with
-//! the registry of `tracing-subscriber` that wants the spans of [`TARGET`]; whether they are sampled
-//! makes no difference.
+//! The spans also produce metrics, and so does each [`Task`]: its time in waiting, work and
+//! coordination. Metrics go to the global meter provider. Span metrics need a subscriber that is
+//! built on the `tracing-subscriber` registry and enables the spans of [`TARGET`]; sampling does
+//! not affect them.
 //!
 //! [`conventions`] lists every span, event, metric and attribute, and where its name comes from.
 
@@ -82,7 +84,7 @@ pub use task::Task;
 /// The target of all spans of this module, for filters.
 pub const TARGET: &str = "hustings::agent";
 
-/// An agent, as its spans name it. Clones are cheap.
+/// An agent's identity, from which its spans are created. Clones are cheap.
 #[derive(Debug, Clone)]
 pub struct Agent {
     name: Arc<str>,
@@ -93,17 +95,17 @@ pub struct Agent {
     rule: Option<Rule>,
 }
 
-/// What was said to a model or a tool, or by it.
+/// The kind of content that is exchanged with a model or a tool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Content {
-    /// What a model was asked.
+    /// The input of a model.
     Prompt,
-    /// What it answered.
+    /// The response of a model.
     Answer,
-    /// What a tool was called with.
+    /// The arguments of a tool call.
     Arguments,
-    /// What it returned.
+    /// The result of a tool call.
     Result,
     /// The system instructions of a model.
     Instructions,
@@ -122,7 +124,7 @@ impl fmt::Debug for Rule {
 }
 
 impl Agent {
-    /// An agent of that name: what people call it, such as `writer`. All replicas share it.
+    /// Creates an agent with a human-readable name, such as `writer`. All replicas share the name.
     pub fn new(name: impl Into<Arc<str>>) -> Agent {
         Agent {
             name: name.into(),
@@ -134,33 +136,33 @@ impl Agent {
         }
     }
 
-    /// What tells this agent from all others for good, where there is such a thing.
+    /// Sets the agent's unique, stable id (`gen_ai.agent.id`), if it has one.
     #[must_use]
     pub fn id(self, id: impl Into<Arc<str>>) -> Agent {
         Agent { id: Some(id.into()), ..self }
     }
 
-    /// Its version.
+    /// Sets the agent's version.
     #[must_use]
     pub fn version(self, version: impl Into<Arc<str>>) -> Agent {
         Agent { version: Some(version.into()), ..self }
     }
 
-    /// Its part in the group: `orchestrator`, `worker`.
+    /// Sets the agent's role in the group, such as `orchestrator` or `worker`.
     #[must_use]
     pub fn role(self, role: impl Into<Arc<str>>) -> Agent {
         Agent { role: Some(role.into()), ..self }
     }
 
-    /// The conversation (session, thread) that its spans belong to: `gen_ai.conversation.id`, by which
-    /// viewers group traces. Use a clone for each: `writer.clone().conversation(id)`.
+    /// Sets the conversation (session, thread) that the spans belong to: `gen_ai.conversation.id`,
+    /// by which viewers group traces. Use a clone for each: `writer.clone().conversation(id)`.
     #[must_use]
     pub fn conversation(self, id: impl Into<Arc<str>>) -> Agent {
         Agent { conversation: Some(id.into()), ..self }
     }
 
-    /// Records what is said to models and tools, and by them, as far as `rule` lets it pass: with
-    /// whatever is secret taken out, or `None` for nothing at all. Without a rule nothing is recorded.
+    /// Turns on the recording of model and tool content. `rule` returns the text with secrets
+    /// redacted, or `None` to record nothing. Without a rule no content is recorded.
     #[must_use]
     pub fn recording(
         self,
@@ -189,7 +191,7 @@ impl Agent {
         pairs.map(|(key, value)| Some((key, value?.to_string()))).into_iter().flatten()
     }
 
-    /// This agent at work on a request: `invoke_agent writer`.
+    /// Returns a span for this agent's handling of a request: `invoke_agent writer`.
     pub fn invoke(&self) -> Span {
         let span = self.operation("invoke_agent", &self.name, "internal");
         self.sign(&span);
@@ -198,7 +200,7 @@ impl Agent {
         span
     }
 
-    /// A request to this agent, which is elsewhere, as its caller sees it: `invoke_agent writer`.
+    /// Returns a client span for a remote call to this agent: `invoke_agent writer`.
     pub fn call(&self) -> Span {
         let span = self.operation("invoke_agent", &self.name, "client");
         self.sign(&span);
@@ -208,7 +210,7 @@ impl Agent {
         span
     }
 
-    /// A piece of work that several agents share: `invoke_workflow trip`.
+    /// Returns a span for a workflow that several agents share: `invoke_workflow trip`.
     pub fn workflow(&self, name: &str) -> Span {
         let span = self.operation("invoke_workflow", name, "internal");
         set(&span, "gen_ai.agent.name", Some(name));
@@ -217,15 +219,15 @@ impl Agent {
         span
     }
 
-    /// This agent makes a plan: `plan writer`.
+    /// Returns a span for this agent's planning: `plan writer`.
     pub fn plan(&self) -> Span {
         let span = self.operation("plan", &self.name, "internal");
         self.sign(&span);
         span
     }
 
-    /// A call of a tool: `execute_tool search`. `call` tells it from other calls: the model's id of
-    /// it, or [`Task::key`].
+    /// Returns a span for a tool call: `execute_tool search`. `call` identifies the call: the
+    /// model's id for it, or [`Task::key`].
     pub fn tool(&self, tool: &str, call: &str) -> Span {
         let span = self.operation("execute_tool", tool, "internal");
         set(&span, "gen_ai.tool.name", Some(tool));
@@ -236,8 +238,8 @@ impl Agent {
         span
     }
 
-    /// A question to a model: `chat small`. The provider is one of OpenTelemetry's names where it has
-    /// one: `openai`, `anthropic`.
+    /// Returns a span for a model call: `chat small`. For `provider`, use OpenTelemetry's name if
+    /// there is one: `openai`, `anthropic`.
     pub fn chat(&self, provider: &str, model: &str) -> Span {
         let span = self.operation("chat", model, "client");
         set(&span, "gen_ai.provider.name", Some(provider));
@@ -252,8 +254,8 @@ impl Agent {
         span
     }
 
-    /// Time in which this agent does nothing but wait: for a person, an answer, a leader. Viewers and
-    /// `hustings costs` then tell waiting from working.
+    /// Returns a span for idle time, in which this agent waits for a person, a reply or a leader.
+    /// Viewers and `hustings costs` then tell waiting from working.
     pub fn wait(&self, what: &str) -> Span {
         let span = self.operation("wait", what, "internal");
         set(&span, "agent.wait.for", Some(what));
@@ -262,7 +264,7 @@ impl Agent {
         span
     }
 
-    /// Records what was said, as far as the rule of this agent lets it pass, as the JSON that the
+    /// Records content on `span`, redacted by this agent's rule, as the JSON that the
     /// conventions require. Text that has that shape already is not wrapped again.
     ///
     /// | content | shape | other text becomes |

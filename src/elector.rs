@@ -96,10 +96,10 @@ use crate::record::{Member, PROCLAIMED_LEN_MAX};
 use crate::transport::HandleError;
 use crate::types::{GroupId, NodeId, Term, TraceContext};
 
-/// One member of one group, running. Clones are the same member.
+/// A handle to a running member of one group. Clones refer to the same member.
 ///
 /// Dropping the last clone without [`Elector::shutdown`] resigns and leaves in the background; it
-/// never blocks. A process that ends before that is done costs its successor a whole promise.
+/// never blocks. If the process exits before that is done, the successor waits for the whole lease.
 ///
 /// # How long calls take
 /// | call | returns at the latest |
@@ -142,15 +142,15 @@ struct Shared {
     session: Mutex<Weak<Session>>,
 }
 
-/// A leader, as another node or itself knows it.
+/// A leader, as known to this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Leader {
-    /// Its name.
+    /// The leader's name.
     pub node: NodeId,
     /// The term in which it leads.
     pub term: Term,
-    /// What it advertises: [`ElectorBuilder::advertise`].
+    /// The value that the leader set with [`ElectorBuilder::advertise`].
     pub advertised: Option<String>,
 }
 
@@ -198,7 +198,7 @@ impl Drop for Shared {
 }
 
 impl Elector {
-    /// Sets one up.
+    /// Returns a builder for a member.
     pub fn builder() -> ElectorBuilder {
         ElectorBuilder::new()
     }
@@ -209,13 +209,13 @@ impl Elector {
         &self.shared.group
     }
 
-    /// What this node knows of its group right now.
+    /// Returns this node's current view of its group: leader, term and role.
     #[must_use]
     pub fn view(&self) -> View {
         self.shared.handle.view.borrow().clone()
     }
 
-    /// The leader, as far as this node knows, and what it advertises: where to send clients.
+    /// Returns the known leader and its advertised value, for example to redirect clients.
     /// `None` while none is known.
     ///
     /// After a pause of the process this can be a former leader, this node included, until the first
@@ -227,11 +227,11 @@ impl Elector {
         Some(Leader { node: view.leader?, term: view.term, advertised })
     }
 
-    /// The leadership under which work runs here, for what runs beside it, such as the handlers of
-    /// an HTTP server. `None` where none does, and once the work is asked to stop: a handler that
-    /// is under way keeps its value, and checks [`Leadership::holds_lease`] before it commits.
+    /// Returns the leadership of the running work, for code outside the work, such as HTTP
+    /// handlers. `None` if no work runs here, and once the work is asked to stop: a handler in
+    /// progress keeps its value, and checks [`Leadership::holds_lease`] before it commits.
     ///
-    /// It is a view like the one that the work has, and keeps nothing alive.
+    /// Like the handle that the work has, it does not keep the leadership alive.
     #[must_use]
     pub fn leadership(&self) -> Option<Leadership> {
         let session = self.shared.session.lock().unwrap_or_else(PoisonError::into_inner).upgrade();
@@ -245,8 +245,8 @@ impl Elector {
         self.shared.handle.gauges.running_work().summary().state
     }
 
-    /// Watches what this node knows, beginning with the latest view. A slow reader skips views, and
-    /// delays nothing.
+    /// Watches this node's view, beginning with the latest. A slow reader skips views, and never
+    /// delays the node.
     #[must_use]
     pub fn watch(&self) -> ViewWatch {
         ViewWatch::new(self.shared.handle.view.clone())
@@ -259,8 +259,8 @@ impl Elector {
         Events::from_weak(&self.shared.handle.events)
     }
 
-    /// The last elections as this node saw them, the oldest first: each request, each answer, and
-    /// its reason.
+    /// Returns the recent elections as this node saw them, oldest first, with each request, reply
+    /// and reason.
     #[must_use]
     pub fn explain(&self) -> Vec<ElectionSummary> {
         self.shared.recent.elections(&self.shared.group)
@@ -434,8 +434,8 @@ impl Elector {
     }
 
     /// Gives up leadership: asks the work to end, waits until it has, and resigns. Returns once the
-    /// others have heard of it: after the drain limit, two election timeouts and [`FAREWELL_MAX`]
-    /// at the latest.
+    /// other members are notified: at the latest after the drain limit, two election timeouts and
+    /// [`FAREWELL_MAX`].
     ///
     /// Inside the work of [`Elector::while_leader`] it does not wait for that work, but returns at
     /// once. A spawned task counts as outside: do not let the work wait for a task that awaits
@@ -506,7 +506,7 @@ impl Elector {
     }
 
     /// Adds a voter, reached at `address` (`host:port`; a transport that knows the addresses
-    /// ignores it). Returns once it votes and a quorum, itself among the voters, has that on disk.
+    /// ignores it). Returns once it is a voter, and a quorum of the new voters has that on disk.
     ///
     /// Call this on the leader, for a node that runs or will soon run with
     /// [`ElectorBuilder::join_existing`]. The leader contacts it, makes it a member without a vote,
@@ -544,15 +544,15 @@ impl Elector {
         self.shared.handle.change_members(Change::Remove, node, None).await
     }
 
-    /// The members by the newest record that is known to be committed, sorted by name. Empty while
+    /// Returns the members in the newest record known to be committed, sorted by name. Empty while
     /// none is known, as after a restart.
     #[must_use]
     pub fn members(&self) -> Vec<Member> {
         self.shared.handle.members.borrow().clone()
     }
 
-    /// What this node knows of the whole group: the role, term, record, disk and vote of each
-    /// member, as last seen. `None` once the node has stopped.
+    /// Returns the role, term, record, disk and voter status of each member, as last seen here.
+    /// `None` once the node has stopped.
     ///
     /// This sends no messages. On a leader the state is at most a heartbeat old; on a follower most
     /// of it is old or unknown, and marked as such ([`CollectiveState`]).
@@ -582,9 +582,9 @@ impl Elector {
         }
     }
 
-    /// Sets whether the application is fit to lead. A member that is not fit votes, campaigns last,
-    /// and hands leadership to a fit member that is willing, even while work runs, once neither has
-    /// changed its mind for the shortest election timeout. If there is no such member, it leads and
+    /// Sets whether the application is healthy enough to lead. An unfit member votes, campaigns
+    /// last, and hands leadership to a fit member that is willing, even while work runs, once both
+    /// have been stable for the shortest election timeout. If there is no such member, it leads and
     /// works all the same. `why` is a short reason (`warming up`), at most [`STATUS_LEN_MAX`]
     /// bytes, for the log and the trace.
     ///
@@ -653,7 +653,7 @@ impl Elector {
         self.shared.handle.inbox.handle(request, context, peer).await
     }
 
-    /// Whether this member works as it should, whatever its role. For a liveness probe use
+    /// Returns this member's health, whatever its role. For a liveness probe use
     /// [`Health::is_alive`], for a readiness probe [`Elector::readiness`].
     #[must_use]
     pub fn health(&self) -> Health {
@@ -666,7 +666,8 @@ impl Elector {
         self.shared.handle.health.clone()
     }
 
-    /// The answer to a readiness probe over HTTP. The gRPC transport answers gRPC probes itself.
+    /// Returns the response to an HTTP readiness probe. The gRPC transport answers gRPC probes
+    /// itself.
     #[must_use]
     pub fn readiness(&self) -> Readiness {
         let Shared { handle, group, clock, .. } = &*self.shared;
@@ -680,13 +681,13 @@ impl Elector {
         .with_work(handle.gauges.running_work(), clock.now())
     }
 
-    /// Conditions that last and should not, as reported in the log. Empty on a healthy member.
+    /// Returns the active conditions (lasting problems), as logged. Empty on a healthy member.
     #[must_use]
     pub fn conditions(&self) -> Vec<Condition> {
         self.shared.handle.conditions.borrow().clone()
     }
 
-    /// How late the driver's loop served its newest deadline, and the latest ever.
+    /// Returns how late the driver's loop served its deadlines, as `(most recent, maximum)`.
     #[must_use]
     pub fn lag(&self) -> (Duration, Duration) {
         let lag = self.shared.handle.gauges.driver_gauges().lag();

@@ -43,11 +43,11 @@ pub(crate) use work::{FailedRun, Liveness, WorkSummary};
 
 /// Receives every event of a node, in order. A closure `FnMut(&Event)` is an observer.
 ///
-/// All observers of a process are called on one thread of their own. An observer may block: it then
-/// delays the other observers, and no heartbeat. If thousands of items wait, heartbeat samples are
-/// left out first; if tens of thousands wait, events are left out, too. [`ObserverBacklog`] counts
-/// both. The thread has no runtime: an observer that spawns tasks needs a
-/// `tokio::runtime::Handle` of its own.
+/// All observers of a member are called on one thread of their own. An observer may block: it then
+/// delays the other observers, but no heartbeat. With a backlog of thousands of items, heartbeat
+/// samples are dropped; with tens of thousands, events are dropped too. [`ObserverBacklog`] counts
+/// both. The thread has no runtime: an observer that spawns tasks needs a `tokio::runtime::Handle`
+/// of its own.
 ///
 /// An event that announces a request is observed before the request leaves, if a [`Propagator`] is
 /// set and [is tracing](Propagator::is_tracing): the request waits for it, for at most a tenth of
@@ -57,8 +57,9 @@ pub trait Observer: Send + 'static {
     /// Receives an event.
     fn observe(&mut self, event: &Event);
 
-    /// Receives what is not an event of the Raft machine: gauges, sampled heartbeats, user
-    /// commands, the state of the group, conditions and signs of life. Most observers need none of them.
+    /// Receives a notice, which is anything other than a Raft event: gauges, sampled heartbeats,
+    /// user commands, the group's state, conditions and liveness reports. Most observers need none
+    /// of them.
     fn notice(&mut self, notice: &Notice) {
         #[allow(deprecated)]
         match notice {
@@ -87,7 +88,7 @@ pub trait Observer: Send + 'static {
     fn collective(&mut self, _state: &CollectiveState) {}
 }
 
-/// What an observer is told beside the events.
+/// A notification to an observer that is not a Raft event.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum Notice {
@@ -104,8 +105,8 @@ pub enum Notice {
     Collective(Box<CollectiveState>),
     /// A condition began, still lasts, or ended.
     Condition(Box<ConditionNews>),
-    /// A sign of life, a peer that was lost or regained, or a change of a condition. An observer that
-    /// wraps a [`Journal`](journal::Journal) or `Spans` must pass it on.
+    /// A liveness report, a peer that was lost or regained, or a change of a condition. An observer
+    /// that wraps a [`Journal`](journal::Journal) or `Spans` must pass it on.
     Report(Box<MemberReport>),
 }
 

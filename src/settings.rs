@@ -1,4 +1,5 @@
-//! Settings from a configuration file, the environment or a command line.
+//! Operator settings from a file, the environment or a command line, which configure an elector's
+//! builder; `config` has the low-level parameters of the Raft core.
 //!
 //! [`Settings`] is one serde type to nest in your own configuration. The
 //! [guide](crate::guide::configuration) lists its keys.
@@ -81,7 +82,7 @@ pub struct Settings {
     pub heartbeat: Option<Duration>,
     /// Lets the leader shorten the heartbeat interval down to this.
     pub fastest_heartbeat: Option<Duration>,
-    /// Overrides single times of the protocol.
+    /// Overrides individual protocol timeouts.
     pub timing: TimingSettings,
     /// When work starts.
     pub start_when: Option<StartWhen>,
@@ -99,7 +100,7 @@ pub struct Settings {
     pub priority: Option<u8>,
     /// Hands leadership back to the highest priority after this stable period.
     pub failback_after: Option<Duration>,
-    /// What the others learn while this member leads, such as its URL.
+    /// A value that this member publishes while it leads, such as its URL.
     pub advertise: Option<String>,
     /// The fences of a new cluster start above this number.
     pub fence_floor: Option<u64>,
@@ -142,7 +143,7 @@ pub struct TimingSettings {
     pub election_timeout_max: Option<Duration>,
     /// How long a follower refuses other candidates after a heartbeat.
     pub promise: Option<Duration>,
-    /// The longest promise that a leader may ask for.
+    /// The longest lease grant that a leader may ask for.
     pub promise_max: Option<Duration>,
     /// The longest round trip with which a leader keeps its lease.
     pub round_trip_max: Option<Duration>,
@@ -166,8 +167,9 @@ struct Origin {
 }
 
 impl Settings {
-    /// Sets a key as its variable would: `set("heartbeat", "500ms", source)`. A list is separated
-    /// by commas, and replaces the former one.
+    /// Sets a key from text, parsed like its environment variable:
+    /// `set("heartbeat", "500ms", source)`. A list is separated by commas, and replaces the former
+    /// one.
     ///
     /// # Errors
     /// The key is unknown, or the text is not a value of it. Nothing was changed.

@@ -1,5 +1,8 @@
-//! A cluster for your tests: real electors that run your work in one process, and that can be killed,
-//! paused and partitioned. The [guide](crate::guide::testing) has an example.
+//! An in-process cluster for testing your application's work, whereas `sim` tests the protocol
+//! itself.
+//!
+//! It runs real electors, which can be killed, paused and partitioned. The
+//! [guide](crate::guide::testing) has an example.
 
 mod disk;
 mod process;
@@ -52,7 +55,7 @@ pub struct TestCluster {
     leader_timeout: Duration,
 }
 
-/// Sets a [`TestCluster`] up.
+/// A builder for a [`TestCluster`].
 #[must_use]
 pub struct TestClusterBuilder {
     size: usize,
@@ -135,7 +138,7 @@ impl TestClusterBuilder {
 }
 
 impl TestCluster {
-    /// Sets up a cluster of `size` members.
+    /// Returns a builder for a cluster of `size` members.
     ///
     /// # Panics
     /// If `size` is 0.
@@ -203,7 +206,8 @@ impl TestCluster {
     /// then leadership is handed over. Returns when the member has left.
     ///
     /// # Errors
-    /// That of the member's [`Elector::while_leader_until`], also if it had returned before.
+    /// The error of the member's [`Elector::while_leader_until`], even if that had returned
+    /// earlier.
     pub async fn stop(&self, node: impl AsRef<str>) -> Result<(), LeadError> {
         let member = self.member(node.as_ref());
         let service = member.service("stop");

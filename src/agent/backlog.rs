@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::instruments::{Instruments, instruments};
 
-/// How many tasks are open, exported as `agent.tasks.open`. Whoever leads keeps one as long as it leads:
-/// dropped, it takes its number back.
+/// The number of open tasks, exported as `agent.tasks.open`. The leader keeps one while it leads:
+/// dropping it subtracts its count from the metric.
 ///
 /// ```
 /// use hustings::agent::Backlog;
@@ -20,7 +20,7 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    /// So many are open now.
+    /// Sets the number of open tasks.
     pub fn set(&mut self, open: usize) {
         let (open, to) = (i64::try_from(open).unwrap_or(i64::MAX), instruments());
         // Who installs another provider begins anew.

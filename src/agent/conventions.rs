@@ -1,5 +1,6 @@
-//! Every span, event, metric and attribute of agents, and where its name comes from. A test compares the
-//! table with what is exported, and the page below is made of it.
+//! Every span, event, metric and attribute of agents, and the convention that defines its name. A
+//! test compares these tables with the exported telemetry, and the page below is generated from
+//! them.
 //!
 #![doc = include_str!("conventions.md")]
 
@@ -15,25 +16,25 @@ pub const GENAI_VERSION: &str = "0.1.0";
 /// The release of OpenTelemetry's general conventions.
 pub const GENERAL_VERSION: &str = "1.45.0";
 
-/// Who has agreed on a name.
+/// The convention that defines a name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
     /// OpenTelemetry's conventions for generative AI.
     GenAi,
     /// OpenTelemetry's general conventions.
     General,
-    /// Nobody: no convention has a name for it, and this one is the library's.
+    /// This library, because no convention has a name for it.
     Own,
 }
 
-/// A span or an event, and what its attributes are.
+/// The definition of a span or a span event.
 #[derive(Debug, Clone, Copy)]
 pub struct Entry {
-    /// Its name, or how its name begins.
+    /// The name, or its prefix.
     pub name: &'static str,
-    /// Who says so.
+    /// The convention that defines the name.
     pub origin: Origin,
-    /// What it covers, or when it happens.
+    /// The operation that the span covers, or the trigger of the event.
     pub when: &'static str,
     /// The attributes that it can have, beside those that any span can have.
     pub attributes: &'static [&'static str],
@@ -44,17 +45,17 @@ pub struct Entry {
 pub struct Metric {
     /// Its name.
     pub name: &'static str,
-    /// Who says so.
+    /// The convention that defines the name.
     pub origin: Origin,
-    /// How it is measured.
+    /// The kind of instrument.
     pub instrument: Instrument,
-    /// Its unit, as UCUM writes it.
+    /// The unit, in UCUM notation.
     pub unit: &'static str,
-    /// The upper ends of a histogram's buckets, in that unit.
+    /// The upper bounds of a histogram's buckets, in that unit.
     pub buckets: &'static [f64],
     /// The attributes that it can have.
     pub attributes: &'static [&'static str],
-    /// What is measured.
+    /// The description.
     pub says: &'static str,
 }
 
@@ -63,9 +64,9 @@ pub struct Metric {
 pub struct Attribute {
     /// Its name.
     pub name: &'static str,
-    /// Who says so.
+    /// The convention that defines the name.
     pub origin: Origin,
-    /// What it says.
+    /// The description.
     pub says: &'static str,
 }
 
@@ -136,7 +137,7 @@ pub const SPANS: &[Entry] = &[
     ),
 ];
 
-/// What any span can have.
+/// The attributes that any span can have.
 pub const ANY_SPAN: &[&str] = &[
     "gen_ai.operation.name",
     "gen_ai.conversation.id",
@@ -148,7 +149,7 @@ pub const ANY_SPAN: &[&str] = &[
     "agent.link.delegated_by",
 ];
 
-/// What [`Agent::resource`](super::Agent::resource) puts on the resource.
+/// The attributes that [`Agent::resource`](super::Agent::resource) returns.
 pub const RESOURCE: &[&str] = &[
     "gen_ai.main_agent.name",
     "gen_ai.main_agent.id",

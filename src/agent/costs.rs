@@ -6,34 +6,34 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 
-/// The tokens that a model took for an answer.
+/// The token counts of one model call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Usage {
-    /// Of the question, those from a cache included.
+    /// Input tokens, including cached ones.
     pub input_tokens: u64,
-    /// Of the answer, those of reasoning included.
+    /// Output tokens, including reasoning tokens.
     pub output_tokens: u64,
-    /// Those of the question that came from a cache.
+    /// Input tokens that were read from a cache.
     pub cached_input_tokens: u64,
-    /// Those of the answer that are reasoning.
+    /// Output tokens that were used for reasoning.
     pub reasoning_tokens: u64,
 }
 
-/// What a million tokens of a model cost.
+/// A model's prices per million tokens.
 #[derive(Debug, Clone, Copy, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Price {
-    /// Of a question.
+    /// The price of input tokens.
     pub input: f64,
-    /// Of an answer.
+    /// The price of output tokens.
     pub output: f64,
-    /// Of a question, from a cache; as any other if it is not set.
+    /// The price of input tokens that are read from a cache. Default: `input`.
     pub cached_input: Option<f64>,
 }
 
-/// The prices of models, in one currency. Nobody's list is built in: prices change, and differ by
-/// contract. In a document a model has the fields of [`Price`], and may have `cache_write`: the price
-/// of input tokens that are written to a cache.
+/// A price list for models, in one currency. No prices are built in: they change, and differ by
+/// contract. When deserialized, a model has the fields of [`Price`], and may have `cache_write`:
+/// the price of input tokens that are written to a cache.
 ///
 /// ```
 /// use hustings::agent::{Prices, Usage};
@@ -71,19 +71,19 @@ struct Listed {
     cache_write: Option<f64>,
 }
 
-/// A list of prices that cannot be used.
+/// An error in a price list.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PriceError {
-    /// The currency is no code of ISO 4217.
+    /// The currency is not three capital letters, as in ISO 4217.
     #[error("{0:?} is not a currency code: use three capital letters, such as EUR")]
     Currency(String),
-    /// A price is negative, or no number.
+    /// A price is negative, infinite or NaN.
     #[error("the price of {model} is {amount}: use a number that is not negative")]
     Amount {
-        /// Whose price.
+        /// The model.
         model: String,
-        /// What it says.
+        /// The invalid price.
         amount: String,
     },
     /// A price of cache writes is for a model that is not in the list.
@@ -99,10 +99,10 @@ pub struct Cost {
 }
 
 impl Prices {
-    /// A list. Prices are for a million tokens.
+    /// Creates a price list. Prices are per million tokens.
     ///
     /// # Errors
-    /// [`PriceError`] names what cannot be used.
+    /// [`PriceError`] if the currency or a price is invalid.
     pub fn new(
         currency: &str,
         models: impl IntoIterator<Item = (impl Into<String>, Price)>,
@@ -113,7 +113,7 @@ impl Prices {
         Prices::try_from(List { currency: currency.to_owned(), models: models.collect() })
     }
 
-    /// Sets what a million input tokens cost that a model writes to a cache. Without it they cost as
+    /// Sets a model's price per million input tokens written to a cache. Without it they cost as
     /// much as other input tokens.
     ///
     /// # Errors
@@ -124,13 +124,13 @@ impl Prices {
         Prices::try_from(List { currency: self.currency.to_string(), models: self.models })
     }
 
-    /// What so many tokens of a model cost; `None` if it is not in the list.
+    /// Returns the cost of `usage`; `None` if the model is not in the list.
     #[must_use]
     pub fn cost(&self, model: &str, usage: Usage) -> Option<Cost> {
         self.cost_with_cache_write(model, usage, 0)
     }
 
-    /// The same where `written` of the input tokens were written to a cache.
+    /// Like `cost`, where `written` of the input tokens were written to a cache.
     #[must_use]
     #[expect(clippy::cast_precision_loss, reason = "no question has 2^53 tokens")]
     pub fn cost_with_cache_write(&self, model: &str, usage: Usage, written: u64) -> Option<Cost> {
@@ -171,13 +171,13 @@ impl TryFrom<List> for Prices {
 }
 
 impl Cost {
-    /// How much.
+    /// The amount, in units of the currency.
     #[must_use]
     pub fn amount(&self) -> f64 {
         self.amount
     }
 
-    /// Of which currency.
+    /// The ISO 4217 currency code.
     #[must_use]
     pub fn currency(&self) -> &str {
         &self.currency

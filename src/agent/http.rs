@@ -24,9 +24,9 @@ use store::Store;
 /// The header by which a refused leader learns of the newer fence.
 const NEWEST: &str = "raft-fence";
 
-/// Lets requests in that carry the fence of a group's newest leader
-/// ([`Leadership::inject`](crate::elector::Leadership::inject)): for an axum router, or another service
-/// of `tower` whose answers can be made of text.
+/// A `tower` layer that admits only requests with the fence of a group's newest leader
+/// ([`Leadership::inject`](crate::elector::Leadership::inject)). It fits an axum router, or any
+/// service whose response body implements `From<String>`.
 ///
 /// ```
 /// use axum::{Extension, Router, routing::post};
@@ -58,9 +58,9 @@ const NEWEST: &str = "raft-fence";
 /// - Put timeout layers outside this one. A timeout inside it drops the handler, and the write is no
 ///   longer ordered.
 ///
-/// What a service does after its handler has returned is not covered, nor what another replica of it
-/// has seen: for that, keep the fence with the data ([`Fence::ENTER_SQL`]). To keep the fence across
-/// restarts, see [`store_with`](FenceLayer::store_with).
+/// The layer does not cover writes after the handler has returned, or fences that another replica
+/// has seen: for that, keep the fence with the data ([`Fence::ENTER_SQL`]). To keep the fence
+/// across restarts, see [`store_with`](FenceLayer::store_with).
 ///
 /// The header proves nothing about its sender. Authenticate that first.
 #[derive(Debug, Clone)]
@@ -100,12 +100,12 @@ pub struct Fenced<S> {
 pub struct Superseded(CancellationToken);
 
 impl FenceLayer {
-    /// For a service that the leaders of that group give orders to.
+    /// Creates a layer for the leaders of this cluster and group.
     pub fn new(cluster: impl Into<String>, group: impl Into<String>) -> FenceLayer {
         FenceLayer::after(0, cluster, group)
     }
 
-    /// The same where the newest fence is known, from before a restart.
+    /// Creates a layer that has already seen the fence `newest`, as stored before a restart.
     pub fn after(newest: u64, cluster: impl Into<String>, group: impl Into<String>) -> FenceLayer {
         FenceLayer {
             cluster: cluster.into().into(),

@@ -12,9 +12,9 @@ use crate::elector::{Carrier, Fence, LinkOutcome};
 use crate::telemetry;
 use crate::types::{ClusterId, GroupId, TraceContext};
 
-/// Adds a span to a message, so that the receiver's is its child: `traceparent`, `tracestate` and
-/// the span's baggage. What else the message carries stays. A leader adds its fence by
-/// [`Leadership::inject`](crate::elector::Leadership::inject), before or after: a fence that is
+/// Injects a span's context into a message, so that the receiver's span can be its child:
+/// `traceparent`, `tracestate` and the span's baggage. Other headers stay. A leader adds its fence
+/// by [`Leadership::inject`](crate::elector::Leadership::inject), before or after: a fence that is
 /// already in the message is never replaced by one that the span inherited from its [`Sender`].
 ///
 /// ```
@@ -30,7 +30,7 @@ pub fn inject(span: &Span, into: &mut impl Carrier) {
     Sender::of_span(span).inject(into);
 }
 
-/// Whoever sent a message, by the message's own word: good for a trace, and proof of nothing.
+/// The trace context and baggage of a received message. Unauthenticated: use it only for tracing.
 #[derive(Debug, Clone, Default)]
 pub struct Sender {
     context: TraceContext,
@@ -83,17 +83,17 @@ impl Sender {
         Context::new().with_remote_span_context(span).with_baggage(self.members())
     }
 
-    /// The sender's span: for [`AgentSpan::relate`](super::AgentSpan::relate), and for whoever keeps
-    /// it with the work.
+    /// Returns the context of the sender's span, for
+    /// [`AgentSpan::relate`](super::AgentSpan::relate) or to store with the work.
     #[must_use]
     pub fn context(&self) -> TraceContext {
         self.context
     }
 
-    /// Makes the span a child of the sender's, with its `tracestate` and its baggage. Before the span
-    /// is entered. `false` if it has not become that child: no span was named, or nobody records this
-    /// one. Baggage without a `traceparent` is added all the same, and the span stays below the span
-    /// that it was created in.
+    /// Makes `span` a child of the sender's span, with its `tracestate` and baggage. Call it before
+    /// the span is entered. Returns `false` if the message has no valid `traceparent`, or `span` is
+    /// not recorded. Baggage without a `traceparent` is still added, and the span stays below the
+    /// span that it was created in.
     pub fn parents(&self, span: &Span) -> bool {
         if self.context.is_valid() {
             return telemetry::join(span, self.context, &self.state, self.members());
@@ -110,9 +110,9 @@ impl Sender {
         false
     }
 
-    /// Links the span to the election that made the sender, or whoever is behind it, the leader of a
-    /// group: what [`Leadership::inject`](crate::elector::Leadership::inject) has added. A resource
-    /// that must obey the newest leader reads the fence by [`Fence::from_carrier`].
+    /// Links `span` to the election of the leader on whose behalf the message was sent, as added by
+    /// [`Leadership::inject`](crate::elector::Leadership::inject). A resource that must obey the
+    /// newest leader reads the fence by [`Fence::from_carrier`].
     pub fn authorizes(&self, span: &Span, cluster: &str, group: &str) -> LinkOutcome {
         let fence = Fence::from_carrier(cluster, group, [("baggage", &self.baggage)]);
         let names = (ClusterId::new(cluster), GroupId::new(group));

@@ -10,25 +10,25 @@ use super::{Cost, Usage};
 use crate::telemetry::{self, LinkOutcome};
 use crate::types::TraceContext;
 
-/// How a span came about, beyond being a child of another: a link joins two traces.
+/// The type of a span link, which joins two traces.
 ///
-/// That a leader allowed it (`authorized_by`) is said by
+/// Links to an election (`authorized_by`) are added by
 /// [`Leadership::link`](crate::elector::Leadership::link), and at the receiver of a message by
 /// [`Sender::authorizes`](super::Sender::authorizes).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Relation {
-    /// The other one set it off, and did not wait for it: a message in a queue, an entry on a
-    /// blackboard.
+    /// The linked span triggered this one, and did not wait for it: a queue message, a blackboard
+    /// entry.
     TriggeredBy,
-    /// The other one began the work, and did not finish.
+    /// The linked span began the work, and did not finish it.
     ResumedFrom,
-    /// The other one gave the work away.
+    /// The linked span delegated the work.
     DelegatedBy,
 }
 
 impl Relation {
-    /// Its name in the trace.
+    /// The link type's name in the trace.
     #[must_use]
     pub fn code(self) -> &'static str {
         self.keys().name
@@ -44,41 +44,41 @@ impl Relation {
     }
 }
 
-/// Something that happened in an agent's work, as an event of its span.
+/// A span event in an agent's work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Happening<'a> {
     /// A plan was made.
     Planned {
-        /// How many steps it has.
+        /// The number of steps.
         steps: u32,
     },
     /// A tool was called that has no span of its own.
     ToolCalled {
-        /// Which.
+        /// The tool's name.
         tool: &'a str,
-        /// Tells this call from others.
+        /// The id of the call.
         call: &'a str,
     },
-    /// It answered.
+    /// A tool that has no span of its own returned.
     ToolAnswered {
-        /// Which.
+        /// The tool's name.
         tool: &'a str,
-        /// Tells this call from others.
+        /// The id of the call.
         call: &'a str,
-        /// What kind of failure it was, if it was one.
+        /// The error type, if the call failed.
         error: Option<&'a str>,
     },
-    /// The agent looked at its own work.
+    /// The agent evaluated its own work.
     Reflected {
-        /// What it concluded: `good`, `retry`. A few words that come again and again, no text.
+        /// The result, as a low-cardinality label such as `good` or `retry`, not free text.
         verdict: &'a str,
     },
-    /// The agent is something else than before.
+    /// The agent's state changed.
     StateChanged {
-        /// What it was.
+        /// The previous state.
         from: &'a str,
-        /// What it is.
+        /// The new state.
         to: &'a str,
     },
     /// Something failed, and the work goes on.
@@ -116,18 +116,18 @@ impl Happening<'_> {
     }
 }
 
-/// What an application says of a span of its own, while that is open.
+/// An extension trait that records results on an open span.
 pub trait AgentSpan {
-    /// The tokens that a model took.
+    /// Records the token counts of a model call.
     fn used(&self, usage: Usage);
-    /// What it cost.
+    /// Records the cost.
     fn cost(&self, cost: &Cost);
-    /// It failed: `error` is the kind of failure, one of a few, such as `timeout`.
+    /// Marks the span as failed. `error` is a low-cardinality error type, such as `timeout`.
     fn failed(&self, error: &str);
-    /// Something happened in it.
+    /// Adds a span event.
     fn tell(&self, happening: Happening<'_>);
-    /// It came about by another span: [`Sender::context`](super::Sender::context), or what a store
-    /// has kept. Not for the first span of a trace: Jaeger would call the trace incomplete.
+    /// Links this span to the one that caused it: [`Sender::context`](super::Sender::context), or a
+    /// stored context. Do not use it on a root span: Jaeger would report the trace as incomplete.
     fn relate(&self, relation: Relation, to: TraceContext) -> LinkOutcome;
 }
 

@@ -5,22 +5,22 @@ use std::sync::Arc;
 
 use crate::message::STATUS_LEN_MAX;
 
-/// What an agent is doing.
+/// An agent's current activity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Activity {
-    /// Nothing: there is no task for it.
+    /// The agent has no task.
     Idle,
-    /// It works.
+    /// The agent is working.
     Working,
-    /// It can only go on once somebody else has done something.
+    /// The agent is blocked until another party acts.
     Waiting,
-    /// It works, but worse than it should: a model or a tool fails.
+    /// The agent is working, but a model or a tool is failing.
     Degraded,
 }
 
 impl Activity {
-    /// Its name in the trace.
+    /// The activity's name in the trace.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {
@@ -32,9 +32,9 @@ impl Activity {
     }
 }
 
-/// What an agent says of itself, as the status of its member: see
-/// [`Elector::set_status`](crate::Elector::set_status). `hustings state` shows that of the whole group
-/// at any moment, and names a deadlock or a livelock.
+/// An agent's self-reported state, for use as its member's status: see
+/// [`Elector::set_status`](crate::Elector::set_status). `hustings state` shows the states of the
+/// whole group at any moment, and reports deadlocks and livelocks.
 ///
 /// ```no_run
 /// use hustings::agent::{Activity, AgentState};
@@ -59,46 +59,46 @@ pub struct AgentState {
 }
 
 impl AgentState {
-    /// An agent without a goal, a queue or a past.
+    /// Creates a state with no goal, and no queued or completed tasks.
     #[must_use]
     pub fn new(activity: Activity) -> AgentState {
         let (waits_for, goal) = (None, Arc::from(""));
         AgentState { activity, waits_for, goal, queue: 0, done: 0, beliefs: None }
     }
 
-    /// What it does instead from now on.
+    /// Sets the activity, and clears `waiting_for`.
     #[must_use]
     pub fn activity(self, activity: Activity) -> AgentState {
         AgentState { activity, waits_for: None, ..self }
     }
 
-    /// It waits for this member. Members that wait for each other are in a deadlock.
+    /// Sets the activity to waiting for `node`. Members that wait for each other are deadlocked.
     #[must_use]
     pub fn waiting_for(self, node: impl Into<Arc<str>>) -> AgentState {
         AgentState { activity: Activity::Waiting, waits_for: Some(node.into()), ..self }
     }
 
-    /// What it wants to achieve, in a few words that come again for the same goal.
+    /// Sets the current goal, in a few words. Use the same text whenever the goal is the same.
     #[must_use]
     pub fn goal(self, goal: impl Into<Arc<str>>) -> AgentState {
         AgentState { goal: goal.into(), ..self }
     }
 
-    /// How many tasks it has, the one in hand included.
+    /// Sets the number of queued tasks, including the current one.
     #[must_use]
     pub fn queue(self, tasks: u32) -> AgentState {
         AgentState { queue: tasks, ..self }
     }
 
-    /// How many tasks it has completed since it started. Goals that come again while nobody's count
-    /// rises are a livelock.
+    /// Sets the number of tasks completed since the agent started. Goals that recur while no
+    /// agent's count rises are a livelock.
     #[must_use]
     pub fn done(self, tasks: u32) -> AgentState {
         AgentState { done: tasks, ..self }
     }
 
-    /// A digest of what it holds to be true: any hash that is the same wherever the beliefs are. It
-    /// shows who disagrees, and that an agent whose goals come again has learned something meanwhile.
+    /// Sets a digest of the agent's beliefs: any hash that is equal for equal beliefs. It shows
+    /// which agents disagree, and that an agent whose goals recur has learned something meanwhile.
     #[must_use]
     pub fn beliefs(self, digest: u64) -> AgentState {
         AgentState { beliefs: Some(digest), ..self }

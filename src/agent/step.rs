@@ -11,7 +11,7 @@ use super::retry::interruption;
 use super::{AgentSpan, TARGET, Task, set};
 use crate::elector::{BoxError, Carrier, Fence, Leadership, LossCause};
 
-/// What a step needs for its writes and its outgoing calls. [`Task::run`] passes it to the step.
+/// The fence, idempotency key and outgoing headers of a step. [`Task::run`] passes it to the step.
 #[derive(Debug, Clone)]
 pub struct Step {
     fence: Fence,

@@ -5,10 +5,10 @@ use crate::driver::takeover::Predecessor;
 use crate::elector::Leadership;
 
 impl Task {
-    /// Continues a stored task under this leadership. Call it before the task's steps, as often as
-    /// you load the task. Once for each task and term, it records `task.resume`, and as `task.wait` the time without a leader: from when
-    /// this member last heard the former leader, or that one gave up, until this leadership's work
-    /// began. A later call does not lengthen that.
+    /// Continues a stored task under this leadership. Call it before the task's steps, each time
+    /// you load the task. Once per task and term, it records `task.resume`, and the leaderless time
+    /// as `task.wait`: from this member's last contact with the former leader, or that leader's
+    /// resignation, until this leadership's work began. A later call does not lengthen that.
     ///
     /// | the task was announced | `task.resume` | `task.wait` |
     /// |---|---|---|

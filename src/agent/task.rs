@@ -15,7 +15,7 @@ use super::{Sender, TARGET, set, setup};
 use crate::elector::{Carrier, carrier};
 use crate::{clock, telemetry};
 
-/// Work in steps that the next leader continues, with one trace for all of it.
+/// A multi-step task that the next leader continues after a failover, with one trace for all of it.
 ///
 /// Its trace begins with a short span, `task.announce`, which ends at once. Whatever is done for it
 /// later is a child of that span, in whichever process. So a leader that dies loses only the spans
@@ -86,21 +86,22 @@ impl Task {
         Task { id, announced, announced_at: None, progress, failures, compensates: None }
     }
 
-    /// A task that was announced before, by what [`traceparent`](Task::traceparent) said then. With
-    /// anything else its spans begin traces of their own. [`recall_from`](Task::recall_from) also
+    /// Restores an announced task from its stored [`traceparent`](Task::traceparent). If that is
+    /// invalid, its spans begin traces of their own. [`recall_from`](Task::recall_from) also
     /// restores its `tracestate` and baggage.
     pub fn recall(id: impl Into<String>, traceparent: &str) -> Task {
         Task::recall_from(id, &BTreeMap::from([("traceparent".to_owned(), traceparent.to_owned())]))
     }
 
-    /// A task that was announced before, by what [`inject`](Task::inject) wrote then: `traceparent`,
-    /// `tracestate` and baggage. A task keeps no fence, since it outlives its leader.
+    /// Restores an announced task from the headers that [`inject`](Task::inject) wrote:
+    /// `traceparent`, `tracestate` and baggage. A task keeps no fence, since it outlives its
+    /// leader.
     pub fn recall_from(id: impl Into<String>, stored: &impl Carrier) -> Task {
         Task::new(id.into(), Sender::of(stored).without_fences())
     }
 
-    /// When it was announced, by what the store says: how long it waits and takes is measured from
-    /// then. Without that it is not.
+    /// Sets the stored time of the announcement, from which the task's wait and duration are
+    /// measured. Without it they are not measured.
     #[must_use]
     pub fn announced_at(self, at: SystemTime) -> Task {
         Task { announced_at: Some(at), progress: Progress::since(at), ..self }
@@ -120,20 +121,21 @@ impl Task {
         Task { compensates: Some(step.to_owned()), ..self.clone() }
     }
 
-    /// What tells it from other tasks.
+    /// Returns the task's id.
     #[must_use]
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// Where its trace begins, for the store that keeps the task; empty if nobody records it.
+    /// Returns the `traceparent` of the announcement, to store with the task; empty if it is not
+    /// traced.
     #[must_use]
     pub fn traceparent(&self) -> String {
         self.announced.context().into()
     }
 
-    /// Tells a step of this task from any other step of any task, also when it is done again: the key
-    /// by which whoever does it knows that it has done it (`Idempotency-Key`). Visible ASCII.
+    /// Returns the step's idempotency key (`Idempotency-Key`), in visible ASCII. It is unique to
+    /// the task and step, and the same on every retry.
     #[must_use]
     pub fn key(&self, step: &str) -> String {
         let mut key = String::with_capacity(self.id.len() + 1 + step.len());
@@ -144,15 +146,15 @@ impl Task {
     }
 
     /// Adds the task's `traceparent`, `tracestate` and baggage to a message, or to a map for the store.
-    /// What the receiver does for it is part of its trace: beside
-    /// the award, and not below it, since a leader that is killed may take its last spans along. A
-    /// leader adds its fence by [`Leadership::inject`](crate::elector::Leadership::inject).
+    /// The receiver's spans join the task's trace as siblings of the award, not as its children,
+    /// since a leader that is killed may lose its last spans. A leader adds its fence by
+    /// [`Leadership::inject`](crate::elector::Leadership::inject).
     pub fn inject(&self, into: &mut impl Carrier) {
         self.announced.inject(into);
     }
 
-    /// A step is given to a worker: `task.award`. Link it, and drop it before the answer is awaited: so
-    /// it is exported while the worker works.
+    /// Returns a `task.award` span for assigning a step to a worker. Link it, and drop it before
+    /// you await the reply, so that it is exported while the worker runs.
     pub fn award(&self, step: &str, worker: &str) -> Span {
         let span = self.part(tracing::info_span!(target: TARGET, parent: None, "task.award"));
         set(&span, "agent.task.step", Some(step));
@@ -162,19 +164,21 @@ impl Task {
         span
     }
 
-    /// The worker has answered, or will not: whatever passes from now on until the next step is given
-    /// away is the leader's own time.
+    /// Records that the worker has replied, or never will. The time until the next award counts as
+    /// coordination.
     pub fn answered(&self) {
         self.progress.answered();
     }
 
-    /// A leader goes on with what another one has begun: `task.resume`. `from` says who that was and
-    /// how far it came: `planner-0/fence 4/book`. [`take_over`](Task::take_over) finds that out itself.
+    /// Returns a `task.resume` span for continuing another leader's task. `from` names that leader
+    /// and its progress: `planner-0/fence 4/book`. [`take_over`](Task::take_over) finds the leader
+    /// itself.
     pub fn resume(&self, from: &str) -> Span {
         self.resumption(Some(from))
     }
 
-    /// It is over: `task.report`. The outcome is one of a few words: `done`, `cancelled`.
+    /// Returns a `task.report` span, which ends the task. `outcome` is a low-cardinality label,
+    /// such as `done` or `cancelled`.
     pub fn report(&self, outcome: &str) -> Span {
         let span = self.part(tracing::info_span!(target: TARGET, parent: None, "task.report"));
         set(&span, "agent.task.outcome", Some(outcome));
@@ -182,9 +186,10 @@ impl Task {
         span
     }
 
-    /// Nobody went on with it from `since` until now: `task.wait`, drawn after the fact, since nobody
-    /// was there to begin it. `what` was missing: `leader`. It goes to the global tracer provider,
-    /// because a `tracing` span cannot start in the past; if there is none, a warning says so once.
+    /// Records a `task.wait` span in retrospect: the task was stalled from `since` until now.
+    /// `what` names what it waited for, such as `leader`. The span goes to the global tracer
+    /// provider, because a `tracing` span cannot start in the past; if there is none, a warning
+    /// says so once.
     pub fn waited(&self, what: &str, since: SystemTime) {
         self.progress.lay_since(since);
         self.record_wait(what, since, SystemTime::now());

@@ -43,15 +43,15 @@ pub enum StartError {
     Missing {
         /// The setting.
         what: &'static str,
-        /// The line to write.
+        /// Advice on how to set it.
         advice: &'static str,
     },
     /// A name cannot be used.
     #[error("{what}: {source}")]
     Name {
-        /// What is named.
+        /// The kind of name: cluster, group, node or peer.
         what: &'static str,
-        /// What is wrong with it.
+        /// The reason why the name is invalid.
         source: NameError,
     },
     /// Two groups of a member have the same name. Nothing was started.
@@ -60,11 +60,11 @@ pub enum StartError {
     /// A text is too long.
     #[error("{what}: {len} bytes exceed the maximum of {max}")]
     TooLong {
-        /// Which text.
+        /// The setting.
         what: &'static str,
-        /// How long it is.
+        /// Its length, in bytes.
         len: usize,
-        /// How long it may be.
+        /// The limit, in bytes.
         max: usize,
     },
     /// The configuration contradicts itself.
@@ -93,7 +93,7 @@ pub enum StartError {
         /// The member list.
         listed: Vec<NodeId>,
     },
-    /// This member is no pod of its `StatefulSet`. Nothing was written.
+    /// This member's name is not that of a pod of its `StatefulSet`. Nothing was written.
     #[error(
         "{name:?} is not the name of a pod, NAME-ORDINAL with an ordinal from {first_ordinal} on: set \
          .first_ordinal(..) to the StatefulSet's ordinals.start, and HOSTNAME or .node(..) to the pod's name"
@@ -128,7 +128,7 @@ impl StartError {
     }
 }
 
-/// An error of work that should not begin again:
+/// Wraps an error after which the work must not be restarted:
 /// [`Elector::while_leader_until`](crate::elector::Elector::while_leader_until) leaves the cluster
 /// and returns the inner error.
 ///
@@ -146,19 +146,19 @@ impl StartError {
 pub struct GiveUp(BoxError);
 
 impl GiveUp {
-    /// Gives up for this reason.
+    /// Wraps `error`.
     pub fn new(error: impl Into<BoxError>) -> GiveUp {
         GiveUp(error.into())
     }
 
-    /// The reason.
+    /// Returns the wrapped error.
     #[must_use]
     pub fn into_inner(self) -> BoxError {
         self.0
     }
 }
 
-/// Why no further leadership follows.
+/// An error from waiting for leadership, or from the work.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum LeadError {
@@ -194,7 +194,7 @@ pub enum LossCause {
     ShuttingDown,
     /// The work that ran under it has ended, or its last guard was dropped.
     WorkEnded,
-    /// The work gave no sign of life for too long (`OnStall::HandOver`); the node leads until the
+    /// The work reported no progress for too long (`OnStall::HandOver`); the node leads until the
     /// work has ended.
     WorkStalled,
     /// The driver is gone, and nothing renews the lease.
@@ -288,12 +288,12 @@ codes! {
 #[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StatusError {
-    /// It is too long.
+    /// The status is too long.
     #[error("a status of {len} bytes is longer than {max}")]
     TooLong {
         /// Its length, in bytes.
         len: usize,
-        /// The greatest length, in bytes.
+        /// The limit, in bytes.
         max: usize,
     },
     /// The elector has stopped.
@@ -327,8 +327,8 @@ pub enum TransferError {
     /// No successor is in contact. Nothing was changed.
     #[error("no successor is in contact")]
     NoSuccessor,
-    /// Work of a former term still runs on the successor, so that it could begin no other. Nothing
-    /// was changed.
+    /// The successor still runs work of an earlier term, so it cannot start new work. Nothing was
+    /// changed.
     #[error("the successor still runs work from an earlier term")]
     WorkRunning,
     /// The successor could not be brought up to date in time, or stayed in its restart quarantine.
@@ -395,7 +395,7 @@ pub enum ProclaimError {
     TooLong {
         /// Its length, in bytes.
         len: usize,
-        /// The largest length, in bytes.
+        /// The limit, in bytes.
         max: usize,
     },
     /// Leadership was lost before a quorum had the value. It may still be committed by a later

@@ -10,7 +10,7 @@ use crate::message::Willingness;
 use crate::node::Node;
 use crate::types::{NodeId, Term, Time};
 
-/// What a node knows of its group right now.
+/// A snapshot of a node's view of its group: leader, term and role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct View {
@@ -18,17 +18,17 @@ pub struct View {
     pub leader: Option<NodeId>,
     /// When this node learned of that leader, on its clock.
     pub leader_since: Option<Time>,
-    /// What that leader's application wants others to know
+    /// The value that the leader advertises
     /// ([`ElectorBuilder::advertise`](crate::ElectorBuilder::advertise)).
     pub advertised: Option<Arc<str>>,
     /// The term.
     pub term: Term,
     /// The role of this node.
     pub role: Role,
-    /// What brought this about.
+    /// The cause of the latest change.
     pub cause: Cause,
-    /// Whether this node leads and the user's work runs. If it leads for longer than two election
-    /// timeouts without, no member in contact is willing to lead ([`Willingness`]).
+    /// Whether this node leads and the user's work runs. If it leads without work for longer than
+    /// two election timeouts, no member in contact is willing to lead ([`Willingness`]).
     pub works: bool,
     /// Whether this node is willing to lead, or why it is not.
     pub willingness: Willingness,
@@ -36,28 +36,28 @@ pub struct View {
     pub election_id: Option<Arc<str>>,
 }
 
-/// What brought a [`View`] about.
+/// The cause of a change of the [`View`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Cause {
     /// The node started.
     Started,
-    /// It campaigns.
+    /// The node began to campaign.
     Campaigning(Trigger),
-    /// It was elected, and is not established yet.
+    /// The node was elected, and is not established yet.
     Elected,
-    /// It is established: its first record is committed.
+    /// The node is established as leader: its no-op is committed.
     Established,
-    /// It follows a leader.
+    /// The node began to follow a leader.
     LeaderFound,
     /// The leader is lost.
     LeaderLost(LossOfLeader),
-    /// Its own leadership ended.
+    /// The node's own leadership ended.
     LeadershipEnded(LeadershipEnd),
     /// A higher term was seen.
     TermAdvanced,
-    /// It has stopped for good. Check the cause before you restart it: [`StopCause::DuplicateNode`]
-    /// needs a person.
+    /// The node has stopped permanently. Check the cause before you restart it:
+    /// [`StopCause::DuplicateNode`] needs an operator.
     Stopped(StopCause),
 }
 
@@ -184,8 +184,8 @@ impl ViewWatch {
         Some(self.receiver.borrow_and_update().clone())
     }
 
-    /// Waits until the view fulfils a condition; returns at once if it does. `None` once the node
-    /// has stopped without.
+    /// Waits until the view satisfies `condition`; returns at once if it does. `None` if the node
+    /// stops first.
     pub async fn wait_for(&mut self, mut condition: impl FnMut(&View) -> bool) -> Option<View> {
         self.receiver.wait_for(|view| condition(view)).await.ok().map(|view| view.clone())
     }

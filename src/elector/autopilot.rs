@@ -15,8 +15,8 @@ use crate::quorum::quorum;
 use crate::transport::AddressRule;
 use crate::types::{NodeId, Time};
 
-/// The default of [`ElectorBuilder::remove_after`](super::ElectorBuilder::remove_after): a node of
-/// Kubernetes that is replaced, or an image that does not start, is mended sooner.
+/// The default of [`ElectorBuilder::remove_after`](super::ElectorBuilder::remove_after): longer
+/// than it takes to replace a Kubernetes node, or to fix an image that does not start.
 pub const REMOVE_AFTER: Duration = Duration::from_secs(600);
 /// The least that can be set.
 pub(super) const REMOVE_AFTER_MIN: Duration = Duration::from_secs(1);

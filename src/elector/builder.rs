@@ -38,7 +38,8 @@ use crate::types::{ClusterId, GroupId, NameError, NodeId};
 /// The default of [`ElectorBuilder::drain_limit`].
 pub const DRAIN_LIMIT: Duration = Duration::from_secs(10);
 
-/// Sets an [`Elector`] up: [`Elector::builder`] makes one, [`ElectorBuilder::start`] starts it.
+/// A builder for an [`Elector`]. Create it with [`Elector::builder`], and finish with
+/// [`ElectorBuilder::start`].
 #[must_use]
 pub struct ElectorBuilder {
     cluster: Option<String>,
@@ -181,7 +182,7 @@ impl ElectorBuilder {
         self
     }
 
-    /// The group: one election of its own within the cluster. Default `main`.
+    /// The group's name. Each group of a cluster holds an independent election. Default `main`.
     pub fn group(mut self, name: impl Into<String>) -> Self {
         self.group = Some(name.into());
         self
@@ -196,9 +197,10 @@ impl ElectorBuilder {
     /// Every member, this one included, and its address. Required, here or by
     /// [`ElectorBuilder::members`].
     ///
-    /// The cluster is founded with these names at its first start. After that the stored record
-    /// determines the members, and this list only supplies addresses that [`Elector::add_member`] has
-    /// not replaced. A member with an empty disk accepts only a leader that is on it.
+    /// The cluster is bootstrapped with these names at its first start. After that the stored
+    /// record determines the members, and this list only supplies addresses that
+    /// [`Elector::add_member`] has not replaced. A member with an empty disk accepts only a leader
+    /// that is on it.
     pub fn peers<N: Into<String>, A: Into<String>>(
         mut self,
         peers: impl IntoIterator<Item = (N, A)>,
@@ -209,16 +211,16 @@ impl ElectorBuilder {
         self
     }
 
-    /// The pods of a Kubernetes `StatefulSet` with that many replicas, behind the headless service
+    /// Takes the members from the pods of a Kubernetes `StatefulSet` behind the headless service
     /// `service`: `planner-0` at `planner-0.planner:7300`, and so on.
     ///
     /// This member is the pod, whose name is in the variable `HOSTNAME`, and listens on that port,
     /// unless [`node`](ElectorBuilder::node) or [`listen`](ElectorBuilder::listen) say otherwise.
     ///
-    /// `founders` are the replicas of the first start. **Leave that number as it is** when you change
-    /// `replicas`: the pods with higher numbers never found a cluster, but join the one that exists.
-    /// The leader adds each that asks, up to twice the number of founders, and removes it again once
-    /// the set was made smaller and the pod has been silent for
+    /// `founders` is the number of replicas at the first start. **Leave that number as it is** when
+    /// you change `replicas`: pods with higher ordinals never bootstrap a cluster, but join the
+    /// existing one. The leader adds each that asks, up to twice `founders` members in all, and
+    /// removes it once the set was scaled down and the pod has been silent for
     /// [`remove_after`](ElectorBuilder::remove_after). With [`ElectorBuilder::tls`] its certificate
     /// must name it. `.admit(|_| None)` leaves all that to [`Elector::add_member`] and
     /// [`Elector::remove_member`].
@@ -228,13 +230,13 @@ impl ElectorBuilder {
         self
     }
 
-    /// Lets nodes join by themselves: those for which `address_of` says where they are reached.
+    /// Lets a node join automatically if `address_of` returns an address for it.
     ///
-    /// Such a node runs with [`ElectorBuilder::join_existing`]. It asks the members on its list, and
-    /// the leader adds it, up to as many as there are other members. It removes one that has been
-    /// silent for [`remove_after`](ElectorBuilder::remove_after), unless too few of the others are
-    /// there. Say `None` for the members that have founded the cluster: they stay. All members need
-    /// the same rule, and it must answer at once.
+    /// Such a node runs with [`ElectorBuilder::join_existing`]. It asks the members on its list,
+    /// and the leader adds it, as long as such nodes do not outnumber the other voters. The leader
+    /// removes one that has been silent for [`remove_after`](ElectorBuilder::remove_after), unless
+    /// too few of the others are in contact. Return `None` for the bootstrap members, so that they
+    /// are never removed. All members need the same rule, and it must not block.
     ///
     /// With [`ElectorBuilder::tls`] a node's certificate must name it. Without, anyone who reaches
     /// the port can have the node at such an address added.
@@ -246,9 +248,9 @@ impl ElectorBuilder {
         self
     }
 
-    /// How long the leader has not heard a member that has joined by itself until it removes it: see
-    /// [`ElectorBuilder::admit`]. A member that returns later joins again. Longer than any restart.
-    /// Default [`REMOVE_AFTER`], at least 1 s; `Duration::MAX` removes nobody.
+    /// The time without contact after which the leader removes a member that joined automatically:
+    /// see [`ElectorBuilder::admit`]. It should outlast a restart. A member that returns joins
+    /// again. Default [`REMOVE_AFTER`], at least 1 s; `Duration::MAX` removes nobody.
     pub fn remove_after(mut self, silence: Duration) -> Self {
         self.remove_after = silence.max(REMOVE_AFTER_MIN);
         self
@@ -262,7 +264,7 @@ impl ElectorBuilder {
     }
 
     /// The protocol's timeouts, the same on every member. Default [`Timing::default`]; with more than
-    /// 200 [groups](ElectorBuilder::start_groups), [`Timing::of`] 50 ms for each 200 that are begun.
+    /// 200 [groups](ElectorBuilder::start_groups), [`Timing::of`] 50 ms per 200 groups, rounded up.
     ///
     /// A timing that you give is kept: heartbeats speed up only if you also set
     /// [`fastest_heartbeat`](ElectorBuilder::fastest_heartbeat). To survive pauses, use
@@ -302,8 +304,7 @@ impl ElectorBuilder {
         self
     }
 
-    /// Encrypts what members say to each other, and believes nobody without a certificate of the
-    /// cluster's authority.
+    /// Encrypts traffic between members, and requires a certificate from the cluster's CA.
     #[cfg(feature = "tls-no-provider")]
     pub fn tls(mut self, tls: Tls) -> Self {
         self.tls = Some(tls);
@@ -326,13 +327,13 @@ impl ElectorBuilder {
         self
     }
 
-    /// Joins an existing cluster: this node never helps to found one, and waits until the leader
+    /// Joins an existing cluster: this node never bootstraps one, and waits until the leader
     /// has added it ([`Elector::add_member`]). [`ElectorBuilder::peers`] lists the present members
     /// and this node.
     ///
     /// Required for the first start of a new member. Once the members of a cluster have changed,
     /// set it on every node: otherwise a node that lost its disk, and still has the list of the
-    /// first start, could found a second cluster while every node that holds a record is
+    /// first start, could bootstrap a second cluster while every node that holds a record is
     /// unreachable. It has no effect on a node that holds a record, nor on a new group beside groups
     /// that do.
     pub fn join_existing(mut self) -> Self {
@@ -340,44 +341,44 @@ impl ElectorBuilder {
         self
     }
 
-    /// If this start founds the cluster, its fences begin above `fence`, at most
+    /// If this start bootstraps the cluster, its fences begin above `fence`, at most
     /// [`FENCE_FLOOR_MAX`](crate::config::FENCE_FLOOR_MAX). Default 0: they begin at 1.
     ///
-    /// For a cluster that has lost all of its disks and is founded anew: the resource remembers the
-    /// former fences and would refuse smaller ones. Set the highest fence that the resource has
-    /// seen on every member, such as `db.highest_fence()`. The setting may remain: it has no effect
-    /// on a member that holds a record, or on a new disk that joins a living cluster. With
-    /// [`ElectorBuilder::volatile`] every start founds the cluster. See [how to recover from lost
-    /// disks](crate::storage::file::recovery).
+    /// For a cluster that has lost all of its disks and is bootstrapped again: the resource
+    /// remembers the former fences and would refuse smaller ones. On every member, set the highest
+    /// fence that the resource has seen, such as `db.highest_fence()`. The setting may remain: it
+    /// has no effect on a member that holds a record, or on a new disk that joins a running
+    /// cluster. With [`ElectorBuilder::volatile`] every start bootstraps the cluster. See
+    /// [how to recover from lost disks](crate::storage::file::recovery).
     pub fn fence_floor(mut self, fence: u64) -> Self {
         self.fence_floor = fence;
         self
     }
 
-    /// What the others are to know while this member leads, such as the address at which clients
-    /// reach it; at most [`ADVERTISED_LEN_MAX`] bytes. Each member learns it with the first heartbeat
-    /// of a leader, and has it as [`Elector::leader`]. The leader after it advertises its own.
+    /// Sets a value that this member publishes while it leads, such as its address for clients; at
+    /// most [`ADVERTISED_LEN_MAX`] bytes. Each member receives it with the leader's first
+    /// heartbeat, and returns it from [`Elector::leader`]. The next leader advertises its own.
     pub fn advertise(mut self, text: impl Into<String>) -> Self {
         self.advertised = Some(text.into());
         self
     }
 
-    /// Among equally fresh successors the one with the larger priority campaigns earlier. No
-    /// priority prevents leadership, and a leader stays unless
+    /// Sets the election priority. Among equally up-to-date successors, the higher priority
+    /// campaigns earlier. A member can lead with any priority, and a leader stays unless
     /// [`failback_after`](ElectorBuilder::failback_after) is set. Default 100.
     pub fn priority(mut self, priority: u8) -> Self {
         self.priority = priority;
         self
     }
 
-    /// How often a leader sends its heartbeats at most. It does once nothing on its machine or in the
-    /// network has been late for ten seconds; the other times of [`timing`](ElectorBuilder::timing)
-    /// follow in proportion. So the work of a leader that was killed goes on elsewhere after some
-    /// 26 ms, instead of 130.
+    /// Sets the shortest interval for adaptive heartbeats. A leader switches to it once nothing on
+    /// its host or in the network has been late for ten seconds; the other durations of
+    /// [`timing`](ElectorBuilder::timing) shrink in proportion. Work then fails over from a killed
+    /// leader in about 26 ms, instead of 130 ms.
     ///
-    /// Heartbeats cost CPU in proportion, and a lease that is shorter forgives less: whatever stands
-    /// still for 17 ms may lose its leadership. Once something was late, heartbeats go back to the
-    /// configured interval, and stay there for longer each time, up to an hour.
+    /// Heartbeats cost CPU in proportion, and the lease is shorter: a leader that pauses for 17 ms
+    /// may lose its leadership. After a delay, heartbeats return to the configured interval, and
+    /// stay there for longer each time, up to an hour.
     ///
     /// Default: 10 ms. With a [`timing`](ElectorBuilder::timing), with
     /// [`tolerate_pauses`](ElectorBuilder::tolerate_pauses) or with several groups, the interval
@@ -400,10 +401,10 @@ impl ElectorBuilder {
         self
     }
 
-    /// Samples one round of heartbeats in so many for the observers, as a span and as a measurement
+    /// Samples one heartbeat round in `rounds` for the observers, as a span and as a measurement
     /// of round trips and intervals. The first round of a leadership and a round that ends a gap
     /// are always sampled. Default [`HEARTBEATS_PER_TRACE`](crate::elector::HEARTBEATS_PER_TRACE);
-    /// 1 shows all.
+    /// 1 samples every round.
     pub fn heartbeats_per_trace(mut self, rounds: u32) -> Self {
         self.sample_every = rounds.max(1);
         self
@@ -423,12 +424,13 @@ impl ElectorBuilder {
         self
     }
 
-    /// Work that does not call [`Leadership::alive`](super::Leadership::alive) for so long is
-    /// stalled: that is logged at `WARN` repeatedly, [`Elector::readiness`] has
-    /// `"working":"stalled"`, and `then` decides about its leadership.
+    /// Sets the stall timeout. Work that does not call
+    /// [`Leadership::alive`](super::Leadership::alive) within `limit` is stalled: that is logged at
+    /// `WARN` repeatedly, [`Elector::readiness`] has `"working":"stalled"`, and `then` decides
+    /// about its leadership.
     ///
-    /// By default work is not watched, since only you know how long an act may take. Choose several
-    /// times the longest act: a false alarm may cost a change of leader. The minimum is 10 ms.
+    /// By default there is no timeout, since only you know how long an operation may take. Choose
+    /// several times the longest: a false alarm may cost a change of leader. The minimum is 10 ms.
     /// The time of [`tolerate_pauses`](ElectorBuilder::tolerate_pauses) is added.
     pub fn work_timeout(mut self, limit: Duration, then: OnStall) -> Self {
         self.work_timeout = Some((limit.max(Duration::from_millis(10)), then));
@@ -497,9 +499,10 @@ impl ElectorBuilder {
     /// directory, the connections and the thread of this member, and each elects a leader of its
     /// own.
     ///
-    /// All members start the same groups; a rolling restart adds or removes one. In each another member campaigns first, so that no member
-    /// leads them all: [`ElectorBuilder::priority`] weighs less here than the number of members.
-    /// [`balance`](super::balance) evens out what failovers have left.
+    /// All members start the same groups; a rolling restart adds or removes one. A different member
+    /// campaigns first in each group, so that no member leads them all. For that, each member adds
+    /// an offset, below the number of members, to its [`ElectorBuilder::priority`] in each group.
+    /// [`balance`](super::balance) redistributes leadership after failovers.
     ///
     /// A group leaves when its elector does; the port closes with the last.
     ///

@@ -24,37 +24,37 @@ const BAGGAGE: &str = "baggage";
 const FENCE: &str = "raft.fence.";
 const ELECTION: &str = "raft.election.";
 
-/// Why a message's pairs hold no fence that counts here. Refuse what the message asks for: it does
-/// not come from a known leader.
+/// An error from reading a fence out of a message's baggage. Refuse the request: it does not come
+/// from a known leader.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CarrierError {
     /// There is no fence in the baggage, or no baggage at all: the sender acts under no leadership.
     #[error("the baggage has no {name}")]
     Missing {
-        /// The member that was looked for.
+        /// The name of the missing baggage member.
         name: String,
     },
-    /// The member is there more than once, with different values.
+    /// The fence appears more than once, with different values.
     #[error("the baggage contradicts itself: {name} is {first} and {second}")]
     Contradicting {
-        /// The member.
+        /// The name of the baggage member.
         name: String,
         /// The first fence.
         first: u64,
-        /// Another one.
+        /// The conflicting fence.
         second: u64,
     },
     /// The baggage is longer than W3C Baggage allows. It was not read.
     #[error("the baggage has more than {max} bytes")]
     TooLong {
-        /// The most that is read, in bytes.
+        /// The limit, in bytes.
         max: usize,
     },
-    /// A member is not what it should be, or the baggage is no text.
+    /// The fence is not a valid number, or the baggage is not UTF-8.
     #[error("{name} in the baggage is malformed")]
     Malformed {
-        /// The member, or `baggage`.
+        /// The name of the baggage member, or `baggage`.
         name: String,
     },
     /// There are fences, all of other clusters: fences of different clusters cannot be compared.
@@ -83,12 +83,11 @@ codes! {
     }
 }
 
-/// A message's pairs of text, for [`Leadership::inject`]: headers, the attributes of a queue's
-/// message, `_meta` of the Model Context Protocol. Maps of strings are carriers, JSON objects are,
-/// and with the features `grpc` and `agent` HTTP header maps.
+/// The text key-value pairs of a message, for [`Leadership::inject`]: headers, queue message
+/// attributes, or `_meta` of the Model Context Protocol. Implemented for string maps, JSON objects
+/// and, with the feature `grpc` or `agent`, HTTP header maps.
 pub trait Carrier {
-    /// The value of a pair, its name compared without regard to case; several of that name joined
-    /// by commas.
+    /// Returns the value for `name`, ignoring case. Several values are joined by commas.
     fn get(&self, name: &str) -> Option<String>;
     /// Replaces every pair of that name by this one.
     fn set(&mut self, name: &str, value: String);
@@ -154,18 +153,18 @@ fn joined(values: impl Iterator<Item = impl Into<String>>) -> Option<String> {
 }
 
 impl Leadership {
-    /// The pairs of text that carry this leadership in a message, for a message that has none of
-    /// them yet. Into headers or a map that is there already, [`Leadership::inject`] merges them.
+    /// Returns the headers that propagate this leadership, for a message that has none of them yet.
+    /// To merge them into existing headers, use [`Leadership::inject`].
     ///
     /// `baggage` holds the caller's own baggage (OpenTelemetry's, with the feature `telemetry`),
     /// the fence as `raft.fence.<cluster>.<group>` ([`Fence::from_carrier`] reads it back) and, if
     /// the election is traced, its `traceparent` as `raft.election.<cluster>.<group>`: that is how
-    /// an act without a span of its own still leads back to the election.
+    /// an operation without a span of its own still leads back to the election.
     ///
     /// `traceparent` and `tracestate` are those of the caller's current span, which
     /// [`Leadership::link`] joins to the
-    /// election; without such a span there is none. It is never the election's: every act of a
-    /// leadership that lasts for months would end up in one trace.
+    /// election; without such a span they are absent. They are never the election's, or every
+    /// operation of a leadership that lasts for months would end up in one trace.
     #[must_use]
     pub fn carrier(&self) -> Vec<(&'static str, String)> {
         let baggage = merged(&super::caller_baggage(), &self.members());
@@ -174,10 +173,10 @@ impl Leadership {
         parent.into_iter().chain(state).chain([(BAGGAGE, baggage)]).collect()
     }
 
-    /// Adds this leadership to what a message carries already: other members of its baggage stay,
-    /// the same leadership is there once, and a `traceparent` that is there stays, with its
-    /// `tracestate`. Baggage members that are invalid, or beyond W3C's limits of 8192 bytes and 180
-    /// members, are left out; the fence never is.
+    /// Merges this leadership into a message's headers. Other baggage members stay, this leadership
+    /// appears only once, and an existing `traceparent` stays, with its `tracestate`. Baggage
+    /// members that are invalid, or beyond W3C's limits of 8192 bytes and 180 members, are left
+    /// out; the fence never is.
     ///
     /// ```no_run
     /// # fn example(lead: &hustings::elector::Leadership) {
@@ -217,13 +216,13 @@ impl Leadership {
 }
 
 impl Fence {
-    /// Reads the fence of a message's pairs (see [`Leadership::carrier`]), for a resource that the
-    /// leaders of that cluster and that group act on. Names of pairs are compared without regard to
-    /// case, and several `baggage` pairs are one; the same member may be there several times if it
-    /// says the same. An `http::HeaderMap` can be given as it is.
+    /// Reads the fence of `cluster` and `group` from a message's headers (see
+    /// [`Leadership::carrier`]). Header names are case-insensitive, and several `baggage` headers
+    /// count as one. The fence may be repeated with the same value. An `http::HeaderMap` can be
+    /// passed as it is.
     ///
-    /// The pairs prove nothing by themselves: any sender can write any number. Authenticate the
-    /// sender first; the fence orders honest leaders, and keeps no liar out.
+    /// Any sender can write any number, so authenticate the sender first. The fence orders honest
+    /// leaders, and does not prevent forgery.
     ///
     /// ```
     /// use hustings::elector::Fence;
@@ -235,7 +234,7 @@ impl Fence {
     /// ```
     ///
     /// # Errors
-    /// [`CarrierError`]. No pairs cause a panic, and at most 8192 bytes of baggage are read.
+    /// [`CarrierError`]. No input causes a panic, and at most 8192 bytes of baggage are read.
     pub fn from_carrier<K: AsRef<[u8]>, V: AsRef<[u8]>>(
         cluster: &str,
         group: &str,

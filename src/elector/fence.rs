@@ -45,7 +45,7 @@ impl Fence {
         self.term.0
     }
 
-    /// The term that it is.
+    /// The Raft term.
     #[must_use]
     pub fn term(self) -> Term {
         self.term

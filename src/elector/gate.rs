@@ -13,9 +13,10 @@ use super::{FENCE_WAIT_MAX, Fence, fence};
 use admission::{Admission, Pass};
 pub use refusal::{FenceRefusal, OutdatedFence};
 
-/// A resource in this process that leaders of one group act on, perhaps from elsewhere. It refuses
-/// a fencing token that is smaller than one it has seen (PROPERTIES F1), and admits no newer leader
-/// while a write runs: a check before the write would leave room for one between the two.
+/// A lock that protects an in-process resource with the fencing tokens of one group, whose leaders
+/// may be remote. It refuses a token that is smaller than one it has seen (PROPERTIES F1), and
+/// admits no newer leader while a write runs: a mere check before the write would race with that
+/// leader.
 ///
 /// ```
 /// use hustings::elector::{Fence, FenceGate};
@@ -43,14 +44,15 @@ pub struct FenceGate<T> {
     resource: RwLock<T>,
 }
 
-/// The resource, as long as nobody else can enter.
+/// An exclusive guard of the resource, returned by `FenceGate::enter`.
 #[derive(Debug)]
 pub struct Entered<'g, T> {
     resource: RwLockWriteGuard<'g, T>,
     _pass: Pass,
 }
 
-/// The resource, as long as no newer leader can enter.
+/// A shared guard of the resource, returned by `FenceGate::share`. No newer leader can enter while
+/// it is held.
 #[derive(Debug)]
 pub struct Passing<'g, T> {
     resource: RwLockReadGuard<'g, T>,
@@ -58,12 +60,12 @@ pub struct Passing<'g, T> {
 }
 
 impl<T> FenceGate<T> {
-    /// A resource that has seen no leader.
+    /// Creates a gate that has seen no token.
     pub fn new(resource: T) -> FenceGate<T> {
         FenceGate::after(0, resource)
     }
 
-    /// A resource whose newest token is known: one that was read from a disk, with its token.
+    /// Creates a gate that has already seen the token `newest`, for a resource restored from disk.
     pub fn after(newest: u64, resource: T) -> FenceGate<T> {
         FenceGate {
             admission: Admission::after(newest),
@@ -87,8 +89,8 @@ impl<T> FenceGate<T> {
         FenceGate { wait_max, ..self }
     }
 
-    /// Waits until nobody acts on the resource, and enters. Whoever is in finishes first, also if a
-    /// newer leader waits.
+    /// Checks the fence, and locks the resource exclusively. Current guard holders finish first,
+    /// even if a newer leader waits.
     ///
     /// # Errors
     /// [`OutdatedFence`], for each [`FenceRefusal`].
@@ -97,8 +99,8 @@ impl<T> FenceGate<T> {
         Ok(Entered { resource, _pass })
     }
 
-    /// The same for acts that may go on side by side, as long as they are of one leader: requests that
-    /// a service handles.
+    /// Checks the fence, and locks the resource for shared access by one leader, such as concurrent
+    /// requests to a service.
     ///
     /// # Errors
     /// As [`enter`](FenceGate::enter).
@@ -107,7 +109,7 @@ impl<T> FenceGate<T> {
         Ok(Passing { resource, _pass })
     }
 
-    /// The newest token that was here; 0 before the first.
+    /// Returns the newest token that the gate has seen; 0 before the first.
     pub async fn newest(&self) -> u64 {
         self.admission.newest()
     }

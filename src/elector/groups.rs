@@ -64,8 +64,8 @@ pub(super) fn spread(configs: &mut [Config]) {
     }
 }
 
-/// Hands over what this member leads beyond its share, one group after another, and returns how many
-/// it has handed over. `electors` are those of one member, from
+/// Hands over the groups that this member leads beyond its share, one at a time, and returns how
+/// many it has handed over. `electors` are those of one member, from
 /// [`start_groups`](super::ElectorBuilder::start_groups).
 ///
 /// Each hand-over interrupts the work of its group like [`Elector::transfer_to`]. Call it when that

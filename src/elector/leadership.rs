@@ -14,7 +14,7 @@ use crate::driver::{
 use crate::observer::{HandoverReason, WorkFailure};
 use crate::types::{ClusterId, GroupId, NodeId, Time, TraceContext};
 
-/// Asks work to end. Clones are the same token.
+/// A cancellation token that asks work to end. Clones are the same token.
 #[derive(Debug, Clone)]
 pub struct CancelToken(CancellationToken);
 
@@ -33,12 +33,12 @@ impl CancelToken {
 
 /// Leadership of one term. Clones are the same leadership.
 ///
-/// Holding this value is no permission by itself: check [`Leadership::is_valid`] close to each act,
-/// and send [`Leadership::fence`] with it.
+/// Holding this value is no permission by itself: check [`Leadership::is_valid`] just before each
+/// operation, and send [`Leadership::fence`] with it.
 ///
-/// [`Elector::while_leader`](super::Elector::while_leader) passes a view to the work: keep clones
-/// of it wherever they are of use. They keep nothing alive, and are invalid for good once the work
-/// has ended.
+/// [`Elector::while_leader`](super::Elector::while_leader) passes a non-owning handle to the work.
+/// Clone it freely: clones do not keep the leadership alive, and are permanently invalid once the
+/// work has ended.
 ///
 /// [`Elector::campaign`](super::Elector::campaign) returns an owner: dropping the last clone ends
 /// the leadership. Clones that are still held at the drain limit, after leadership was given up,
@@ -142,8 +142,8 @@ impl Leadership {
         self.session.holds_lease()
     }
 
-    /// Whether this node is the only leader right now: the leadership is valid, and every promise
-    /// to a former leader is over. `false` once the work is asked to stop.
+    /// Whether this node is the only leader right now: the leadership is valid, and the leases of
+    /// all former leaders have ended. `false` once the work is asked to stop.
     #[must_use]
     pub fn is_exclusive(&self) -> bool {
         let now = self.session.lease.now();
@@ -156,10 +156,9 @@ impl Leadership {
         self.when
     }
 
-    /// Gives a sign of life for
-    /// [`ElectorBuilder::work_timeout`](super::ElectorBuilder::work_timeout), for example once for
-    /// each act. Costs a few nanoseconds, and never waits. Each call of `while_leader` and
-    /// `campaign` needs its own.
+    /// Reports progress for [`ElectorBuilder::work_timeout`](super::ElectorBuilder::work_timeout),
+    /// for example once for each operation. Costs a few nanoseconds, and never waits. Each call of
+    /// `while_leader` and `campaign` needs its own.
     pub fn alive(&self) {
         self.session.show();
     }
@@ -178,14 +177,14 @@ impl Leadership {
     /// [`clock::now`](crate::clock::now); [`Time::ZERO`] once leadership is lost or the work is
     /// asked to stop.
     ///
-    /// It may move backwards from one call to the next, since other promises count when the members
-    /// change. So call this close to each act, and do not store the result.
+    /// It may move backwards from one call to the next, since other lease grants count when the
+    /// members change. So call this just before each operation, and do not store the result.
     #[must_use]
     pub fn valid_until(&self) -> Time {
         self.session.valid_until()
     }
 
-    /// Asks a quorum whether this node still leads: a round trip.
+    /// Confirms with a quorum that this node still leads. Takes one round trip.
     ///
     /// # Errors
     /// [`LossCause`]; this node does not lead, or the work was asked to stop. To commit a job
@@ -218,12 +217,12 @@ impl Leadership {
 
     /// Sleeps on the elector's clock, and returns at once when the work is asked to stop.
     ///
-    /// Sleeping is no sign of life: keep it shorter than a
+    /// Sleeping does not count as progress: keep it shorter than a
     /// [`work_timeout`](super::ElectorBuilder::work_timeout).
     ///
     /// # Errors
     /// [`LossCause`] if [`Leadership::is_valid`] is `false`. Work that returns this error with `?`
-    /// has ended in order, and runs again when this node next leads.
+    /// has ended cleanly, and runs again when this node next leads.
     pub async fn sleep(&self, duration: Duration) -> Result<(), LossCause> {
         self.sleep_until(self.now() + duration).await
     }
@@ -277,16 +276,16 @@ impl Leadership {
     /// Links an application's `tracing` span to the election behind this leadership, as
     /// `authorized_by`.
     ///
-    /// Call it once for the span of each act, before or while the span runs. It does not start the
-    /// span, so that `set_parent` may follow. The span then names the leader (`raft.node.id`), its
-    /// fence (`raft.fence`) and its election (`raft.election.id`), and repeats the link's trace in
-    /// `raft.link.authorized_by`, for viewers that do not show links.
+    /// Call it once for the span of each operation, before or while the span runs. It does not
+    /// start the span, so that `set_parent` may follow. The span then names the leader
+    /// (`raft.node.id`), its fence (`raft.fence`) and its election (`raft.election.id`), and
+    /// repeats the link's trace in `raft.link.authorized_by`, for viewers that do not show links.
     ///
     /// If `while_leader` drops the work while the span is open, the span gets an error status and
     /// `error.type` `work_dropped`.
     ///
-    /// Link the spans of steps, not the first span of a trace: Jaeger takes a first span that has a
-    /// link for the rest of a trace that was lost, and calls the whole trace incomplete.
+    /// Link the spans of steps, not the root span: Jaeger reports a trace as incomplete if its root
+    /// span has a link.
     ///
     /// ```no_run
     /// # async fn example(lead: hustings::elector::Leadership) {
@@ -298,7 +297,7 @@ impl Leadership {
     /// # }
     /// ```
     ///
-    /// Returns whether the span has the link, which takes the layer of `tracing-opentelemetry`. If
+    /// Returns whether the span has the link, which needs the `tracing-opentelemetry` layer. If
     /// that is missing, a log line says so once.
     #[cfg(feature = "telemetry")]
     pub fn link(&self, span: &tracing::Span) -> crate::telemetry::LinkOutcome {

@@ -30,12 +30,13 @@ use crate::types::{GroupId, NodeId, Time};
 pub struct Readiness {
     /// The member's [`Health::code`].
     pub status: &'static str,
-    /// Whether it is ready.
+    /// Whether the member is ready.
     pub ready: bool,
-    /// Why it is not ready: [`Unready::code`]. `None` if it is.
+    /// The reason why the member is not ready, serialized as [`Unready::code`]. `None` if it is
+    /// ready.
     #[serde(serialize_with = "code")]
     pub reason: Option<Unready>,
-    /// The same as a sentence.
+    /// The reason as a sentence.
     pub message: Option<&'static str>,
     /// The member.
     pub node: NodeId,
@@ -49,13 +50,13 @@ pub struct Readiness {
     pub leader: Option<NodeId>,
     /// Whether work may act as leader here: [`Elector::leadership`](super::Elector::leadership).
     pub leads: bool,
-    /// Whether work runs under its leadership: `no`, `yes`, or `stalled` if the work has given no
-    /// sign of life for too long
+    /// Whether work runs under its leadership: `no`, `yes`, or `stalled` if the work has reported
+    /// no progress for too long
     /// ([`ElectorBuilder::work_timeout`](super::ElectorBuilder::work_timeout)). That does not
     /// affect `ready`: the member votes all the same.
     pub working: &'static str,
-    /// For how many milliseconds the work has run, or has not called
-    /// [`Leadership::alive`](super::Leadership::alive) since.
+    /// The milliseconds since the work began or last called
+    /// [`Leadership::alive`](super::Leadership::alive). `None` while no work runs.
     pub work_age_ms: Option<u64>,
     #[serde(skip)]
     health: Health,
@@ -95,7 +96,7 @@ impl Readiness {
         self
     }
 
-    /// Whether it is ready.
+    /// Whether the member is ready.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         self.ready

@@ -22,8 +22,8 @@ const PATIENCE: Duration = Duration::from_secs(1);
 const FRESH: Duration = Duration::from_millis(50);
 
 impl Elector {
-    /// What this member tells whoever asks: a page of an application's own, `GET /status` on the
-    /// members' port, or `hustings status`.
+    /// Returns this member's status, for an application's own status page. `GET /status` on the
+    /// members' port and `hustings status` show the same.
     ///
     /// Sends no messages. If the driver is blocked or has ended, it returns within a second and
     /// without [`Status::members`].

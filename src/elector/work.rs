@@ -16,8 +16,8 @@ use crate::observer::{ReportKind, WorkFailure};
 use crate::quorum::quorum;
 use crate::types::{Millis, Term, whole_millis};
 
-/// How long [`Elector::while_leader`] and [`Elector::resign`] wait at most, once leadership is
-/// over, until the other members have heard of it.
+/// The longest time that [`Elector::while_leader`] and [`Elector::resign`] wait, once leadership
+/// has ended, for the other members to be notified.
 pub const FAREWELL_MAX: Duration = Duration::from_millis(300);
 
 /// How the work of one term ended.

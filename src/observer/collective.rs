@@ -9,14 +9,14 @@ use crate::message::{Identity, Willingness};
 use crate::record::RecordId;
 use crate::types::{NodeId, Term, Time};
 
-/// What one node knows of the whole group. It is not agreed on, and shows what was last seen.
+/// The state of the whole group, as one node last saw it. It is a local view, not a consensus.
 ///
 /// A leader hears from every member at each heartbeat. A follower hears from its leader only; what it
 /// knows of the others comes from elections, and may be old.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CollectiveState {
-    /// When, on this node's clock.
+    /// The time of the snapshot, on this node's clock.
     pub at: Time,
     /// The node whose view it is.
     pub who: Arc<Identity>,
@@ -24,10 +24,9 @@ pub struct CollectiveState {
     pub term: Term,
     /// The leader that is known, this node included.
     pub leader: Option<NodeId>,
-    /// The interval between heartbeats that is in force: the leader may have found a shorter one than
-    /// is configured.
+    /// The current heartbeat interval, which the leader may have shortened from the configured one.
     pub heartbeat: Duration,
-    /// The promise that goes with it: the longest that work waits after a crash of the leader.
+    /// The current lease grant: the longest that work waits after a crash of the leader.
     pub promise: Duration,
     /// Whether this node leads, and the leases of all former leaders have ended.
     pub(crate) is_exclusive: bool,
@@ -44,51 +43,50 @@ pub struct CollectiveState {
 pub struct MemberState {
     /// Its name.
     pub node: NodeId,
-    /// Where it is reached, if this node knows.
+    /// The member's address, if known.
     pub address: Option<Arc<str>>,
     /// Whether it votes.
     pub voter: bool,
     /// The role that its last message showed; `None` if it was never heard.
     pub role: Option<Role>,
-    /// The term that it named last.
+    /// The term of its last message.
     pub term: Option<Term>,
-    /// How long ago it was heard; zero for this node, `None` for one that was never heard.
+    /// The time since the last contact; zero for this node, `None` if there was none.
     pub contact_age: Option<Duration>,
-    /// Whether that is less than the smallest election timeout. `None` where silence says nothing:
-    /// a follower is spoken to by its leader only.
+    /// Whether `contact_age` is below the shortest election timeout. `None` if no contact is
+    /// expected: a follower hears only from its leader.
     pub in_contact: Option<bool>,
-    /// The record that it holds on disk, as it told a leader last.
+    /// The record on the member's disk, as last reported to a leader.
     pub durable: Option<RecordId>,
-    /// By how many records that is behind the newest one of this node; `None` while it is not
-    /// known.
+    /// The number of records by which `durable` is behind this node's newest; `None` if unknown.
     pub lag: Option<u64>,
-    /// How its disk is.
+    /// The state of the member's disk.
     pub disk: DiskState,
-    /// How long its newest write took that somebody waited for, as far as it can be told; for
-    /// another member with what it did beside writing.
+    /// The estimated duration of the member's latest awaited write. For another member it includes
+    /// processing time.
     pub disk_latency: Option<Duration>,
     /// Whether it is willing to lead, or why not. Known of this node, and on a leader of every
     /// member as it said last.
     pub willingness: Option<Willingness>,
-    /// Whether it leads and works; known of this node alone.
+    /// Whether the member leads and runs work. Known only for this node.
     pub works: Option<bool>,
-    /// How long ago its work began, or last said that it is alive (`Leadership::alive`); known of
-    /// this node alone, while work runs.
+    /// The time since its work began or last called `Leadership::alive`. Known only for this node,
+    /// while work runs.
     pub work_age: Option<Duration>,
-    /// What the application says of itself (`Elector::set_status`). Known of this node, and to the
-    /// leader of all.
+    /// The application's status text (`Elector::set_status`). Known for this node, and on a leader
+    /// for every member.
     pub status: Option<Arc<str>>,
 }
 
-/// How a member's disk is, as far as is known.
+/// The last known state of a member's disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum DiskState {
-    /// Nothing was heard of it.
+    /// Nothing is known about the disk.
     Unknown,
-    /// It keeps what it is given.
+    /// The disk works.
     Good,
-    /// It is not the disk that the record names: the member does not vote.
+    /// The disk has not been admitted: the record does not name it, so the member does not vote.
     Amnesiac,
     /// A write failed: the member refuses votes until its storage has started over.
     Failed,
@@ -108,7 +106,7 @@ impl DiskState {
 }
 
 impl CollectiveState {
-    /// What is known of that member.
+    /// Returns the state of a member.
     #[must_use]
     pub fn member(&self, node: &NodeId) -> Option<&MemberState> {
         self.members.iter().find(|member| member.node == *node)

@@ -13,11 +13,11 @@ pub struct UserCommand {
     pub who: Arc<Identity>,
     /// The command.
     pub kind: UserCommandKind,
-    /// The trace context of the caller; none if it has none.
+    /// The caller's trace context; invalid if it has none.
     pub context: TraceContext,
 }
 
-/// The commands.
+/// The kind of a user command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum UserCommandKind {

@@ -1,5 +1,5 @@
-//! Conditions that last and should not. Each is logged at once, again while it lasts, and when it
-//! ends.
+//! Conditions: lasting problems, such as a lost quorum. Each is logged at once, again while it
+//! lasts, and when it ends.
 //!
 #![doc = include_str!("conditions.md")]
 
@@ -16,7 +16,7 @@ use crate::types::{ClusterId, Millis, NodeId, Time};
 
 macro_rules! kinds {
     ($($(#[$doc:meta])* $name:ident $code:literal $words:literal,)*) => {
-        /// The conditions that an operator must hear of.
+        /// The kind of a condition: a lasting problem that an operator should know of.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
         #[serde(rename_all = "snake_case")]
         #[non_exhaustive]
@@ -32,7 +32,7 @@ macro_rules! kinds {
                 match self { $(ConditionKind::$name => $code,)* }
             }
 
-            /// The condition in words.
+            /// A human-readable description.
             #[must_use]
             pub fn words(self) -> &'static str {
                 match self { $(ConditionKind::$name => $words,)* }
@@ -42,7 +42,7 @@ macro_rules! kinds {
 }
 
 kinds! {
-    /// The first start waits for members.
+    /// Bootstrap is waiting for members.
     WaitsForMembers "waits_for_members" "waiting for all members: bootstrapping a cluster needs every one of them",
     /// The record does not list this node.
     NotAMember "not_a_member" "this node is not a member of the cluster: ask the leader to add it",
@@ -52,35 +52,35 @@ kinds! {
     StorageFailed "storage_failed" "a write to storage failed: this node does not vote",
     /// Too few voters answer.
     NoQuorum "no_quorum" "no quorum is reachable, so no leader can be elected",
-    /// Nobody leads, though a quorum answers.
+    /// No leader is known, although a quorum answers.
     NoLeader "no_leader" "no leader is known",
-    /// The paths to other members are too long for the timing.
+    /// Round trips to other members are too long for the timing.
     TooFar "too_far" "round trips between members are too long for the timing, so no leader can keep its lease",
     /// The disk of this node is slow.
     StorageSlow "storage_slow" "the disk of this node is slow, and elections wait for it",
     /// Too few disks are left to admit a new one.
     DiskAdmissionImpossible "disk_admission_impossible" "too few members with their disks are left to admit a new disk",
-    /// This node leads, and nobody works.
+    /// This node leads, and no work runs.
     LeadsWithoutWork "leads_without_work" "this node leads, and no work runs or waits here",
     /// The work of this leader is stalled.
     WorkStalled "work_stalled" "the work of this leader has not reported progress within its timeout",
-    /// The address of a member is answered by another one, or this address is asked for another
+    /// Another member answers at a member's address, or this node receives requests for another
     /// member.
     WrongAddress "wrong_address" "member addresses are mixed up, or several replicas have the same id",
-    /// Messages of another cluster come or answer.
+    /// Requests or replies arrive from another cluster.
     OtherCluster "other_cluster" "a node of another cluster answers at a member's address, or sends requests to this node",
-    /// Messages of another cluster with the same name come or answer.
+    /// Requests or replies arrive from another cluster with the same name.
     OtherBootstrap "other_bootstrap" "another cluster with the same name was bootstrapped separately",
-    /// A member has other timing.
+    /// A member is configured with different timing.
     OtherTiming "other_timing" "members are configured with different timing, and use the leader's",
     /// The wall clock of a member is off by more than 50 ms. The protocol does not read it, so that
     /// elections and leases hold all the same.
     ClocksDiffer "clocks_differ" "the wall clocks of members differ, so their logs and traces may appear out of order",
-    /// A node that the record does not list calls.
+    /// A node that is not a member sends requests.
     UnknownNode "unknown_node" "a node that is not a member sends requests to this node",
-    /// A message names a term out of all proportion.
+    /// A message has an implausibly high term.
     AbsurdTerm "absurd_term" "messages with implausibly high terms are arriving",
-    /// The terms are used up.
+    /// The term numbers are exhausted.
     TermExhausted "term_exhausted" "term numbers are exhausted: bootstrap a new cluster",
     /// This node has no state, and another node holds the record of a cluster with this name.
     ClusterExists "cluster_exists" "this node has no state and does not bootstrap a cluster, because one exists",
@@ -93,7 +93,7 @@ kinds! {
 }
 
 impl ConditionKind {
-    /// What to do about it, as the table above has it.
+    /// Returns the recommended action, from the table in the module's documentation.
     #[must_use]
     pub fn advice(self) -> String {
         let row = format!("| `{}` |", self.code());
@@ -123,21 +123,21 @@ impl fmt::Display for ConditionKind {
     }
 }
 
-/// A condition, as long as it lasts.
+/// An active condition: a lasting problem, such as a lost quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Condition {
-    /// What.
+    /// The kind of problem.
     pub kind: ConditionKind,
-    /// Since when, on this node's clock.
+    /// The time at which it began, on this node's clock.
     pub since: Time,
-    /// The other nodes that it is about, each with what is known of it.
+    /// The peers involved, each with its state.
     pub peers: Vec<PeerState>,
-    /// What else is known; empty if nothing is.
+    /// Further details; may be empty.
     pub detail: String,
 }
 
-/// What stands between this node and another.
+/// The state of this node's contact with a peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PeerState {
@@ -145,46 +145,47 @@ pub struct PeerState {
     pub node: NodeId,
     /// Its address, where this node has one.
     pub address: Option<Arc<str>>,
-    /// What came of the newest attempt.
+    /// The outcome of the latest attempt to reach the peer.
     pub cause: PeerCause,
 }
 
-/// What came of the newest attempt to speak with a node, or what a node that called here is.
+/// The outcome of the latest attempt to reach a peer, or the problem with a peer that sent a
+/// request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum PeerCause {
-    /// Nothing has come of it yet.
+    /// No attempt has completed yet.
     Untried,
-    /// It answers as it should.
+    /// The peer answers normally.
     Answers,
-    /// No name server knows its address, or none answers.
+    /// The peer's host name does not resolve.
     Unresolved,
-    /// Nobody listens at the address.
+    /// The connection was refused.
     Refused,
     /// There is no route to the address.
     NoRoute,
-    /// Nothing answers within the time limit.
+    /// The request timed out.
     Silent,
-    /// It answers, and no leader could renew its lease over such a path.
+    /// The peer answers, but the round trip is too long for a leader to renew its lease.
     Far {
-        /// How long a question and its answer were under way.
+        /// The measured round trip.
         round_trip: Duration,
-        /// How long they may be with the timing of this node.
+        /// The longest round trip that this node's timing allows.
         permitted: Duration,
     },
     /// The connection broke.
     Closed,
-    /// The record lists it, and this node has no address of it.
+    /// The peer is a member, but this node has no address for it.
     NoAddress,
     /// The TLS handshake failed.
     Tls(String),
-    /// It cannot be reached for another reason.
+    /// The peer is unreachable for another reason.
     Unreachable(String),
-    /// What answers does not speak this protocol.
+    /// The server at the address does not speak this protocol.
     Malformed(String),
     /// Another member of the same cluster answers at its address.
     AnsweredBy(NodeId),
-    /// It calls here, and means that member.
+    /// The peer sends this node requests that are meant for the given member.
     Means(NodeId),
     /// A node of another cluster.
     OtherCluster {
@@ -193,29 +194,28 @@ pub enum PeerCause {
         /// The node's name in it.
         node: NodeId,
     },
-    /// A node of a cluster of the same name that was founded apart.
+    /// A node of a cluster with the same name that was bootstrapped separately.
     OtherBootstrap,
-    /// It has other timing.
+    /// The peer is configured with different timing.
     OtherTiming(TimingSeen),
     /// Its wall clock differs from this node's.
     Clock(ClockOffset),
-    /// The record does not list it.
+    /// The peer is not a member.
     NotListed,
-    /// It names a term out of all proportion.
+    /// The peer sent an implausibly high term.
     AbsurdTerm,
-    /// It answers, and refuses what it is asked.
+    /// The peer refuses requests, for this reason.
     Refuses(Reason),
-    /// It runs, but not this group.
+    /// The peer does not run this group.
     NoSuchGroup,
-    /// It holds the record of a cluster, and this node holds none.
+    /// The peer holds a cluster's membership record, and this node holds none.
     HoldsRecord,
 }
 
-/// What is known of the timing of another member: its fingerprint, and the heartbeat interval where
-/// the others follow from it.
+/// Another member's timing: its fingerprint, and its heartbeat interval if that can be inferred.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimingSeen {
-    /// What it says of its own.
+    /// The fingerprint of the other member's timing.
     pub theirs: u32,
     /// Its heartbeat interval, if all of its timing is [`Timing::of`] a whole number of
     /// milliseconds.
@@ -409,13 +409,13 @@ pub(crate) struct CertificateReport {
     pub(crate) expiring: Option<String>,
 }
 
-/// What is new of a condition.
+/// A notification that a condition began, still lasts, or ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ConditionNews {
-    /// Who says so.
+    /// The reporting node.
     pub who: Arc<Identity>,
-    /// When, on this node's clock.
+    /// The time of the notification, on this node's clock.
     pub at: Time,
     /// The condition.
     pub condition: Condition,
@@ -423,19 +423,19 @@ pub struct ConditionNews {
     pub stage: ConditionStage,
 }
 
-/// Where a condition stands.
+/// The stage of a condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ConditionStage {
-    /// It is told for the first time.
+    /// The condition is reported for the first time.
     Began,
-    /// It was told before, and lasts.
+    /// The condition was reported before, and still holds.
     Lasts,
-    /// It has ended.
+    /// The condition has ended.
     Ended,
 }
 
 impl ConditionNews {
-    /// For how long it has lasted.
+    /// Returns how long the condition has lasted.
     #[must_use]
     pub fn lasted(&self) -> Duration {
         self.at.since(self.condition.since)

@@ -1,4 +1,4 @@
-//! The last elections of each group, kept in memory: who asked whom, and who answered what and why.
+//! The recent elections of each group, kept in memory, with each request, reply and reason.
 //! No collector is needed.
 //!
 //! [`Recent`] is an [`Observer`] and a handle: one clone observes, another one is read. It keeps a
@@ -22,7 +22,7 @@ use crate::types::{GroupId, NodeId, Term, Time};
 mod fold;
 mod tree;
 
-/// How many elections a group keeps unless told otherwise.
+/// The default number of elections kept per group.
 pub const CAPACITY: usize = 16;
 
 /// Keeps the last elections of each group. Clones share one memory.
@@ -81,19 +81,19 @@ pub struct ElectionSummary {
     pub candidate: NodeId,
     /// The term that votes were requested for last.
     pub term: Term,
-    /// When it began for this node, on its clock.
+    /// The time at which it began for this node, on its clock.
     pub started: Time,
-    /// What the node did in it.
+    /// The node's part in the election.
     pub perspective: Perspective,
 }
 
-/// What a node did in an election.
+/// A node's part in an election: candidate or voter.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Perspective {
-    /// It campaigned.
+    /// The node campaigned.
     Candidate(Box<Campaign>),
-    /// It was asked for its vote.
+    /// The node was asked for its vote.
     Voter(Asked),
 }
 
@@ -104,9 +104,9 @@ pub struct Campaign {
     pub attempt: u64,
     /// Why the node campaigned.
     pub trigger: Trigger,
-    /// The timeout, where one was waited for.
+    /// The timeout that the node waited for, if any.
     pub waited: Option<TimeoutWait>,
-    /// The leader before, and its term.
+    /// The previous leader, and its term.
     pub previous: Option<(NodeId, Term)>,
     /// The last accepted contact with it.
     pub last_contact: Option<Time>,
@@ -117,22 +117,22 @@ pub struct Campaign {
     pub rounds_left_out: u64,
     /// From the election to the committed no-op; `None` if it was not elected.
     pub establishing: Option<Establishing>,
-    /// All of it in one sentence; `None` while it is open.
+    /// A one-sentence summary; `None` while the campaign runs.
     pub summary: Option<String>,
-    /// How it ended, and when; `None` while it is open.
+    /// The outcome and its time; `None` while the campaign runs.
     pub outcome: Option<(Outcome, Time)>,
-    /// When the node was to retry.
+    /// The delay until the next attempt, if one was scheduled.
     pub retry_in: Option<Duration>,
-    /// Who led next, in which term, and when this node knew it.
+    /// The next leader, its term, and when this node learned of it.
     pub leader: Option<(NodeId, Term, Time)>,
-    /// Why and when its leadership ended, if it led and does no longer.
+    /// The reason and time at which the resulting leadership ended, if it has.
     pub leadership_ended: Option<(LeadershipEnd, Time)>,
 }
 
 /// A round of pre-votes or votes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Round {
-    /// What was asked.
+    /// Pre-vote or vote.
     pub ballot: Ballot,
     /// Its number, from 1.
     pub round: u64,
@@ -140,45 +140,45 @@ pub struct Round {
     pub asked_term: Term,
     /// The newest record that the node held.
     pub last: Option<RecordId>,
-    /// How many votes were needed.
+    /// The number of votes needed.
     pub quorum: usize,
-    /// How many members vote.
+    /// The number of voters.
     pub voters: usize,
-    /// When it began.
+    /// The start time.
     pub started: Time,
-    /// How it was decided; `None` while it is open.
+    /// The result; `None` while the round is open.
     pub decided: Option<Decided>,
-    /// How long the disk took for the node's own vote; a pre-vote needs none.
+    /// The time taken to persist the node's own vote; `None` for a pre-vote.
     pub own_vote: Option<Duration>,
-    /// What was asked of each voter, in order.
+    /// The requests to the voters, in order.
     pub requests: Vec<Question>,
     /// Records that were learned from refusals, and from whom.
     pub adopted: Vec<(RecordId, NodeId)>,
 }
 
-/// How a round was decided.
+/// The result of a round.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Decided {
-    /// When.
+    /// The time of the decision.
     pub at: Time,
-    /// How.
+    /// The outcome.
     pub outcome: RoundOutcome,
-    /// How many granted, the node itself included.
+    /// The number of votes granted, including the node's own.
     pub granted: usize,
-    /// How many refused.
+    /// The number of votes refused.
     pub denied: usize,
-    /// Who did not answer.
+    /// The voters that did not reply.
     pub unanswered: Vec<NodeId>,
 }
 
-/// The way from elected to established and exclusive.
+/// A new leader's progress from elected to established (no-op committed) and exclusive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Establishing {
-    /// When a quorum had granted.
+    /// The time at which a quorum had granted its votes.
     pub elected: Time,
-    /// How long its voters were still bound by promises to former leaders.
+    /// The remaining time of the voters' lease grants to former leaders.
     pub barrier: Duration,
-    /// How long the disk took for the leader's own copy of its no-op.
+    /// The time taken to persist the leader's own copy of its no-op.
     pub own_record: Option<Duration>,
     /// The requests that carried the no-op, as long as it was not committed.
     pub requests: Vec<Question>,
@@ -186,45 +186,45 @@ pub struct Establishing {
     pub established: Option<Time>,
     /// From the last accepted contact with the leader before to the committed no-op.
     pub leaderless: Option<Duration>,
-    /// When no promise to a former leader was in force any more.
+    /// The time at which all lease grants to former leaders had expired.
     pub exclusive: Option<Time>,
 }
 
-/// One request and what came of it.
+/// A request and its outcome.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Question {
-    /// The number of the request.
+    /// The request's id.
     pub id: RequestId,
-    /// Who was asked.
+    /// The recipient.
     pub to: NodeId,
-    /// When it left.
+    /// The time at which it was sent.
     pub sent: Time,
-    /// What came of it.
+    /// The outcome.
     pub answer: Answered,
 }
 
-/// What came of a request.
+/// The outcome of a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answered {
-    /// Nothing yet.
+    /// The reply is pending.
     Open,
     /// A reply.
     Reply {
         /// The verdict, with its reason.
         verdict: Verdict,
-        /// For how long a promise to another node lasts, or the reason of the refusal.
+        /// The remaining time of a lease grant to another node, or of the reason for the refusal.
         remainder: Duration,
         /// From sending to the reply.
         round_trip: Duration,
-        /// How much of that the voter took, its disk included.
+        /// The voter's share of the round trip, including its disk write.
         processing_time: Duration,
-        /// Whether it counted.
+        /// Whether the reply was counted.
         counted: Counted,
     },
     /// No reply.
     Failed {
-        /// Why.
+        /// The error.
         error: CallError,
         /// From sending to the failure.
         after: Duration,
@@ -234,41 +234,41 @@ pub enum Answered {
 /// An election of another node, as a voter saw it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Asked {
-    /// What it answered, in order: the last ones, if there were too many.
+    /// The voter's replies, in order: the last ones, if there were too many.
     pub answers: Vec<GivenAnswer>,
     /// How many answers were left out.
     pub answers_left_out: u64,
-    /// Who led that term in the end, and when this node knew it.
+    /// The eventual leader of that term, and when this node learned of it.
     pub leader: Option<(NodeId, Time)>,
 }
 
-/// What a voter answered.
+/// A voter's reply to a candidate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct GivenAnswer {
     /// A pre-vote or a vote.
     pub kind: RequestKind,
     /// The verdict, with its reason.
     pub verdict: Verdict,
-    /// For how long a promise to another node lasts, or the reason of the refusal.
+    /// The remaining time of a lease grant to another node, or of the reason for the refusal.
     pub remainder: Duration,
-    /// When the answer left.
+    /// The time at which the reply was sent.
     pub at: Time,
     /// From the request to the answer.
     pub processing_time: Duration,
-    /// How much of that was the disk's.
+    /// The share of `processing_time` spent on the disk.
     pub disk: Option<Duration>,
 }
 
-/// A part of a campaign and how long it took.
+/// A phase of a campaign, and its duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Phase {
-    /// Which.
+    /// The phase.
     pub name: PhaseName,
-    /// How long.
+    /// The duration.
     pub took: Duration,
 }
 
-/// The parts of a campaign, in their order.
+/// The phases of a campaign, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PhaseName {
@@ -322,7 +322,7 @@ impl ElectionSummary {
 }
 
 impl Round {
-    /// From its start to its decision; `None` while it is open.
+    /// Returns the round's duration; `None` while it is open.
     #[must_use]
     pub fn took(&self) -> Option<Duration> {
         self.decided.as_ref().map(|decided| decided.at.since(self.started))

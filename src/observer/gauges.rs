@@ -67,8 +67,8 @@ pub(crate) trait TelemetryProbe:
     fn status(&self) -> TelemetryStatus;
 }
 
-/// How far the observers of a process are behind its driver. They have a thread of their own, so
-/// that a slow observer delays no heartbeat; it shows here.
+/// The observers' backlog behind the driver. Observers have a thread of their own, so a slow one
+/// delays no heartbeat, and shows here instead.
 #[derive(Debug, Default)]
 pub struct ObserverBacklog {
     waiting: AtomicUsize,
@@ -116,7 +116,7 @@ impl Gauges {
         }
     }
 
-    /// The node that they are about.
+    /// The node that these gauges describe.
     #[must_use]
     pub fn who(&self) -> &Arc<Identity> {
         &self.who
@@ -146,13 +146,13 @@ impl Gauges {
         self.sent.load(Ordering::Relaxed)
     }
 
-    /// How many heartbeats came in.
+    /// The number of heartbeats received.
     #[must_use]
     pub fn heartbeats_received(&self) -> u64 {
         self.received.load(Ordering::Relaxed)
     }
 
-    /// How many of the heartbeats that were sent brought no answer, by [`CallError::code`].
+    /// The number of sent heartbeats that got no reply, by [`CallError::code`].
     pub fn heartbeats_failed(&self) -> impl Iterator<Item = (&'static str, u64)> + '_ {
         FAILURES
             .iter()
@@ -160,8 +160,8 @@ impl Gauges {
             .map(|(code, count)| (*code, count.load(Ordering::Relaxed)))
     }
 
-    /// For how long this node has been without contact with a leader, or without one since its
-    /// start; zero while it leads with a quorum. `None` if no driver keeps these gauges.
+    /// The time since the last contact with a leader, or since the start if there was none; zero
+    /// while this node leads with a quorum. `None` if no driver updates these gauges.
     #[must_use]
     pub fn leader_contact_age(&self, now: Time) -> Option<Duration> {
         if self.lease_end().is_some_and(|end| end > now) {
@@ -274,7 +274,7 @@ impl DriverGauges {
         &self.traffic
     }
 
-    /// How long the driver has been busy since it started: what coordination costs.
+    /// The driver's total busy time since it started.
     #[must_use]
     pub fn busy(&self) -> Duration {
         Duration::from_nanos(self.busy_ns.load(Ordering::Relaxed))
@@ -298,7 +298,7 @@ impl DriverGauges {
         point(&self.certificate_end).map(|end| end.since(now))
     }
 
-    /// Sets when it ends: for a transport that has one.
+    /// Sets the expiry time of the certificate chain, for a transport that uses one.
     pub fn set_certificate_end(&self, end: Time) {
         self.certificate_end.store(end.0, Ordering::Relaxed);
     }
@@ -353,25 +353,25 @@ impl DriverGauges {
 }
 
 impl ObserverBacklog {
-    /// How many items the observers have not seen yet.
+    /// The number of items queued for the observers.
     #[must_use]
     pub fn waiting(&self) -> usize {
         self.waiting.load(Ordering::Relaxed)
     }
 
-    /// How many heartbeat samples and states of the group were left out, since too much waited.
+    /// The number of heartbeat samples and group states dropped because of the backlog.
     #[must_use]
     pub fn samples_left_out(&self) -> u64 {
         self.samples.load(Ordering::Relaxed)
     }
 
-    /// How many events were left out, since far too much waited.
+    /// The number of events dropped because of the backlog.
     #[must_use]
     pub fn events_left_out(&self) -> u64 {
         self.events.load(Ordering::Relaxed)
     }
 
-    /// How many requests left without their trace context, since the observers were too slow.
+    /// The number of requests sent without a trace context because the observers were too slow.
     #[must_use]
     pub fn contexts_missed(&self) -> u64 {
         self.contexts.load(Ordering::Relaxed)
@@ -412,23 +412,23 @@ impl ObserverBacklog {
 }
 
 impl Traffic {
-    /// Counts bytes that left.
+    /// Adds to the bytes sent.
     pub fn count_sent(&self, bytes: usize) {
         self.sent.fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    /// Counts bytes that came.
+    /// Adds to the bytes received.
     pub fn count_received(&self, bytes: usize) {
         self.received.fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    /// How many bytes left.
+    /// The total bytes sent.
     #[must_use]
     pub fn sent(&self) -> u64 {
         self.sent.load(Ordering::Relaxed)
     }
 
-    /// How many bytes came.
+    /// The total bytes received.
     #[must_use]
     pub fn received(&self) -> u64 {
         self.received.load(Ordering::Relaxed)
@@ -436,19 +436,19 @@ impl Traffic {
 }
 
 impl Lag {
-    /// How late the newest deadline was served.
+    /// The lag of the most recent deadline.
     #[must_use]
     pub fn newest(&self) -> Duration {
         Duration::from_nanos(self.newest.load(Ordering::Relaxed))
     }
 
-    /// The latest that a deadline was ever served.
+    /// The largest lag since the start.
     #[must_use]
     pub fn largest(&self) -> Duration {
         Duration::from_nanos(self.largest.load(Ordering::Relaxed))
     }
 
-    /// The latest that a deadline was served in the last minute or two.
+    /// The largest lag in the last one to two minutes.
     #[must_use]
     pub fn largest_lately(&self, now: Time) -> Duration {
         let age = now.since(Time(self.began.load(Ordering::Relaxed)));

@@ -1,4 +1,4 @@
-//! The journal: every event of a node as a line of JSON, and a sign of life every few seconds.
+//! The journal: every event of a node as a line of JSON, and a liveness report every few seconds.
 //!
 //! Each line names its version and is one of four:
 //!
@@ -9,10 +9,10 @@
 //! {"v":2,"dropped":12}
 //! ```
 //!
-//! A `run` opens what one start of a node in a group reports: its `at` is the node's clock at the
-//! wall-clock time beside it. The clocks are read again after an hour, and when the wall clock was
-//! set by 100 ms or more. Every line but `dropped` names its node and its wall-clock time, so that
-//! any slice of a journal can be read alone: a rotated file, the output of `tail` or `grep`.
+//! A `run` line opens the output of one start of a node in a group: its `at` is the node's clock at
+//! the wall-clock time beside it. The clocks are read again after an hour, and when the wall clock
+//! was set by 100 ms or more. Every line but `dropped` names its node and its wall-clock time, so
+//! that any slice of a journal can be read alone: a rotated file, the output of `tail` or `grep`.
 //!
 //! # Reports
 //!
@@ -49,20 +49,19 @@
 //!
 //! # Limits
 //!
-//! While no leader is known, elections that fail again in the same way are not written, but counted:
-//! a `repeated` line tells them once a minute, and before anything else happens. An election that
-//! ends in another way is written from its start. Reports are written at once, so they may stand
-//! before events that happened earlier.
+//! While no leader is known, elections that fail again in the same way are counted instead of
+//! written: a `repeated` line reports the count once a minute, and before any other event. An
+//! election that ends differently is written from its start. Reports are written at once, so they
+//! may precede events that happened earlier.
 //!
-//! **It never blocks the driver.** Events go into a queue, a thread of its own writes them. A disk
-//! that stands still fills the queue; what no longer fits is counted, and a `dropped` line tells
-//! how much is missing there, so that nothing is lost in silence. A queue without a bound would
-//! trade that gap for the memory of the service.
+//! **It never blocks the driver.** Events go into a queue, and a dedicated thread writes them. If a
+//! stalled disk fills the queue, further events are dropped, and a `dropped` line records how many
+//! are missing there. An unbounded queue would avoid that gap, but could exhaust the service's
+//! memory.
 //!
-//! **Its size is bounded.** A file that has reached half of the bound is renamed, to its name with
-//! `.1` in place of an earlier one, and the next is begun. Both together take
-//! [`BYTES_MAX`] unless told otherwise, and what is written at once, which is some megabytes at most
-//! and only after the disk stood still.
+//! **Its size is bounded.** At half of the limit the file is rotated: it gets the suffix `.1`,
+//! replacing the earlier such file. Together the two take at most [`BYTES_MAX`] by default, plus
+//! one write batch, which reaches a few megabytes only after a disk stall.
 //!
 //! A file that was renamed, deleted or emptied, as by logrotate, is opened anew at the next event,
 //! and the new one starts with a `run`. No signal is needed.
@@ -100,17 +99,18 @@ pub(crate) use space::Space;
 
 /// The version of the lines that are written. Lines of version 1 are read, too.
 pub const JOURNAL_VERSION: u64 = 2;
-/// How many events wait for the disk at most, unless told otherwise, and as many again are being
-/// written: hundreds of elections, some megabytes, and only while the disk stands still.
+/// The default capacity of the write queue, in events; as many again may be in the batch being
+/// written. That is hundreds of elections, or a few megabytes, and is used only while the disk
+/// stalls.
 pub const QUEUE_MAX: usize = 16 * 1024;
-/// How many bytes a journal and its former file take together, unless told otherwise.
+/// The default size limit of a journal and its rotated file together, in bytes.
 pub const BYTES_MAX: u64 = 128 * 1024 * 1024;
 /// [`BYTES_MAX`] for the default journal of `hustings run`.
 pub(crate) const IN_DATA_DIR_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// How long the end of a journal waits for its disk.
 const FINISH_MAX: Duration = Duration::from_secs(2);
 
-/// A journal, or a part of one, that could not be written or read.
+/// An error from writing or reading a journal.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum JournalError {
@@ -119,16 +119,15 @@ pub enum JournalError {
     Open {
         /// The file.
         file: String,
-        /// What the system said.
+        /// The I/O error.
         source: io::Error,
     },
-    /// Something could not be written. What is missing is told by a `dropped` line once writing
-    /// works again.
+    /// A write failed. Once writing works again, a `dropped` line records how much is missing.
     #[error("journal {file}: cannot write: {source}")]
     Write {
         /// The file.
         file: String,
-        /// What the system said.
+        /// The I/O error.
         source: io::Error,
     },
     /// The file could not be read further; the reader ends here.
@@ -138,11 +137,11 @@ pub enum JournalError {
         file: String,
         /// The line, from 1.
         line: u64,
-        /// What the system said.
+        /// The I/O error.
         source: io::Error,
     },
-    /// The line breaks off: the process or the machine died while it was written. The lines before
-    /// it stand.
+    /// The line is truncated: the process or the host died while it was written. Earlier lines are
+    /// valid.
     #[error(
         "journal {file}, line {line}: is truncated after {len} bytes: it was being written when the node died"
     )]
@@ -151,7 +150,7 @@ pub enum JournalError {
         file: String,
         /// The line, from 1.
         line: u64,
-        /// How much of it there is.
+        /// The length of the truncated line, in bytes.
         len: usize,
     },
     /// The line is of another version; the reader goes on with the next.
@@ -166,14 +165,14 @@ pub enum JournalError {
         /// Its version.
         found: u64,
     },
-    /// The line is not a journal's; the reader goes on with the next.
+    /// The line is not a journal line; the reader goes on with the next.
     #[error("journal {file}, line {line}: {reason}")]
     Malformed {
         /// The file.
         file: String,
         /// The line, from 1.
         line: u64,
-        /// What is wrong with it.
+        /// The reason.
         reason: String,
     },
 }
@@ -193,19 +192,19 @@ impl JournalError {
     }
 }
 
-/// Writes every event and every report it is shown as a line of JSON.
+/// An observer that writes every event and report as a line of JSON.
 ///
 /// Clones share one file: give one to the driver, keep one for [`Journal::flush`]. Dropping the
-/// last one writes what still waits, and waits for it, but for no more than two seconds: a disk
-/// that hangs is left to itself, and a line of the log says so.
+/// last one writes the queued entries, and waits for that for at most two seconds. If the disk
+/// still hangs then, an error is logged.
 #[derive(Debug, Clone)]
 pub struct Journal {
     handle: Arc<Handle>,
 }
 
 impl Journal {
-    /// Opens `path`, or creates it, and appends. A line that a crash left torn is ended first, so
-    /// that it harms no other. It takes [`BYTES_MAX`].
+    /// Opens or creates `path` for appending, with the size limit [`BYTES_MAX`]. A line that a
+    /// crash truncated is terminated first, so that it does not corrupt the next.
     ///
     /// # Errors
     /// [`JournalError::Open`]; nothing was written.
@@ -213,8 +212,8 @@ impl Journal {
         Journal::create_within(path, BYTES_MAX)
     }
 
-    /// As [`Journal::create`], with another bound for the file and the former one together.
-    /// `u64::MAX` is none, for files that another program takes away.
+    /// Like [`Journal::create`], with a size limit for the file and its rotated file together.
+    /// `u64::MAX` means no limit, for files that another program rotates.
     ///
     /// # Errors
     /// [`JournalError::Open`]; nothing was written.

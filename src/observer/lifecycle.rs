@@ -140,15 +140,15 @@ pub enum HandoverReason {
     Failure,
     /// Its work ended without an error, or its `Leadership` was dropped.
     Finished,
-    /// It is drained.
+    /// The leader is drained.
     Drain,
-    /// It is a witness.
+    /// The leader is a witness.
     Witness,
     /// A member with a higher priority is back.
     Failback,
-    /// It is about to be removed from the cluster.
+    /// The leader is about to be removed from the cluster.
     Removal,
-    /// It shuts down.
+    /// The leader is shutting down.
     Shutdown,
     /// An operator or the application asked for a transfer or a resignation.
     Request,

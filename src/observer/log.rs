@@ -78,8 +78,8 @@ pub struct Log {
 }
 
 impl Log {
-    /// Writes the line of an event, and names the span that it belongs to. What may only repeat what
-    /// was logged before waits for the end of its election.
+    /// Logs an event, with the ids of its span. An event that may be a repeat is held back until
+    /// its election ends.
     pub fn write(&mut self, event: &Event, context: TraceContext) {
         self.repeats.observe(event, context, &mut |told| match told {
             Told::Event(event, context) => write(event, context, false),

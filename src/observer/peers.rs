@@ -8,15 +8,15 @@ use std::time::Duration;
 use crate::observer::ClockOffset;
 use crate::types::{NodeId, Time, nanos};
 
-/// The peers of one node. The driver holds a handle of each that it speaks with, so that a
-/// heartbeat takes no lock.
+/// The gauges of a node's peers. The driver holds a handle to each, so that a heartbeat takes no
+/// lock.
 #[derive(Debug, Default)]
 pub struct Peers {
     known: Mutex<BTreeMap<NodeId, Arc<PeerGauges>>>,
     contact_max: AtomicU64,
 }
 
-/// What a node knows of one peer.
+/// The gauges of one peer.
 #[derive(Debug, Default)]
 pub struct PeerGauges {
     heard: AtomicU64,

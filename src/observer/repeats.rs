@@ -21,19 +21,19 @@ const HELD_MAX: usize = 128;
 /// Of how many different events it is known that they were told.
 const KNOWN_MAX: usize = 256;
 
-/// Events that were left out, since each was the same as one before: failed elections, and what
-/// goes with them, while no leader is known.
+/// A count of events that were omitted as repeats: failed elections and their related events, while
+/// no leader is known.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repeated {
     /// The node whose events they are.
     pub who: Arc<Identity>,
-    /// When the first happened, on that node's clock.
+    /// The time of the first, on that node's clock.
     pub since: Time,
-    /// When the last happened.
+    /// The time of the last.
     pub until: Time,
-    /// How many there were.
+    /// The number of omitted events.
     pub events: u64,
-    /// How many elections of this node ended in each way.
+    /// The number of this node's elections, by outcome.
     pub elections: Vec<(Outcome, u64)>,
 }
 

@@ -18,9 +18,9 @@ pub(crate) const ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MemberReport {
-    /// When, on the member's clock.
+    /// The time of the report, on the member's clock.
     pub at: Time,
-    /// Who reports.
+    /// The reporting member.
     pub who: Arc<Identity>,
     /// Its term.
     pub term: Term,
@@ -30,11 +30,11 @@ pub struct MemberReport {
     pub leader: Option<NodeId>,
     /// Its vote in the term.
     pub voted_for: Option<NodeId>,
-    /// What it reports.
+    /// The content of the report.
     pub kind: ReportKind,
 }
 
-/// What a member reports.
+/// The content of a member's report.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ReportKind {
@@ -45,17 +45,17 @@ pub enum ReportKind {
     /// of ten for one peer, at most one comes every ten seconds.
     #[non_exhaustive]
     PeerLost {
-        /// Which.
+        /// The peer.
         peer: NodeId,
         /// The outcome of the newest attempt.
         cause: PeerCause,
-        /// Since it was last heard; `None` if this process has never heard it.
+        /// The time since the last contact; `None` if this process has had none.
         silent_for: Option<Duration>,
     },
     /// A lost peer is heard again.
     #[non_exhaustive]
     PeerRegained {
-        /// Which.
+        /// The peer.
         peer: NodeId,
     },
     /// A condition began, changed or ended. A change is reported with the next sign of life.
@@ -104,8 +104,8 @@ pub enum ReportKind {
     },
 }
 
-/// What a running member reports at its start, about a second after its leader or a contact has
-/// changed, and otherwise every five seconds.
+/// A liveness report. A member sends one at its start, about a second after its leader or a contact
+/// has changed, and otherwise every five seconds.
 ///
 /// The interval is longer where an idle journal would grow by more than 0.3 MB an hour: with long
 /// names, more than five members, or several groups. The groups of a process share that budget, so
@@ -131,7 +131,7 @@ pub struct SignOfLife {
     pub conditions: Vec<ConditionKind>,
 }
 
-/// What a member knows of its contact with another.
+/// The state of a member's contact with a peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PeerContact {

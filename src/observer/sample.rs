@@ -7,43 +7,43 @@ use std::time::Duration;
 use crate::message::{CallError, Identity, RequestId, Verdict};
 use crate::types::{NodeId, Term, Time, TraceContext};
 
-/// What happened to a sampled heartbeat. The decision to sample comes first, so that the others cost
+/// One step of a sampled heartbeat round. Sampling is decided first, so that other rounds cost
 /// nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HeartbeatSample {
-    /// When, on the node's clock.
+    /// The time, on the node's clock.
     pub at: Time,
-    /// Who reports it.
+    /// The reporting node.
     pub who: Arc<Identity>,
     /// The term.
     pub term: Term,
-    /// What.
+    /// The step.
     pub kind: SampleKind,
 }
 
-/// What happened.
+/// The steps of a sampled heartbeat round.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SampleKind {
-    /// As leader: a round is about to leave. Its requests follow.
+    /// As leader: a round is about to be sent. Its requests follow.
     Round {
         /// Counts the rounds of this leadership, from 1.
         number: u64,
-        /// The longest silence of a follower that this round follows upon, if one was silent for
-        /// more than two heartbeats and has just been heard again.
+        /// The longest preceding silence of a follower, if one was silent for more than two
+        /// heartbeats and has just been heard again.
         gap: Option<Duration>,
     },
-    /// A request of the round is about to leave.
+    /// A request of the round is about to be sent.
     Sent {
         /// The request.
         id: RequestId,
-        /// Who gets it.
+        /// The recipient.
         to: NodeId,
     },
-    /// It was answered.
+    /// A follower replied.
     Answered {
         /// The request.
         id: RequestId,
-        /// Who answered.
+        /// The follower.
         from: NodeId,
         /// The verdict.
         verdict: Verdict,
@@ -51,16 +51,16 @@ pub enum SampleKind {
         processing_time: Duration,
         /// From the request to the answer.
         round_trip: Duration,
-        /// How the follower's wall clock compares with this node's, if it said what it shows.
+        /// The offset of the follower's wall clock from this node's, if it reported its time.
         clock_offset: Option<ClockOffset>,
     },
-    /// It brought no answer.
+    /// A request got no reply.
     Failed {
         /// The request.
         id: RequestId,
-        /// Who was asked.
+        /// The recipient.
         to: NodeId,
-        /// Why.
+        /// The error.
         error: CallError,
     },
     /// As follower: a heartbeat was answered.
@@ -73,7 +73,7 @@ pub enum SampleKind {
         context: TraceContext,
         /// How this node answered.
         verdict: Verdict,
-        /// Since the heartbeat before from the same leader in the same term; `None` for the first.
+        /// The time since the previous heartbeat of this leader and term; `None` for the first.
         interval: Option<Duration>,
         /// Whether that was more than two heartbeats.
         ends_gap: bool,
@@ -82,8 +82,8 @@ pub enum SampleKind {
 
 /// How far the wall clock of another node is ahead of this one's, or behind it.
 ///
-/// Measured from a request and its answer, half of whose way is taken to be each direction's (as NTP
-/// does, RFC 5905 section 8): it is wrong by half the round trip at most.
+/// Measured from a request and its reply, assuming equal delay in both directions (as NTP does, RFC
+/// 5905 section 8). The error is at most half the round trip.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClockOffset {
     /// In nanoseconds; negative if the other clock is behind.
@@ -91,7 +91,7 @@ pub struct ClockOffset {
 }
 
 impl ClockOffset {
-    /// From what both clocks showed at the same moment, since 1970.
+    /// Computes the offset from simultaneous readings of both clocks, as times since 1970.
     #[must_use]
     pub fn between(own: Duration, other: Duration) -> ClockOffset {
         let (ahead, behind) = (other.saturating_sub(own), own.saturating_sub(other));
@@ -99,14 +99,14 @@ impl ClockOffset {
         ClockOffset { nanos: nanos(ahead) - nanos(behind) }
     }
 
-    /// In seconds; negative if the other clock is behind.
+    /// Returns the offset in seconds; negative if the other clock is behind.
     #[must_use]
     pub fn as_secs_f64(self) -> f64 {
         let size = self.size().as_secs_f64();
         if self.nanos < 0 { -size } else { size }
     }
 
-    /// How far the clocks are apart.
+    /// Returns the absolute value of the offset.
     #[must_use]
     pub fn size(self) -> Duration {
         Duration::from_nanos(self.nanos.unsigned_abs())

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use super::{WorkFailure, WorkState};
 use crate::types::{Term, Time};
 
-/// The work that runs in one group on this node: several pieces only if several `while_leader` or
-/// `campaign` run at once.
+/// The work that runs in one group on this node. There are several instances only if several calls
+/// of `while_leader` or `campaign` run at once.
 #[derive(Debug, Default)]
 pub struct RunningWork {
     running: Mutex<Vec<Arc<Liveness>>>,
@@ -45,14 +45,14 @@ pub(crate) struct Liveness {
 }
 
 impl RunningWork {
-    /// When the work that has been silent for longest was last alive; its beginning if it never
-    /// reported. `None` while nothing runs.
+    /// Returns the time at which the longest-silent work last reported progress, or began if it
+    /// never has. `None` while no work runs.
     #[must_use]
     pub fn silent_since(&self) -> Option<Time> {
         self.running().iter().map(|work| work.alive_at()).min()
     }
 
-    /// The same for stalled work only: silent for longer than its timeout.
+    /// Like `silent_since`, but only for work that has exceeded its timeout.
     #[must_use]
     pub fn stalled_since(&self) -> Option<Time> {
         if self.stalled.load(Ordering::Relaxed) == 0 {

@@ -26,7 +26,7 @@ impl ElectorBuilder {
         self
     }
 
-    /// Writes no log lines of events: for an application whose own observer does.
+    /// Turns off the log lines for events, for an application whose own observer logs them.
     pub fn without_event_log(mut self) -> Self {
         self.writes_log = false;
         self
@@ -41,8 +41,8 @@ impl ElectorBuilder {
         self
     }
 
-    /// How many bytes the journal and its former file (`.1`) take together. Default 128 MiB;
-    /// `u64::MAX` leaves it to another program to take old files away.
+    /// Limits the total size of the journal and its rotated file (`.1`), in bytes. Default 128 MiB;
+    /// `u64::MAX` leaves rotation to another program.
     pub fn journal_bytes_max(mut self, bytes_max: u64) -> Self {
         self.journal_bytes_max = bytes_max;
         self
@@ -76,8 +76,8 @@ impl ElectorBuilder {
     /// Turns the default telemetry off: no spans or metrics go to the global OpenTelemetry
     /// providers. Log lines, the journal and what [`ElectorBuilder::telemetry`] adds stay.
     ///
-    /// The default steps back by itself for an observer that calls a `Spans` or `Metrics`. It cannot
-    /// see one that is fed on another thread: use this then.
+    /// The default turns itself off if an observer calls a `Spans` or `Metrics`. It cannot detect
+    /// one that is called on another thread: use this method then.
     pub fn without_telemetry(mut self) -> Self {
         self.has_default_telemetry = false;
         self

@@ -12,10 +12,10 @@ const WRITE_AFTER_PAUSE: Duration = Duration::from_millis(500);
 impl ElectorBuilder {
     /// Keeps the leader and its work through pauses of up to this length: of the leader's process,
     /// of followers, of all members, or of the network. Two seconds suit most services. Give all
-    /// members the same; a rolling restart changes it.
+    /// members the same value; a rolling restart changes it.
     ///
     /// The timing becomes [`Timing::tolerating`], and heartbeats never speed up. Liveness, readiness
-    /// and the limits for a stalled disk bear the same pause. It is added to
+    /// and the limits for a stalled disk tolerate the same pause. It is added to
     /// [`work_timeout`](ElectorBuilder::work_timeout) and [`remove_after`](ElectorBuilder::remove_after).
     ///
     /// A hand-over, and the election after a crashed process, take milliseconds as before. Exclusive
@@ -26,7 +26,7 @@ impl ElectorBuilder {
     /// The start fails if the tolerance is below [`TOLERANCE_MIN`](crate::config::TOLERANCE_MIN) or
     /// above [`TOLERANCE_MAX`](crate::config::TOLERANCE_MAX), or if a
     /// [`timing`](ElectorBuilder::timing) or [`fastest_heartbeat`](ElectorBuilder::fastest_heartbeat)
-    /// is set that does not bear it. A timing that does bear it is kept.
+    /// is set that cannot tolerate the pause. A timing that can is kept.
     pub fn tolerate_pauses(mut self, longest: Duration) -> Self {
         self.tolerance = Some(longest);
         self

@@ -150,8 +150,7 @@ impl Fence {
         )
     }
 
-    /// The number as SQL's signed 64 bits. Numbers beyond 2^63 - 1, which no cluster reaches, are that
-    /// number.
+    /// Returns the token as an SQL `BIGINT`. Saturates at 2^63 - 1, which no cluster reaches.
     #[must_use]
     pub fn as_i64(self) -> i64 {
         i64::try_from(self.get()).unwrap_or(i64::MAX)

@@ -20,35 +20,34 @@ pub(super) const LINE_MAX: u64 = 128 * 1024;
 /// A line of a journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Line {
-    /// A start of a node in a group begins to report, has read its clocks again, or shows that
-    /// it runs.
+    /// A header: a node started in a group, read its clocks again, or made a report.
     Run(Run),
-    /// What happened.
+    /// An event.
     Event(Box<Event>),
-    /// Events that were the same as some before.
+    /// A count of repeated events that were not written.
     Repeated(Repeated),
-    /// That many events and reports are missing here.
+    /// The number of events and reports that are missing here.
     Dropped(u64),
 }
 
-/// Whose events follow, and how its clock relates to the wall's.
+/// A header that identifies the node whose events follow, and maps its clock to wall-clock time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Run {
-    /// The release that writes.
+    /// The library version that wrote the journal.
     pub library: String,
     /// The protocol version that it speaks.
     pub protocol: u16,
     /// The cluster.
     pub cluster: ClusterId,
-    /// The hash of its first record as far as known then, 0 before there is one.
+    /// The hash of the cluster's first record; 0 while none is known.
     pub cluster_hash: ClusterHash,
     /// The group.
     pub group: GroupId,
     /// The node.
     pub node: NodeId,
-    /// Its disk.
+    /// The node's disk id.
     pub disk: DiskId,
-    /// Its start on that disk.
+    /// The number of the node's start on that disk.
     pub incarnation: Incarnation,
     /// The wall clock, in nanoseconds since 1970.
     pub wall_unix_ns: u64,
@@ -73,7 +72,7 @@ impl Run {
         }
     }
 
-    /// Turns points in time of this run into wall-clock time.
+    /// Returns the anchor that converts this run's times to wall-clock time.
     #[must_use]
     pub fn anchor(&self) -> Anchor {
         let wall = SystemTime::UNIX_EPOCH.checked_add(Duration::from_nanos(self.wall_unix_ns));
@@ -94,12 +93,12 @@ pub fn read(path: impl AsRef<Path>) -> Result<Reader<BufReader<File>>, JournalEr
     }
 }
 
-/// Reads a journal from anything; `file` names it in errors.
+/// Reads a journal from any buffered reader; `file` names it in errors.
 pub fn read_from<R: BufRead>(file: impl Into<String>, from: R) -> Reader<R> {
     Reader { file: file.into(), from, line: 0, over: false, bytes: Vec::new() }
 }
 
-/// The lines of a journal.
+/// An iterator over the lines of a journal.
 #[derive(Debug)]
 pub struct Reader<R> {
     file: String,
