@@ -60,8 +60,7 @@ pub enum Attempt<T> {
 pub(super) struct Failures(Arc<Mutex<BTreeMap<String, (u32, SystemTime)>>>);
 
 impl Retry {
-    /// Allows `retries` retries after the first attempt. The backoff is 1 s, and doubles up to 60
-    /// s.
+    /// Allows `retries` retries after the first attempt. The backoff doubles from 1 s to 60 s.
     #[must_use]
     pub const fn times(retries: u32) -> Retry {
         Retry { retries, first: Duration::from_secs(1), longest: Duration::from_secs(60) }
