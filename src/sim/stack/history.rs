@@ -217,10 +217,8 @@ impl History {
                 format!("member {at} has work of term {fence} while that of {} runs", old.fence);
             fail(&mut entries.violation, "F2", text);
         }
-        if let (old, until) = entries.orphan
-            && exclusive
-            && now < until
-        {
+        let (old, until) = entries.orphan;
+        if exclusive && now < until {
             let text = format!("member {at} begins with fence {fence} beside the orphan of {old}");
             fail(&mut entries.violation, "E1", text);
         }
