@@ -77,8 +77,8 @@ impl Debts {
 
     /// When everything that is owed to others than `candidate` is over, on this node's clock.
     pub(crate) fn owed_until(&self, now: Time, candidate: &Instance) -> Time {
-        let current = self.current.iter().filter(|given| given.to != *candidate);
-        let promises = current.chain(&self.owed).filter(|given| !self.is_released(given));
+        let all = self.current.iter().chain(&self.owed);
+        let promises = all.filter(|given| given.to != *candidate && !self.is_released(given));
         let last = promises.map(|given| given.until).max().unwrap_or_default();
         last.max(self.quarantine_until).max(now)
     }
@@ -316,4 +316,26 @@ fn leadership_is_kept(step: &Step<'_>, request: &Request) -> Held {
         request.from.node
     );
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::{DiskId, Incarnation, StartId};
+
+    /// A volatile voter follows b without a grant while its grant to a is in force.
+    #[test]
+    fn a_grant_to_a_former_leader_delays_every_candidate_but_that_leader() {
+        let [a, b] = ["a", "b"].map(|name| Instance {
+            node: NodeId::new(name).unwrap(),
+            disk: DiskId::NONE,
+            incarnation: Incarnation(1),
+            start_id: StartId::default(),
+        });
+        let (now, until) = (Time::ZERO, Time::ZERO + Duration::from_secs(1));
+        let mut debts = Debts::new(Timing::default());
+        debts.current = Some(Given { to: a.clone(), term: Term(1), until });
+        debts.follow(now, &b, Term(2));
+        assert_eq!([&a, &b].map(|candidate| debts.owed_until(now, candidate)), [now, until]);
+    }
 }
