@@ -85,7 +85,8 @@ fn the_first_record_after_a_rotation_is_no_election_and_no_start_of_work() {
 #[test]
 fn a_resignation_whose_reason_was_rotated_away_is_no_crash() {
     let (_, review) = whole("rotated_resignation.journal");
-    let candidates = serde_json::json!(["planned", "work_failed", "work_stalled"]);
+    let candidates =
+        serde_json::json!(["planned", "work_failed", "work_stalled", "slow_disk", "failed_disk"]);
     assert_eq!(review.to_json()["cause"]["candidates"], candidates, "{review}");
     assert!(!review.brief().contains("at least 0.00 ms)"), "{review}");
 }

@@ -6,6 +6,10 @@ use super::Name;
 use super::eras::iso;
 use super::moment::Moment;
 
+/// Every cause for which a leader resigns or hands over.
+pub(super) const HANDOVER_CAUSES: [Cause; 5] =
+    [Cause::Planned, Cause::WorkFailed, Cause::WorkStalled, Cause::SlowDisk, Cause::FailedDisk];
+
 /// What caused an incident.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::cause::{Cause, Finding, list};
+use super::cause::{Cause, Finding, HANDOVER_CAUSES, list};
 use super::incident::IncidentKind;
 use super::moment::{Moment, spoken};
 use super::scene::{REFUSED, Scene};
@@ -96,9 +96,8 @@ impl Scene<'_> {
             let text =
                 format!("{leader} handed leadership to {candidate}, and its records are missing");
             let finding = Finding::new(Cause::Unknown, &[leader], self.from, text);
-            let candidates = [Cause::Planned, Cause::WorkFailed, Cause::WorkStalled];
             return Some(
-                finding.one_of(&candidates, "to find out, add its journal or read its log"),
+                finding.one_of(&HANDOVER_CAUSES, "to find out, add its journal or read its log"),
             );
         }
         Some(Finding::new(Cause::Planned, &[&before.leader], self.from, text))
@@ -133,11 +132,18 @@ impl Scene<'_> {
                 .one_of(&candidates, decides);
         }
         if let Some(era) = self.before.filter(|_| self.has_resigned()) {
+            if era.revoked.as_ref().is_some_and(|(_, cause)| *cause == "storage_stalled") {
+                let text = format!("{} resigned because a disk write did not complete", era.leader);
+                return Finding::new(Cause::Unknown, &[&era.leader], self.from, text)
+                    .one_of(&[Cause::SlowDisk, Cause::FailedDisk], "to find out, read its log");
+            }
             let text = format!("{} resigned, and its record of the reason is missing", era.leader);
-            let candidates = [Cause::Planned, Cause::WorkFailed, Cause::WorkStalled];
             let finding = Finding::new(Cause::Unknown, &[&era.leader], self.from, text);
             let advice = format!("read the log of {} at that time.", era.leader);
-            return Finding { advice, ..finding.one_of(&candidates, "to find out, read its log") };
+            return Finding {
+                advice,
+                ..finding.one_of(&HANDOVER_CAUSES, "to find out, read its log")
+            };
         }
         let text = "no member recorded a fault in the time that the evidence covers".to_owned();
         let candidates =

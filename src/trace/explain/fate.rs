@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::cause::{Cause, Finding};
+use super::cause::{Cause, Finding, HANDOVER_CAUSES};
 use super::eras::words;
 use super::moment::spoken;
 use super::roster::{CLOCK_ERROR, Life};
@@ -282,12 +282,11 @@ impl<'h> Scene<'h> {
         let decides = "to find out, check the process and its host, or add a current journal";
         // A paused process still accepts connections, and a leader that stops in order resigns.
         let is_lost = self.is_lost_leader(node) && !has_left;
+        let after_handover = [&HANDOVER_CAUSES[..], &[Cause::Crash, Cause::Cut]].concat();
         let candidates: &[Cause] = match life {
             _ if is_lost && self.is_refusing(node) => &[Cause::Crash, Cause::Cut],
             _ if is_lost => &[Cause::Crash, Cause::Paused, Cause::Cut],
-            None if has_left => {
-                &[Cause::Planned, Cause::WorkFailed, Cause::WorkStalled, Cause::Crash, Cause::Cut]
-            }
+            None if has_left => &after_handover,
             None if self.is_refusing(node) && self.was_reached(node) => {
                 &[Cause::Crash, Cause::Planned, Cause::Cut]
             }
