@@ -30,15 +30,19 @@
 //! # }
 //! ```
 
+mod admin;
 mod autopilot;
 mod builder;
+mod campaign;
 pub(crate) mod carrier;
 mod current_work;
 mod drain;
 mod fence;
 pub(crate) mod gate;
 mod groups;
+mod handover;
 mod leadership;
+mod membership;
 mod orders;
 mod readiness;
 mod statefulset;
@@ -46,13 +50,9 @@ mod status;
 mod ticker;
 mod work;
 
-use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
-
-use bytes::Bytes;
-use tokio::sync::oneshot;
 
 #[doc(hidden)]
 pub use crate::driver::WorkEnd;
@@ -72,10 +72,10 @@ pub use drain::{DrainDone, DrainError};
 pub use fence::{FENCE_JUMP_MAX, FENCE_WAIT_MAX, Fence};
 pub use gate::{Entered, FenceGate, FenceRefusal, OutdatedFence, Passing};
 pub use groups::balance;
+pub use handover::FAREWELL_MAX;
 pub use leadership::{CancelToken, Leadership};
 pub use readiness::Readiness;
 pub use ticker::Ticker;
-pub use work::FAREWELL_MAX;
 #[cfg(feature = "agent")]
 pub(crate) use work::catch_panic;
 
@@ -87,12 +87,10 @@ pub use crate::observer::{
 pub use crate::telemetry::LinkOutcome;
 
 use crate::clock::Clock;
-use crate::driver::{Caller, Command, Delivery, Guard, Handle, OwnedSession, Session, Transfer};
-use crate::event::{Change, Role};
+use crate::driver::{Command, Handle, Session};
+use crate::event::Role;
 use crate::message::{Reply, Request};
-use crate::observer::HandoverReason;
-use crate::observer::explain::{ElectionSummary, Recent};
-use crate::record::{Member, PROCLAIMED_LEN_MAX};
+use crate::observer::explain::Recent;
 use crate::transport::HandleError;
 use crate::types::{GroupId, NodeId, Term, TraceContext};
 
@@ -152,21 +150,6 @@ pub struct Leader {
     pub term: Term,
     /// The value that the leader set with [`ElectorBuilder::advertise`].
     pub advertised: Option<String>,
-}
-
-/// A call that waits for leadership.
-struct Waiting<'a> {
-    handle: &'a Handle,
-    delivery: Option<oneshot::Receiver<Delivery>>,
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        // Closed first, so that the driver finds the call gone.
-        if self.delivery.take().is_some() {
-            self.handle.send(Command::WaiterGone);
-        }
-    }
 }
 
 impl Shared {
@@ -259,351 +242,6 @@ impl Elector {
         Events::from_weak(&self.shared.handle.events)
     }
 
-    /// Returns the recent elections as this node saw them, oldest first, with each request, reply
-    /// and reason.
-    #[must_use]
-    pub fn explain(&self) -> Vec<ElectionSummary> {
-        self.shared.recent.elections(&self.shared.group)
-    }
-
-    /// Waits until this node leads, and returns its leadership: by default once no other node can
-    /// lead ([`StartWhen::Exclusive`]).
-    ///
-    /// A member is willing to lead while a call waits for leadership or works under it. One that is
-    /// not still votes, campaigns last, and hands leadership to a member that is willing. Dropping
-    /// this future cancels the call.
-    ///
-    /// Dropping the returned leadership resigns in the background. If the work has failed, call
-    /// [`Leadership::fail`] instead. A program that is about to end should await
-    /// [`Elector::shutdown`] first.
-    ///
-    /// This forces no election; [`Elector::campaign_now`] does. Calls that overlap share one
-    /// leadership. Once the work of a term has ended, a new call waits for the next term.
-    ///
-    /// # Errors
-    /// [`LeadError::Stopped`].
-    pub async fn campaign(&self) -> Result<Leadership, LeadError> {
-        #[allow(deprecated)]
-        self.campaign_when(self.shared.start_when).await
-    }
-
-    /// Like [`campaign`](Self::campaign), with the start condition given for this call.
-    #[deprecated(note = "use `ElectorBuilder::start_when` and `campaign`")]
-    pub async fn campaign_when(&self, when: StartWhen) -> Result<Leadership, LeadError> {
-        let guard = self.guard(when).await?;
-        let hold = OwnedSession::of_handles(&self.shared.handle, guard, self.shared.work_timeout);
-        self.shared.set_session(hold.session());
-        Ok(Leadership::held(hold, when))
-    }
-
-    /// The guard of a leadership that lasts. A drop of this future leaves it to the next one who
-    /// waits.
-    async fn guard(&self, when: StartWhen) -> Result<Arc<Guard>, LeadError> {
-        loop {
-            let guard = self.delivered(when).await?;
-            // Where the runtime was blocked, leadership may have been lost on its way here: the
-            // next one is waited for.
-            if guard.lease.holds(guard.lease.now()) {
-                return Ok(guard);
-            }
-        }
-    }
-
-    async fn delivered(&self, when: StartWhen) -> Result<Arc<Guard>, LeadError> {
-        let (caller, delivery) = Caller::new();
-        self.shared.handle.send(Command::Lead { when, caller });
-        // A call that is dropped while it waits makes this member willing no longer: the driver has
-        // to know.
-        let mut waiting = Waiting { handle: &self.shared.handle, delivery: Some(delivery) };
-        let delivered = match &mut waiting.delivery {
-            Some(delivery) => delivery.await,
-            None => return Err(LeadError::Stopped),
-        };
-        waiting.delivery = None;
-        let delivered = delivered.map_err(|_| LeadError::Stopped)?;
-        delivered.introduced().await;
-        delivered.accept().ok_or(LeadError::Stopped)
-    }
-
-    /// Makes this node campaign at once, instead of when its election timeout ends. Does not wait
-    /// for the outcome.
-    ///
-    /// Voters that hear a leader refuse, with a reason that [`Elector::explain`] shows, and this
-    /// node follows that leader again at its next heartbeat. Nothing happens if it leads, campaigns
-    /// already, has no vote, is drained or is a witness. To move leadership, call
-    /// [`Elector::transfer_to`] on the leader. In the trace, the election links to the caller's
-    /// current span.
-    ///
-    /// # Errors
-    /// [`LeadError::Stopped`].
-    pub fn campaign_now(&self) -> Result<(), LeadError> {
-        match self.shared.handle.send(Command::Campaign { context: caller_context() }) {
-            true => Ok(()),
-            false => Err(LeadError::Stopped),
-        }
-    }
-
-    /// Runs `work` whenever this node leads, until it returns while leading.
-    ///
-    /// The work runs in the caller's task, and needs to be neither `Send` nor `'static`. It begins
-    /// once this node may lead. When leadership is lost or given up, its [`Leadership::token`] is
-    /// cancelled. If it has not returned shortly before the lease ends, or at the drain limit, it
-    /// is dropped. Then the node steps down, and the call waits again. The work of one term always
-    /// ends before that of the next begins. Dropping this future, or a panic in the work, drops the
-    /// work first and then resigns. After a panic the member is not ready
-    /// ([`Unready::WorkPanicked`]) until a call waits for leadership again.
-    ///
-    /// Dropped work is logged at `WARN` and recorded for `hustings why`. Its open spans get an error
-    /// status: those given to `Leadership::link`, and those of `hustings::agent` that the work's own
-    /// task made. [`Leadership`] shows how a job finishes and commits during a shutdown.
-    ///
-    /// A future that blocks its thread cannot be dropped. In that case [`Leadership::is_valid`] is
-    /// `false`, the fence protects what the work writes, and the overrun is logged.
-    ///
-    /// If the work returns `Ok` while this node leads, it has finished: the node resigns, and this
-    /// returns once the others have heard of that, or after [`FAREWELL_MAX`]. Work that has
-    /// resigned or ordered a transfer has not finished. An error after leadership was lost is only
-    /// logged, and the call waits again, unless it is [`GiveUp`]. An error while this node leads is
-    /// a [failure](crate::guide::work#failures): the next willing member takes over.
-    ///
-    /// **After this has returned, the member is not willing to lead:** it votes, campaigns last,
-    /// and hands leadership to any member that is willing. Call this again, or shut down.
-    ///
-    /// Every call that ends leadership waits for the work, and this future alone polls the work. So
-    /// await [`Elector::shutdown`] beside this future (`join!`, or another task), never in its
-    /// place. [`Elector::while_leader_until`] does that for you, and also restarts work that has
-    /// failed.
-    ///
-    /// # Errors
-    /// [`LeadError::Work`] with the error that the work returned while this node led, or with
-    /// [`GiveUp`]; it has resigned. [`LeadError::Stopped`].
-    pub async fn while_leader<F, Fut>(&self, work: F) -> Result<(), LeadError>
-    where
-        F: FnMut(Leadership) -> Fut,
-        Fut: Future<Output = Result<(), BoxError>>,
-    {
-        work::while_leader(self, work).await
-    }
-
-    /// Runs `work` whenever this node leads, until `signal` completes: the main loop of a service.
-    /// **When it returns, this member has left**, as after [`Elector::shutdown`], and the program
-    /// may end.
-    ///
-    /// ```no_run
-    /// # #[cfg(unix)]
-    /// # async fn example(elector: hustings::elector::Elector) -> Result<(), Box<dyn std::error::Error>> {
-    /// use tokio::signal::unix::{SignalKind, signal};
-    ///
-    /// let mut asked_to_stop = signal(SignalKind::terminate())?;
-    /// elector
-    ///     .while_leader_until(asked_to_stop.recv(), |lead| async move {
-    ///         while lead.is_valid() {
-    ///             // Act, and send `lead.fence()` with every write.
-    /// #           tokio::task::yield_now().await;
-    ///         }
-    ///         Ok(())
-    ///     })
-    ///     .await?;
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// `signal` is any future. When it completes, the work is asked to end, and polled until it
-    /// has; then leadership is handed over, and the member leaves. The result is `Ok`, unless the
-    /// work returns [`GiveUp`]. Run everything else, such as an HTTP server, in tasks of its own,
-    /// until this has returned.
-    ///
-    /// The work runs as under [`Elector::while_leader`]. If it fails while this node leads, the
-    /// error is logged at `WARN`, and the work starts again on the next willing member, with a
-    /// backoff from [`RETRY_MIN`] to [`RETRY_MAX`] while failures repeat.
-    /// Work that should not begin again returns [`GiveUp`];
-    /// work that returns `Ok` has finished. In both cases this member leaves and stops voting. It
-    /// also leaves before a panic of the work continues in the caller.
-    ///
-    /// # Errors
-    /// [`LeadError::Work`] with the error inside of [`GiveUp`]; [`LeadError::Stopped`] if the
-    /// elector has stopped by itself, as it does when another process runs on a copy of its disk.
-    /// Either way this member has left.
-    pub async fn while_leader_until<S, F, Fut>(&self, signal: S, work: F) -> Result<(), LeadError>
-    where
-        S: Future,
-        F: FnMut(Leadership) -> Fut,
-        Fut: Future<Output = Result<(), BoxError>>,
-    {
-        work::while_leader_until(self, signal, work).await
-    }
-
-    /// Gives up leadership: asks the work to end, waits until it has, and resigns. Returns once the
-    /// other members are notified: at the latest after the drain limit, two election timeouts and
-    /// [`FAREWELL_MAX`].
-    ///
-    /// Inside the work of [`Elector::while_leader`] it does not wait for that work, but returns at
-    /// once. A spawned task counts as outside: do not let the work wait for a task that awaits
-    /// this, or both wait until the drain limit.
-    ///
-    /// # Errors
-    /// [`ResignError::NotLeader`] at once if this node does not lead;
-    /// [`ResignError::AfterThisWork`] inside the work, which should return now.
-    pub async fn resign(&self) -> Result<(), ResignError> {
-        let (caller, outcome) = Caller::new();
-        self.shared.handle.send(Command::Resign { term: None, caller: Some(caller) });
-        match leadership::unless_taken(current_work::of(&self.shared.handle), outcome).await {
-            None => Err(ResignError::AfterThisWork),
-            Some(Ok(resigned)) => {
-                resigned?;
-                work::farewell(self, None).await;
-                Ok(())
-            }
-            Some(Err(_)) => Err(ResignError::Stopped),
-        }
-    }
-
-    /// Hands leadership to `to`, or to the best successor, once the work has ended. Returns when
-    /// the successor leads. In the trace, `raft.transfer` links to the caller's current span. A
-    /// drained member or a witness is no successor.
-    ///
-    /// # Errors
-    /// [`TransferError::NotLeader`] at once if this node does not lead;
-    /// [`TransferError::AfterThisWork`] at once inside the work of [`Elector::while_leader`]. The
-    /// other variants document whether this node still leads.
-    pub async fn transfer_to(&self, to: Option<NodeId>) -> Result<TransferDone, TransferError> {
-        self.transfer_for(to, HandoverReason::Request).await
-    }
-
-    async fn transfer_for(
-        &self,
-        to: Option<NodeId>,
-        reason: HandoverReason,
-    ) -> Result<TransferDone, TransferError> {
-        let (caller, outcome) = Caller::new();
-        let transfer = Transfer { term: None, to, reason, context: caller_context(), caller };
-        self.shared.handle.send(Command::Transfer(transfer));
-        leadership::transferred(current_work::of(&self.shared.handle), outcome).await
-    }
-
-    /// Replaces the value that every member stores, at most 64 KiB. Returns once a quorum has it on
-    /// disk.
-    ///
-    /// If several values are proclaimed at once, only the newest is sure to be kept.
-    ///
-    /// # Errors
-    /// [`ProclaimError`]; each variant documents whether the value may still be committed.
-    pub async fn proclaim(&self, value: impl Into<Bytes>) -> Result<(), ProclaimError> {
-        let value = value.into();
-        if value.len() > PROCLAIMED_LEN_MAX {
-            return Err(ProclaimError::TooLong { len: value.len(), max: PROCLAIMED_LEN_MAX });
-        }
-        let (caller, outcome) = Caller::new();
-        self.shared.handle.send(Command::Proclaim { value, caller });
-        outcome.await.unwrap_or(Err(ProclaimError::Stopped))
-    }
-
-    /// The newest proclaimed value that is known to be committed. `None` while none is known, as
-    /// after a restart, and after an empty value.
-    #[must_use]
-    pub fn proclaimed(&self) -> Option<Bytes> {
-        self.shared.handle.proclaimed.borrow().clone().filter(|value| !value.is_empty())
-    }
-
-    /// Adds a voter, reached at `address` (`host:port`; a transport that knows the addresses
-    /// ignores it). Returns once it is a voter, and a quorum of the new voters has that on disk.
-    ///
-    /// Call this on the leader, for a node that runs or will soon run with
-    /// [`ElectorBuilder::join_existing`]. The leader contacts it, makes it a member without a vote,
-    /// and a voter once it has caught up. Only one change runs at a time (dissertation §4). It
-    /// changes this group only.
-    ///
-    /// For a node that is a member already, this changes its address, in all groups. The member must
-    /// answer at the new address; otherwise nothing is changed.
-    ///
-    /// The gRPC transport passes the address on to all members. Each stores it, and prefers it to an
-    /// older address among its [`peers`](ElectorBuilder::peers).
-    ///
-    /// # Errors
-    /// [`MembershipError`]; each variant documents what was changed.
-    pub async fn add_member(
-        &self,
-        node: NodeId,
-        address: impl Into<String>,
-    ) -> Result<(), MembershipError> {
-        self.shared.handle.change_members(Change::Add, node, Some(address.into())).await
-    }
-
-    /// Removes a member. To remove the leader, call [`Elector::transfer_to`] first. Returns once a
-    /// quorum of the remaining members has the change on disk. It changes this group only.
-    ///
-    /// A quorum of the remaining voters must first answer heartbeats that were sent after this call.
-    /// If they do not within the longest election timeout, the removal is refused.
-    ///
-    /// The removed node reports that it is no member, and no longer campaigns; stop its process
-    /// yourself. It may keep its disk, and be added again later.
-    ///
-    /// # Errors
-    /// [`MembershipError`]; each variant documents what was changed.
-    pub async fn remove_member(&self, node: NodeId) -> Result<(), MembershipError> {
-        self.shared.handle.change_members(Change::Remove, node, None).await
-    }
-
-    /// Returns the members in the newest record known to be committed, sorted by name. Empty while
-    /// none is known, as after a restart.
-    #[must_use]
-    pub fn members(&self) -> Vec<Member> {
-        self.shared.handle.members.borrow().clone()
-    }
-
-    /// Returns the role, term, record, disk and voter status of each member, as last seen here.
-    /// `None` once the node has stopped.
-    ///
-    /// This sends no messages. On a leader the state is at most a heartbeat old; on a follower most
-    /// of it is old or unknown, and marked as such ([`CollectiveState`]).
-    pub async fn collective_state(&self) -> Option<CollectiveState> {
-        self.shared.handle.ask(|caller| Command::CollectiveState { caller }).await
-    }
-
-    /// Sets a short status text of the application (`warming up`), at most [`STATUS_LEN_MAX`]
-    /// bytes. An empty text removes it.
-    ///
-    /// It appears in this node's entry of [`Elector::collective_state`], here and within about a
-    /// second on the leader, and when it changes in the event `raft.collective_state` of this node's
-    /// trace, at most once a second. A drained member puts `[drained]` before it, and a witness
-    /// `[witness]`.
-    ///
-    /// A status that is set inside the work of [`while_leader`](Elector::while_leader) ends with
-    /// that work, and the one from before returns. In a task that the work has spawned, use
-    /// [`Leadership::set_status`] for that.
-    ///
-    /// # Errors
-    /// [`StatusError`]; the status is unchanged.
-    pub fn set_status(&self, status: impl AsRef<str>) -> Result<(), StatusError> {
-        let of_work = current_work::of(&self.shared.handle).map(|work| work.lease.term);
-        match self.shared.handle.send(Command::set_status(status.as_ref(), of_work)?) {
-            true => Ok(()),
-            false => Err(StatusError::Stopped),
-        }
-    }
-
-    /// Sets whether the application is healthy enough to lead. An unfit member votes, campaigns
-    /// last, and hands leadership to a fit member that is willing, even while work runs, once both
-    /// have been stable for the shortest election timeout. If there is no such member, it leads and
-    /// works all the same. `why` is a short reason (`warming up`), at most [`STATUS_LEN_MAX`]
-    /// bytes, for the log and the trace.
-    ///
-    /// A member is fit until you set otherwise. To keep work off a member even then, use
-    /// [`Elector::drain`].
-    ///
-    /// # Errors
-    /// [`StatusError`]; nothing has changed.
-    pub fn set_fit(&self, fit: bool, why: impl AsRef<str>) -> Result<(), StatusError> {
-        let why = why.as_ref();
-        if why.len() > STATUS_LEN_MAX {
-            return Err(StatusError::TooLong { len: why.len(), max: STATUS_LEN_MAX });
-        }
-        match self.shared.handle.send(Command::SetFit { fit, why: why.to_owned() }) {
-            true => Ok(()),
-            false => Err(StatusError::Stopped),
-        }
-    }
-
     /// Leaves the cluster: asks the work to end, waits for it while heartbeats go on, hands
     /// leadership over, stops listening, and releases the storage. Returns when all that is done.
     ///
@@ -651,47 +289,6 @@ impl Elector {
             return Err(HandleError::Unauthenticated);
         }
         self.shared.handle.inbox.handle(request, context, peer).await
-    }
-
-    /// Returns this member's health, whatever its role. For a liveness probe use
-    /// [`Health::is_alive`], for a readiness probe [`Elector::readiness`].
-    #[must_use]
-    pub fn health(&self) -> Health {
-        self.shared.handle.health.current()
-    }
-
-    /// Watches the health and the readiness of this member.
-    #[must_use]
-    pub fn watch_health(&self) -> HealthWatch {
-        self.shared.handle.health.clone()
-    }
-
-    /// Returns the response to an HTTP readiness probe. The gRPC transport answers gRPC probes
-    /// itself.
-    #[must_use]
-    pub fn readiness(&self) -> Readiness {
-        let Shared { handle, group, clock, .. } = &*self.shared;
-        Readiness::new(
-            &handle.health,
-            &handle.node,
-            group,
-            self.view(),
-            self.leadership().is_some(),
-        )
-        .with_work(handle.gauges.running_work(), clock.now())
-    }
-
-    /// Returns the active conditions (lasting problems), as logged. Empty on a healthy member.
-    #[must_use]
-    pub fn conditions(&self) -> Vec<Condition> {
-        self.shared.handle.conditions.borrow().clone()
-    }
-
-    /// Returns how late the driver's loop served its deadlines, as `(most recent, maximum)`.
-    #[must_use]
-    pub fn lag(&self) -> (Duration, Duration) {
-        let lag = self.shared.handle.gauges.driver_gauges().lag();
-        (lag.newest(), lag.largest())
     }
 }
 

@@ -14,6 +14,34 @@ use crate::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
 };
 
+/// Defines an enum from rows of `Variant "code" "description"`, with `ALL`, `code` and `words`.
+macro_rules! described_codes {
+    ($(#[$doc:meta])* $name:ident; $($(#[$vdoc:meta])* $variant:ident $code:literal $words:literal,)*) => {
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        #[serde(rename_all = "snake_case")]
+        #[non_exhaustive]
+        $(#[$doc])*
+        pub enum $name { $($(#[$vdoc])* $variant,)* }
+
+        impl $name {
+            /// Every variant.
+            pub const ALL: &[$name] = &[$($name::$variant,)*];
+
+            /// The stable name, as in traces and the journal.
+            #[must_use]
+            pub fn code(self) -> &'static str {
+                match self { $($name::$variant => $code,)* }
+            }
+
+            /// Returns the description used in the text notation of events.
+            #[must_use]
+            pub fn words(self) -> &'static str {
+                match self { $($name::$variant => $words,)* }
+            }
+        }
+    };
+}
+
 /// The protocol version that this release speaks. A later release understands the previous one too.
 pub const PROTOCOL_VERSION: u16 = 1;
 /// The oldest protocol version that this release understands.
@@ -350,32 +378,31 @@ pub enum ReplyBody {
     },
 }
 
-/// Whether a member is available to lead, and if not, why. An unwilling member still votes, but
-/// campaigns last and hands over to a willing one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum Willingness {
+described_codes! {
+    /// Whether a member is available to lead, and if not, why. An unwilling member still votes, but
+    /// campaigns last and hands over to a willing one.
+    #[derive(Default)]
+    Willingness;
     /// The application is waiting for leadership, or running its work.
     #[default]
-    Willing,
+    Willing "willing" "available to lead",
     /// The application is not waiting for leadership: the member would lead without running work.
-    Idle,
+    Idle "idle" "idle, the application is not waiting for leadership",
     /// The application says that it is not fit to lead.
-    Unfit,
+    Unfit "unfit" "avoids leading, the application reports itself unfit",
     /// Work from an earlier term is still running. The member could start no new work, so it does
     /// not campaign.
-    WorkRunning,
+    WorkRunning "work_running" "unable to lead, work from an earlier term still runs",
     /// A write has stalled. The member could not persist its own vote, so it does not campaign.
-    StorageStalled,
+    StorageStalled "storage_stalled" "unable to lead, storage stalled",
     /// Willing, but its work failed in the last ten minutes: other willing members come first.
-    WorkFailed,
+    WorkFailed "work_failed" "available to lead after the others, its work failed recently",
     /// It has just restarted, and refuses leadership until its restart quarantine is over.
-    Quarantined,
+    Quarantined "quarantined" "unable to lead until its restart quarantine ends",
     /// It is drained, and runs no work.
-    Drained,
+    Drained "drained" "drained, runs no work",
     /// It is a witness, and never runs work.
-    Witness,
+    Witness "witness" "a witness, runs no work",
 }
 
 fn serialize_for_any_release<S: serde::Serializer>(
@@ -391,53 +418,6 @@ fn serialize_for_any_release<S: serde::Serializer>(
 }
 
 impl Willingness {
-    /// Every value.
-    pub const ALL: &[Willingness] = &[
-        Willingness::Willing,
-        Willingness::Idle,
-        Willingness::Unfit,
-        Willingness::WorkRunning,
-        Willingness::StorageStalled,
-        Willingness::WorkFailed,
-        Willingness::Quarantined,
-        Willingness::Drained,
-        Willingness::Witness,
-    ];
-
-    /// The stable name, as in traces and the journal.
-    #[must_use]
-    pub fn code(self) -> &'static str {
-        match self {
-            Willingness::Willing => "willing",
-            Willingness::Idle => "idle",
-            Willingness::Unfit => "unfit",
-            Willingness::WorkRunning => "work_running",
-            Willingness::StorageStalled => "storage_stalled",
-            Willingness::WorkFailed => "work_failed",
-            Willingness::Quarantined => "quarantined",
-            Willingness::Drained => "drained",
-            Willingness::Witness => "witness",
-        }
-    }
-
-    /// Returns the description used in the text notation of events.
-    #[must_use]
-    pub fn words(self) -> &'static str {
-        match self {
-            Willingness::Willing => "available to lead",
-            Willingness::Idle => "idle, the application is not waiting for leadership",
-            Willingness::Unfit => "avoids leading, the application reports itself unfit",
-            Willingness::WorkRunning => "unable to lead, work from an earlier term still runs",
-            Willingness::StorageStalled => "unable to lead, storage stalled",
-            Willingness::WorkFailed => {
-                "available to lead after the others, its work failed recently"
-            }
-            Willingness::Quarantined => "unable to lead until its restart quarantine ends",
-            Willingness::Drained => "drained, runs no work",
-            Willingness::Witness => "a witness, runs no work",
-        }
-    }
-
     /// Whether a call waits for leadership or works under it, and the application is fit.
     pub(crate) fn is_willing(self) -> bool {
         matches!(self, Willingness::Willing | Willingness::WorkFailed)
@@ -487,34 +467,9 @@ impl Verdict {
     }
 }
 
-macro_rules! reasons {
-    ($($(#[$doc:meta])* $name:ident $code:literal $words:literal,)*) => {
-        /// Why a request was refused.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-        #[serde(rename_all = "snake_case")]
-        #[non_exhaustive]
-        pub enum Reason { $($(#[$doc])* $name,)* }
-
-        impl Reason {
-            /// Every reason.
-            pub const ALL: &[Reason] = &[$(Reason::$name,)*];
-
-            /// The stable name, as in `raft.vote.reason`.
-            #[must_use]
-            pub fn code(self) -> &'static str {
-                match self { $(Reason::$name => $code,)* }
-            }
-
-            /// Returns the description used in the text notation of events.
-            #[must_use]
-            pub fn words(self) -> &'static str {
-                match self { $(Reason::$name => $words,)* }
-            }
-        }
-    };
-}
-
-reasons! {
+described_codes! {
+    /// Why a request was refused. Its code is the value of `raft.vote.reason`.
+    Reason;
     /// The requester's term is out of date (paper §5.1).
     StaleTerm "stale_term" "stale term",
     /// The voter has already voted for another candidate in this term (paper §5.2).

@@ -2,13 +2,9 @@
 
 use std::time::Duration;
 
-use super::{ConfigError, LATENESS_MAX, MILLION, Timing, margin_of, scaled};
+use super::timing::{MILLION, Timing, margin_of, scaled};
+use super::{ConfigError, LATENESS_MAX, TOLERANCE_MAX, TOLERANCE_MIN};
 use crate::types::{Millis, nanos, whole_millis};
-
-/// The shortest pause tolerance. Timers on a healthy machine can be late by half of it.
-pub const TOLERANCE_MIN: Duration = Duration::from_millis(10);
-/// The longest pause tolerance. After a crash, exclusive work waits at least the tolerance.
-pub const TOLERANCE_MAX: Duration = Duration::from_secs(300);
 
 /// Slower heartbeats would save little CPU, and lengthen the lease.
 const HEARTBEAT_MAX: Duration = Duration::from_millis(250);
@@ -110,15 +106,6 @@ pub(crate) fn tolerance_for(pause: Duration) -> Option<Duration> {
     const STEP: Duration = Duration::from_millis(100);
     let steps = u32::try_from(nanos(pause.saturating_add(LATENESS_MAX)).div_ceil(nanos(STEP)));
     steps.ok().map(|steps| STEP * steps).filter(|tolerance| *tolerance <= TOLERANCE_MAX)
-}
-
-/// The remedy for a tolerance beside a timing that bears only `borne`.
-pub(super) fn remedy(borne: Millis) -> String {
-    let remove = "remove the timing, so that the tolerance determines it";
-    match borne.0 >= TOLERANCE_MIN {
-        true => format!("{remove}; with this timing, tolerate_pauses {borne} would work"),
-        false => remove.to_owned(),
-    }
 }
 
 fn check_range(pause: Duration) -> Result<(), ConfigError> {

@@ -95,11 +95,7 @@ pub trait Carrier {
 
 impl Carrier for BTreeMap<String, String> {
     fn get(&self, name: &str) -> Option<String> {
-        joined(
-            self.iter()
-                .filter(|(key, _)| key.eq_ignore_ascii_case(name))
-                .map(|(_, value)| value.as_str()),
-        )
+        joined(values_named(name, self))
     }
     fn set(&mut self, name: &str, value: String) {
         self.retain(|key, _| !key.eq_ignore_ascii_case(name));
@@ -109,11 +105,7 @@ impl Carrier for BTreeMap<String, String> {
 
 impl<S: BuildHasher> Carrier for HashMap<String, String, S> {
     fn get(&self, name: &str) -> Option<String> {
-        joined(
-            self.iter()
-                .filter(|(key, _)| key.eq_ignore_ascii_case(name))
-                .map(|(_, value)| value.as_str()),
-        )
+        joined(values_named(name, self))
     }
     fn set(&mut self, name: &str, value: String) {
         self.retain(|key, _| !key.eq_ignore_ascii_case(name));
@@ -123,8 +115,7 @@ impl<S: BuildHasher> Carrier for HashMap<String, String, S> {
 
 impl Carrier for serde_json::Map<String, serde_json::Value> {
     fn get(&self, name: &str) -> Option<String> {
-        let of_that_name = self.iter().filter(|(key, _)| key.eq_ignore_ascii_case(name));
-        joined(of_that_name.filter_map(|(_, value)| value.as_str()))
+        joined(values_named(name, self).filter_map(serde_json::Value::as_str))
     }
     fn set(&mut self, name: &str, value: String) {
         self.retain(|key, _| !key.eq_ignore_ascii_case(name));
@@ -146,6 +137,13 @@ impl Carrier for http::HeaderMap {
             self.insert(name, value);
         }
     }
+}
+
+fn values_named<'a, V>(
+    name: &str,
+    pairs: impl IntoIterator<Item = (&'a String, V)>,
+) -> impl Iterator<Item = V> {
+    pairs.into_iter().filter(move |(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value)
 }
 
 fn joined(values: impl Iterator<Item = impl Into<String>>) -> Option<String> {
@@ -201,12 +199,12 @@ impl Leadership {
     }
 
     fn members(&self) -> Cow<'_, [(String, String)]> {
-        let carried = self.carried();
+        let carried = &self.session.carried;
         if let Some(known) = carried.get() {
             return Cow::Borrowed(known);
         }
-        let election = self.election_context();
-        let members = members(self.cluster(), self.group(), self.fence(), election);
+        let (who, election) = (&self.session.who, self.election_context());
+        let members = members(&who.cluster, &who.group, self.fence(), election);
         // Observers may tell of the election a little later.
         match election.is_valid() {
             true => Cow::Borrowed(carried.get_or_init(|| members)),

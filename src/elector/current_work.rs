@@ -4,7 +4,9 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use crate::driver::{Handle, Session};
+use tokio::sync::oneshot;
+
+use crate::driver::{Handle, Session, TransferDone, TransferError};
 
 thread_local! {
     /// The sessions whose work this thread is polling, the innermost last.
@@ -41,6 +43,35 @@ pub(super) fn beside(session: &Session) -> Option<Arc<Session>> {
 #[cfg(feature = "agent")]
 pub(crate) fn fail_if_dropped(span: &tracing::Span) {
     WORKS.with_borrow(|works| works.iter().for_each(|work| work.open_spans.add(span)));
+}
+
+/// The outcome of a transfer, unless the caller is the work that it waits for.
+pub(super) async fn transferred(
+    current_work: Option<Arc<Session>>,
+    outcome: oneshot::Receiver<Result<TransferDone, TransferError>>,
+) -> Result<TransferDone, TransferError> {
+    match unless_taken(current_work, outcome).await {
+        None => Err(TransferError::AfterThisWork),
+        Some(outcome) => outcome.unwrap_or(Err(TransferError::Stopped)),
+    }
+}
+
+/// The answer to a command that waits for work to end. `None` if the caller is that work: it stops
+/// waiting once leadership is being given up.
+pub(super) async fn unless_taken<T>(
+    current_work: Option<Arc<Session>>,
+    outcome: oneshot::Receiver<T>,
+) -> Option<Result<T, oneshot::error::RecvError>> {
+    let Some(work) = current_work else { return Some(outcome.await) };
+    // The order stays in force if this future is dropped.
+    work.lease.note_order();
+    let answer = tokio::select! {
+        biased;
+        answer = outcome => Some(answer),
+        _cause = work.lost() => None,
+    };
+    work.lease.note_answer();
+    answer
 }
 
 fn found(is_it: impl Fn(&Session) -> bool) -> Option<Arc<Session>> {

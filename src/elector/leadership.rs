@@ -1,18 +1,17 @@
 //! The permission to act as leader, for as long as it is provable.
 
 use std::future::Future;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::{Fence, StatusError, Ticker, TransferDone, TransferError, current_work};
+use super::{Fence, StatusError, TransferDone, TransferError, current_work};
 use crate::driver::{
     self, Caller, Command, LossCause, OwnedSession, Session, StartWhen, Transfer, WorkEnd,
 };
-use crate::observer::{HandoverReason, WorkFailure};
-use crate::types::{ClusterId, GroupId, NodeId, Time, TraceContext};
+use crate::observer::{HandoverReason, ReportKind, WorkFailure};
+use crate::types::{NodeId, Time, TraceContext, whole_millis};
 
 /// A cancellation token that asks work to end. Clones are the same token.
 #[derive(Debug, Clone)]
@@ -85,7 +84,7 @@ impl CancelToken {
 /// lease ends, as soon as its task is polled.
 #[derive(Debug, Clone)]
 pub struct Leadership {
-    session: Arc<Session>,
+    pub(super) session: Arc<Session>,
     /// The owner, unless this is a view.
     _hold: Option<Arc<OwnedSession>>,
     when: StartWhen,
@@ -111,7 +110,8 @@ impl Leadership {
     /// The fencing token of this leadership.
     #[must_use]
     pub fn fence(&self) -> Fence {
-        Fence::new(self.cluster().as_str(), self.group().as_str(), self.session.lease.term)
+        let Session { who, lease, .. } = &*self.session;
+        Fence::new(who.cluster.as_str(), who.group.as_str(), lease.term)
     }
 
     /// Whether this node leads right now, by its own clock and its lease. Sends no messages, and
@@ -192,7 +192,7 @@ impl Leadership {
     pub async fn verify(&self) -> Result<(), LossCause> {
         self.check()?;
         let (caller, answer) = Caller::new();
-        self.send(Command::Verify { term: self.session.lease.term, caller });
+        self.session.send(Command::Verify { term: self.session.lease.term, caller });
         let verdict = tokio::select! {
             biased;
             cause = self.lost() => Err(cause),
@@ -227,12 +227,6 @@ impl Leadership {
         self.sleep_until(self.now() + duration).await
     }
 
-    /// A ticker for periodic work. Its first tick is at once. A period below 1 ms counts as 1 ms.
-    #[must_use]
-    pub fn ticker(&self, period: Duration) -> Ticker {
-        Ticker::new(Leadership::view(self.session.clone(), self.when), period)
-    }
-
     pub(super) async fn sleep_until(&self, at: Time) -> Result<(), LossCause> {
         self.check()?;
         if at <= self.now() {
@@ -254,10 +248,7 @@ impl Leadership {
     }
 
     fn check(&self) -> Result<(), LossCause> {
-        match self.is_valid() {
-            true => Ok(()),
-            false => Err(self.session.cause().unwrap_or(LossCause::LeaseLapsed)),
-        }
+        if self.is_valid() { Ok(()) } else { Err(self.loss_cause()) }
     }
 
     /// A token that is cancelled when leadership is lost or being given up: work should end soon.
@@ -306,27 +297,14 @@ impl Leadership {
         crate::telemetry::link(span, lease.election(), who, lease.term)
     }
 
-    pub(super) fn cluster(&self) -> &ClusterId {
-        &self.session.who.cluster
-    }
-
     #[cfg(feature = "agent")]
     pub(crate) fn takeover(&self) -> &crate::driver::takeover::Takeover {
         &self.session.lease.takeover
     }
 
     /// Why a leadership that is not valid has ended.
-    #[cfg(feature = "agent")]
     pub(crate) fn loss_cause(&self) -> LossCause {
         self.session.cause().unwrap_or(LossCause::LeaseLapsed)
-    }
-
-    pub(super) fn carried(&self) -> &OnceLock<Vec<(String, String)>> {
-        &self.session.carried
-    }
-
-    pub(super) fn group(&self) -> &GroupId {
-        &self.session.who.group
     }
 
     /// Gives up leadership. When this returns, every clone is invalid and the token is cancelled.
@@ -335,7 +313,7 @@ impl Leadership {
     /// Work that returns `Ok` afterwards has not finished: it runs again when this node next leads.
     pub fn resign(&self) {
         self.session.lease.resign();
-        self.send(Command::Resign { term: Some(self.session.lease.term), caller: None });
+        self.session.send(Command::Resign { term: Some(self.session.lease.term), caller: None });
     }
 
     /// Reports that the work has failed, and drops this handle. Use it with
@@ -352,7 +330,7 @@ impl Leadership {
     #[doc(hidden)]
     pub fn end(self, end: WorkEnd) {
         match end {
-            WorkEnd::Killed => drop(super::work::record_kill(&self.session)),
+            WorkEnd::Killed => drop(record_kill(&self.session)),
             end => self.session.set_work_end(end),
         }
     }
@@ -388,45 +366,26 @@ impl Leadership {
         let (term, context) = (Some(self.session.lease.term), super::caller_context());
         let reason = HandoverReason::Request;
         self.session.lease.note_order();
-        self.send(Command::Transfer(Transfer { term, to, reason, context, caller }));
+        self.session.send(Command::Transfer(Transfer { term, to, reason, context, caller }));
         let session = self.session.clone();
         async move {
-            let outcome = transferred(current_work::beside(&session), outcome).await;
+            let outcome = current_work::transferred(current_work::beside(&session), outcome).await;
             session.lease.note_answer();
             outcome
         }
     }
-
-    fn send(&self, command: Command) {
-        self.session.send(command);
-    }
 }
 
-/// The outcome of a transfer, unless the caller is the work that it waits for.
-pub(super) async fn transferred(
-    current_work: Option<Arc<Session>>,
-    outcome: oneshot::Receiver<Result<TransferDone, TransferError>>,
-) -> Result<TransferDone, TransferError> {
-    match unless_taken(current_work, outcome).await {
-        None => Err(TransferError::AfterThisWork),
-        Some(outcome) => outcome.unwrap_or(Err(TransferError::Stopped)),
-    }
-}
-
-/// The answer to a command that waits for work to end. `None` if the caller is that work: it stops
-/// waiting once leadership is being given up.
-pub(super) async fn unless_taken<T>(
-    current_work: Option<Arc<Session>>,
-    outcome: oneshot::Receiver<T>,
-) -> Option<Result<T, oneshot::error::RecvError>> {
-    let Some(work) = current_work else { return Some(outcome.await) };
-    // The order stays in force if this future is dropped.
-    work.lease.note_order();
-    let answer = tokio::select! {
-        biased;
-        answer = outcome => Some(answer),
-        _cause = work.lost() => None,
-    };
-    work.lease.note_answer();
-    answer
+/// Records that the work is ended by force, and returns why.
+pub(super) fn record_kill(session: &Session) -> LossCause {
+    session.set_work_end(WorkEnd::Killed);
+    // The watchdog may not have noted the loss yet.
+    session.lease.tick(session.lease.now());
+    let loss = session.lease.loss().unwrap_or(LossCause::LeaseLapsed);
+    let cause = if loss == LossCause::DrainLimit { "drain_limit" } else { "lease_lost" };
+    #[cfg(feature = "telemetry")]
+    session.open_spans.for_each(|id, dispatch| crate::telemetry::mark_dropped(id, dispatch, cause));
+    let (work_term, drain_limit) = (session.lease.term, whole_millis(session.lease.drain_limit()));
+    session.send(Command::Report(ReportKind::WorkDropped { work_term, cause, drain_limit }));
+    loss
 }

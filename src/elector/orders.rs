@@ -27,16 +27,8 @@ pub(super) async fn carry_out(
 ) -> Result<String, String> {
     let me = &elector.shared.handle.node;
     match &order {
-        Order::Transfer { to } => match elector.transfer_to(to.clone()).await {
-            Ok(done) => Ok(format!("{} leads", done.to)),
-            Err(error) => Err(why_no_transfer(elector, to.as_ref(), &error).await),
-        },
-        Order::HandOverForRemoval => {
-            match elector.transfer_for(None, HandoverReason::Removal).await {
-                Ok(done) => Ok(format!("{} leads", done.to)),
-                Err(error) => Err(why_no_transfer(elector, None, &error).await),
-            }
-        }
+        Order::Transfer { to } => transfer(elector, to.as_ref(), HandoverReason::Request).await,
+        Order::HandOverForRemoval => transfer(elector, None, HandoverReason::Removal).await,
         Order::Resign => {
             elector.resign().await.map_err(|error| error.to_string())?;
             Ok(format!("{me} has resigned"))
@@ -74,21 +66,29 @@ pub(super) async fn carry_out(
     }
 }
 
-/// The error, and which of the possible successors are on standby.
-async fn why_no_transfer(elector: &Elector, to: Option<&NodeId>, error: &TransferError) -> String {
+/// Hands leadership over. The error names the possible successors that are drained or witnesses.
+async fn transfer(
+    elector: &Elector,
+    to: Option<&NodeId>,
+    reason: HandoverReason,
+) -> Result<String, String> {
+    let error = match elector.transfer_for(to.cloned(), reason).await {
+        Ok(done) => return Ok(format!("{} leads", done.to)),
+        Err(error) => error,
+    };
     let state = elector.collective_state().await;
     let members = state.iter().flat_map(|state| &state.members);
     let asked = members.filter(|member| to.is_none_or(|to| *to == member.node));
     let reasons: Vec<String> =
         asked.filter_map(|member| Some(on_standby(&member.node, Standby::of(member)?))).collect();
-    match (error, to) {
+    Err(match (&error, to) {
         (TransferError::NoSuccessor, None) if !reasons.is_empty() => {
             format!("no member can take over: {}", reasons.join("; "))
         }
         (TransferError::NotLeader { .. } | TransferError::Stopped, _) => error.to_string(),
         (_, Some(_)) if !reasons.is_empty() => reasons.concat(),
         _ => error.to_string(),
-    }
+    })
 }
 
 fn on_standby(node: &NodeId, standby: Standby) -> String {

@@ -2,10 +2,9 @@
 
 use serde::Serialize;
 
-use crate::driver::View;
-use crate::observer::RunningWork;
+use super::{Elector, Shared};
 use crate::transport::{Health, HealthWatch, Unready};
-use crate::types::{GroupId, NodeId, Time};
+use crate::types::{GroupId, NodeId};
 
 /// The answer to a readiness probe: a status and a body.
 ///
@@ -23,7 +22,7 @@ use crate::types::{GroupId, NodeId, Time};
 /// loses the majority, whether disks are kept or emptied.
 ///
 /// Do not use this as a liveness probe: a restart cures nothing that readiness waits for. Use
-/// [`Health::is_alive`] of [`Elector::health`](super::Elector::health) instead. To route requests
+/// [`Health::is_alive`] of [`Elector::health`] instead. To route requests
 /// to the leader, read `leads`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
@@ -48,7 +47,7 @@ pub struct Readiness {
     pub term: u64,
     /// The leader, as far as this member knows.
     pub leader: Option<NodeId>,
-    /// Whether work may act as leader here: [`Elector::leadership`](super::Elector::leadership).
+    /// Whether work may act as leader here: [`Elector::leadership`].
     pub leads: bool,
     /// Whether work runs under its leadership: `no`, `yes`, or `stalled` if the work has reported
     /// no progress for too long
@@ -62,40 +61,52 @@ pub struct Readiness {
     health: Health,
 }
 
-impl Readiness {
-    pub(super) fn new(
-        watch: &HealthWatch,
-        node: &NodeId,
-        group: &GroupId,
-        view: View,
-        leads: bool,
-    ) -> Readiness {
-        let (health, reason) = (watch.current(), watch.unready());
+impl Elector {
+    /// Returns this member's health, whatever its role. For a liveness probe use
+    /// [`Health::is_alive`], for a readiness probe [`Elector::readiness`].
+    #[must_use]
+    pub fn health(&self) -> Health {
+        self.shared.handle.health.current()
+    }
+
+    /// Watches the health and the readiness of this member.
+    #[must_use]
+    pub fn watch_health(&self) -> HealthWatch {
+        self.shared.handle.health.clone()
+    }
+
+    /// Returns the response to an HTTP readiness probe. The gRPC transport answers gRPC probes
+    /// itself.
+    #[must_use]
+    pub fn readiness(&self) -> Readiness {
+        let Shared { handle, group, clock, .. } = &*self.shared;
+        let (view, leads) = (self.view(), self.leadership().is_some());
+        let (health, reason) = (handle.health.current(), handle.health.unready());
+        let (work, now) = (handle.gauges.running_work(), clock.now());
+        let since = work.silent_since();
         Readiness {
             status: health.code(),
             ready: reason.is_none(),
             reason,
             message: reason.map(Unready::sentence),
-            node: node.clone(),
+            node: handle.node.clone(),
             group: group.clone(),
             role: view.role.code(),
             term: view.term.0,
             leader: view.leader,
             leads,
-            working: "no",
-            work_age_ms: None,
+            working: match since {
+                None => "no",
+                Some(_) if work.stalled_since().is_some() => "stalled",
+                Some(_) => "yes",
+            },
+            work_age_ms: since.and_then(|since| u64::try_from(now.since(since).as_millis()).ok()),
             health,
         }
     }
+}
 
-    pub(super) fn with_work(mut self, running_work: &RunningWork, now: Time) -> Readiness {
-        if let Some(since) = running_work.silent_since() {
-            self.working = if running_work.stalled_since().is_some() { "stalled" } else { "yes" };
-            self.work_age_ms = u64::try_from(now.since(since).as_millis()).ok();
-        }
-        self
-    }
-
+impl Readiness {
     /// Whether the member is ready.
     #[must_use]
     pub fn is_ready(&self) -> bool {

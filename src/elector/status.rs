@@ -1,25 +1,20 @@
 //! What this member tells whoever asks.
 
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use serde_json::{Value, json};
-use tokio::sync::Mutex;
-
-use super::{ConditionKind, Elector, Leadership, MemberState, Shared, orders};
-use crate::observer::explain::ElectionSummary;
-use crate::observer::{Condition, DiskState, FailedRun, WorkSummary, journal};
-use crate::status::{
-    ConditionStatus, ElectionStatus, FailureStatus, MemberStatus, Order, Status, WorkStatus,
+use super::{
+    CollectiveState, ConditionKind, Elector, MemberState, Shared, StatusError, current_work,
 };
-use crate::transport::{Boxed, Reception};
-use crate::types::{GroupId, NodeId, Term, Time};
+use crate::driver::Command;
+use crate::observer::explain::ElectionSummary;
+use crate::observer::{Condition, DiskState, FailedRun, WorkSummary};
+use crate::status::{
+    ConditionStatus, ElectionStatus, FailureStatus, MemberStatus, Status, WorkStatus,
+};
+use crate::types::Time;
 
 /// How long the driver may take to tell what it knows of the others.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// For how long an answer is given again: whoever asks without a pause costs the driver this much and
-/// no more.
-const FRESH: Duration = Duration::from_millis(50);
 
 impl Elector {
     /// Returns this member's status, for an application's own status page. `GET /status` on the
@@ -33,6 +28,7 @@ impl Elector {
         let (view, readiness, now) = (self.view(), self.readiness(), clock.now());
         let since = |at: Time| millis(now.since(at));
         let (elections, conditions) = (recent.elections(group), self.conditions());
+        let gauges = handle.gauges.driver_gauges();
         Status {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster: handle.gauges.who().cluster.clone(),
@@ -55,21 +51,62 @@ impl Elector {
             log_lines_dropped: crate::logging::lines_dropped(),
             drained: self.is_drained(),
             witness: self.is_witness(),
-            certificate_remaining_ms: handle
-                .gauges
-                .driver_gauges()
-                .certificate_remaining(now)
-                .map(millis),
-            telemetry: handle
-                .gauges
-                .driver_gauges()
-                .telemetry()
-                .or_else(|| Some(telemetry.clone())),
+            certificate_remaining_ms: gauges.certificate_remaining(now).map(millis),
+            telemetry: gauges.telemetry().or_else(|| Some(telemetry.clone())),
             members: known.iter().flat_map(|known| &known.members).map(member).collect(),
             other_clusters: other_clusters(&conditions),
             conditions: conditions.iter().map(|found| condition(found, now)).collect(),
             elections: elections.iter().map(|election| election_status(election, now)).collect(),
         }
+    }
+
+    /// Returns the role, term, record, disk and voter status of each member, as last seen here.
+    /// `None` once the node has stopped.
+    ///
+    /// This sends no messages. On a leader the state is at most a heartbeat old; on a follower most
+    /// of it is old or unknown, and marked as such ([`CollectiveState`]).
+    pub async fn collective_state(&self) -> Option<CollectiveState> {
+        self.shared.handle.ask(|caller| Command::CollectiveState { caller }).await
+    }
+
+    /// Sets a short status text of the application (`warming up`), at most [`STATUS_LEN_MAX`](super::STATUS_LEN_MAX)
+    /// bytes. An empty text removes it.
+    ///
+    /// It appears in this node's entry of [`Elector::collective_state`], here and within about a
+    /// second on the leader, and when it changes in the event `raft.collective_state` of this node's
+    /// trace, at most once a second. A drained member puts `[drained]` before it, and a witness
+    /// `[witness]`.
+    ///
+    /// A status that is set inside the work of [`while_leader`](Elector::while_leader) ends with
+    /// that work, and the one from before returns. In a task that the work has spawned, use
+    /// [`Leadership::set_status`](super::Leadership::set_status) for that.
+    ///
+    /// # Errors
+    /// [`StatusError`]; the status is unchanged.
+    pub fn set_status(&self, status: impl AsRef<str>) -> Result<(), StatusError> {
+        let of_work = current_work::of(&self.shared.handle).map(|work| work.lease.term);
+        let command = Command::set_status(status.as_ref(), of_work)?;
+        self.shared.handle.send(command).then_some(()).ok_or(StatusError::Stopped)
+    }
+
+    /// Returns the active conditions (lasting problems), as logged. Empty on a healthy member.
+    #[must_use]
+    pub fn conditions(&self) -> Vec<Condition> {
+        self.shared.handle.conditions.borrow().clone()
+    }
+
+    /// Returns the recent elections as this node saw them, oldest first, with each request, reply
+    /// and reason.
+    #[must_use]
+    pub fn explain(&self) -> Vec<ElectionSummary> {
+        self.shared.recent.elections(&self.shared.group)
+    }
+
+    /// Returns how late the driver's loop served its deadlines, as `(most recent, maximum)`.
+    #[must_use]
+    pub fn lag(&self) -> (Duration, Duration) {
+        let lag = self.shared.handle.gauges.driver_gauges().lag();
+        (lag.newest(), lag.largest())
     }
 }
 
@@ -96,7 +133,7 @@ fn other_clusters(conditions: &[Condition]) -> Vec<String> {
     peers.filter_map(|peer| peer.address.as_deref().map(str::to_owned)).collect()
 }
 
-fn millis(duration: Duration) -> u64 {
+pub(super) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
@@ -129,137 +166,5 @@ fn election_status(election: &ElectionSummary, now: Time) -> ElectionStatus {
         term: election.term.0,
         ago_ms: millis(now.since(election.started)),
         told: election.to_string(),
-    }
-}
-
-/// Answers outsiders for the electors of a member, which it does not keep alive.
-pub(super) struct Desk {
-    groups: Vec<Served>,
-    journal: Option<journal::Source>,
-}
-
-struct Served {
-    group: GroupId,
-    shared: Weak<Shared>,
-    newest: Mutex<Option<Answer>>,
-}
-
-/// An answer, and of when.
-struct Answer {
-    at: Time,
-    leader: Option<NodeId>,
-    term: Term,
-    text: Arc<str>,
-}
-
-impl Desk {
-    pub(super) fn of(electors: &[Elector], journal: Option<journal::Source>) -> Desk {
-        let served = |elector: &Elector| Served {
-            group: elector.group().clone(),
-            shared: Arc::downgrade(&elector.shared),
-            newest: Mutex::new(None),
-        };
-        Desk { groups: electors.iter().map(served).collect(), journal }
-    }
-
-    fn served(&self, group: Option<&str>) -> Option<&Served> {
-        match group {
-            Some(name) => self.groups.iter().find(|served| served.group.as_str() == name),
-            None => {
-                self.groups.iter().find(|served| served.running().is_some()).or(self.groups.first())
-            }
-        }
-    }
-
-    /// The groups that have not left.
-    fn running(&self) -> Vec<Elector> {
-        self.groups.iter().filter_map(Served::running).collect()
-    }
-}
-
-impl Served {
-    fn elector(&self) -> Option<Elector> {
-        self.shared.upgrade().map(|shared| Elector { shared })
-    }
-
-    fn running(&self) -> Option<Elector> {
-        self.elector().filter(|elector| !elector.shared.handle.ended.is_cancelled())
-    }
-}
-
-impl Reception for Desk {
-    fn leads(&self, group: Option<&str>) -> Option<bool> {
-        let elector = self.served(group)?.elector();
-        Some(elector.is_some_and(|elector| elector.leadership().is_some()))
-    }
-
-    fn leader(&self, group: Option<&str>) -> Option<(bool, Value)> {
-        let elector = self.served(group)?.elector()?;
-        let Shared { handle, group, clock, .. } = &*elector.shared;
-        let (view, lead) = (elector.view(), elector.leadership());
-        // The view may be a step behind the leadership.
-        let (leader, term) = match &lead {
-            Some(lead) => (Some(lead.node()), lead.fence().term()),
-            None => (view.leader.as_ref(), view.term),
-        };
-        let answer = json!({
-            "cluster": handle.gauges.who().cluster,
-            "group": group,
-            "node": handle.node,
-            "term": term.0,
-            "leader": leader,
-            "advertised": view.advertised.as_deref().filter(|_| view.leader.as_ref() == leader),
-            "fence": lead.as_ref().map(|lead| lead.fence().get()),
-            "work": elector.work_state().code(),
-            "exclusive": lead.as_ref().is_some_and(Leadership::is_exclusive),
-            "lease_ms": lead.as_ref().map(|lead| millis(lead.valid_until().since(clock.now()))),
-        });
-        Some((lead.is_some(), answer))
-    }
-
-    fn status(&self, group: Option<String>) -> Boxed<'_, Option<Arc<str>>> {
-        Box::pin(async move {
-            let served = self.served(group.as_deref())?;
-            // Held while the answer is made: those who ask meanwhile get the same.
-            let mut newest = served.newest.lock().await;
-            let elector = served.elector()?;
-            let (view, now) = (elector.view(), elector.shared.clock.now());
-            if let Some(answer) = &*newest
-                && now.since(answer.at) < FRESH
-                && (&answer.leader, answer.term) == (&view.leader, view.term)
-            {
-                return Some(answer.text.clone());
-            }
-            let mut status = elector.status().await;
-            let is_here =
-                |other: &&Served| other.group == served.group || other.running().is_some();
-            status.groups =
-                self.groups.iter().filter(is_here).map(|other| other.group.clone()).collect();
-            let text: Arc<str> = status.to_json().into();
-            let at = elector.shared.clock.now();
-            let (leader, term) = (view.leader, view.term);
-            *newest = Some(Answer { at, leader, term, text: text.clone() });
-            Some(text)
-        })
-    }
-
-    fn journal(&self) -> Option<journal::Source> {
-        self.journal.clone()
-    }
-
-    fn carry_out(
-        &self,
-        group: Option<String>,
-        order: Order,
-    ) -> Boxed<'_, Option<Result<String, String>>> {
-        Box::pin(async move {
-            let elector = self.served(group.as_deref())?.elector()?;
-            let done = orders::carry_out(&elector, group.is_some(), &self.running(), order).await;
-            // The next status shows what the command has changed.
-            for served in &self.groups {
-                *served.newest.lock().await = None;
-            }
-            Some(done)
-        })
     }
 }

@@ -20,11 +20,16 @@ pub struct Ticker {
     due: Time,
 }
 
-impl Ticker {
-    pub(super) fn new(lead: Leadership, period: Duration) -> Ticker {
+impl Leadership {
+    /// A ticker for periodic work. Its first tick is at once. A period below 1 ms counts as 1 ms.
+    #[must_use]
+    pub fn ticker(&self, period: Duration) -> Ticker {
+        let lead = Leadership::view(self.session.clone(), self.started_when());
         Ticker { due: lead.now(), lead, period: period.max(PERIOD_MIN) }
     }
+}
 
+impl Ticker {
     /// Waits for the next tick. Cancel safe: a call that is dropped uses up no tick.
     ///
     /// # Errors

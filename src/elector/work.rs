@@ -9,16 +9,13 @@ use std::task::Poll;
 use std::time::Duration;
 
 use super::current_work::PolledWork;
+use super::handover::farewell;
+use super::leadership::record_kill;
 use super::{BoxError, Elector, GiveUp, LeadError, Leadership};
-use crate::driver::{self, Caller, Command, LossCause, OwnedSession, Session, WorkEnd};
-use crate::event::Role;
-use crate::observer::{ReportKind, WorkFailure};
+use crate::driver::{LossCause, OwnedSession, Session, WorkEnd};
+use crate::observer::WorkFailure;
 use crate::quorum::quorum;
-use crate::types::{Millis, Term, whole_millis};
-
-/// The longest time that [`Elector::while_leader`] and [`Elector::resign`] wait, once leadership
-/// has ended, for the other members to be notified.
-pub const FAREWELL_MAX: Duration = Duration::from_millis(300);
+use crate::types::{Millis, Term};
 
 /// How the work of one term ended.
 enum Ending {
@@ -28,55 +25,159 @@ enum Ending {
     Dropped(LossCause),
 }
 
-pub(super) async fn while_leader<F, Fut>(elector: &Elector, mut work: F) -> Result<(), LeadError>
-where
-    F: FnMut(Leadership) -> Fut,
-    Fut: Future<Output = Result<(), BoxError>>,
-{
-    let when = elector.shared.start_when;
-    loop {
-        // Outlives the work in every way out, a panic and a drop of this future included: first the
-        // work ends, then its leadership is invalid, then the node resigns.
-        let guard = elector.guard(when).await?;
-        let hold =
-            OwnedSession::of_work(&elector.shared.handle, guard, elector.shared.work_timeout);
-        let session = hold.session();
-        elector.shared.set_session(session);
-        let ending = run(session, work(Leadership::view(session.clone(), when))).await;
-        let (term, limit) = (session.lease.term, session.lease.drain_limit());
-        let lost = !session.holds(session.lease.now());
-        let (resigned, ordered) = (session.lease.has_resigned(), session.lease.has_open_order());
-        let result = match ending {
-            Ending::Returned(Ok(())) if !lost && !ordered => {
-                session.set_work_end(WorkEnd::Finished);
-                Ok(())
+impl Elector {
+    /// Runs `work` whenever this node leads, until it returns while leading.
+    ///
+    /// The work runs in the caller's task, and needs to be neither `Send` nor `'static`. It begins
+    /// once this node may lead. When leadership is lost or given up, its [`Leadership::token`] is
+    /// cancelled. If it has not returned shortly before the lease ends, or at the drain limit, it
+    /// is dropped. Then the node steps down, and the call waits again. The work of one term always
+    /// ends before that of the next begins. Dropping this future, or a panic in the work, drops the
+    /// work first and then resigns. After a panic the member is not ready
+    /// ([`Unready::WorkPanicked`](super::Unready::WorkPanicked)) until a call waits for leadership again.
+    ///
+    /// Dropped work is logged at `WARN` and recorded for `hustings why`. Its open spans get an error
+    /// status: those given to `Leadership::link`, and those of `hustings::agent` that the work's own
+    /// task made. [`Leadership`] shows how a job finishes and commits during a shutdown.
+    ///
+    /// A future that blocks its thread cannot be dropped. In that case [`Leadership::is_valid`] is
+    /// `false`, the fence protects what the work writes, and the overrun is logged.
+    ///
+    /// If the work returns `Ok` while this node leads, it has finished: the node resigns, and this
+    /// returns once the others have heard of that, or after [`FAREWELL_MAX`](super::FAREWELL_MAX). Work that has
+    /// resigned or ordered a transfer has not finished. An error after leadership was lost is only
+    /// logged, and the call waits again, unless it is [`GiveUp`]. An error while this node leads is
+    /// a [failure](crate::guide::work#failures): the next willing member takes over.
+    ///
+    /// **After this has returned, the member is not willing to lead:** it votes, campaigns last,
+    /// and hands leadership to any member that is willing. Call this again, or shut down.
+    ///
+    /// Every call that ends leadership waits for the work, and this future alone polls the work. So
+    /// await [`Elector::shutdown`] beside this future (`join!`, or another task), never in its
+    /// place. [`Elector::while_leader_until`] does that for you, and also restarts work that has
+    /// failed.
+    ///
+    /// # Errors
+    /// [`LeadError::Work`] with the error that the work returned while this node led, or with
+    /// [`GiveUp`]; it has resigned. [`LeadError::Stopped`].
+    pub async fn while_leader<F, Fut>(&self, mut work: F) -> Result<(), LeadError>
+    where
+        F: FnMut(Leadership) -> Fut,
+        Fut: Future<Output = Result<(), BoxError>>,
+    {
+        let when = self.shared.start_when;
+        loop {
+            // Outlives the work in every way out, a panic and a drop of this future included: first the
+            // work ends, then its leadership is invalid, then the node resigns.
+            let guard = self.guard(when).await?;
+            let hold = OwnedSession::of_work(&self.shared.handle, guard, self.shared.work_timeout);
+            let session = hold.session();
+            self.shared.set_session(session);
+            let ending = run(session, work(Leadership::view(session.clone(), when))).await;
+            let (term, limit) = (session.lease.term, session.lease.drain_limit());
+            let lost = !session.holds(session.lease.now());
+            let (resigned, ordered) =
+                (session.lease.has_resigned(), session.lease.has_open_order());
+            let result = match ending {
+                Ending::Returned(Ok(())) if !lost && !ordered => {
+                    session.set_work_end(WorkEnd::Finished);
+                    Ok(())
+                }
+                Ending::Returned(Ok(())) => continue,
+                Ending::Dropped(cause) => {
+                    warn_of_drop(self, term, cause, limit);
+                    continue;
+                }
+                Ending::Returned(Err(error)) if !lost || gives_up(&error) => {
+                    session.set_work_end(WorkEnd::Failed(WorkFailure::of_error(&error)));
+                    Err(LeadError::Work(error))
+                }
+                // `lead.sleep(..).await?` and the like.
+                Ending::Returned(Err(error)) if is_caused_by::<LossCause>(&error) => continue,
+                Ending::Returned(Err(error)) if resigned => {
+                    session.set_work_end(WorkEnd::Failed(WorkFailure::of_error(&error)));
+                    continue;
+                }
+                Ending::Returned(Err(error)) => {
+                    crate::logging::promptly(move || {
+                        tracing::info!(target: "hustings::election", %error, "work failed after its leadership was lost");
+                    });
+                    continue;
+                }
+            };
+            let is_last = hold.is_last();
+            drop(hold);
+            farewell(self, is_last.then_some(term)).await;
+            return result;
+        }
+    }
+
+    /// Runs `work` whenever this node leads, until `signal` completes: the main loop of a service.
+    /// **When it returns, this member has left**, as after [`Elector::shutdown`], and the program
+    /// may end.
+    ///
+    /// ```no_run
+    /// # #[cfg(unix)]
+    /// # async fn example(elector: hustings::elector::Elector) -> Result<(), Box<dyn std::error::Error>> {
+    /// use tokio::signal::unix::{SignalKind, signal};
+    ///
+    /// let mut asked_to_stop = signal(SignalKind::terminate())?;
+    /// elector
+    ///     .while_leader_until(asked_to_stop.recv(), |lead| async move {
+    ///         while lead.is_valid() {
+    ///             // Act, and send `lead.fence()` with every write.
+    /// #           tokio::task::yield_now().await;
+    ///         }
+    ///         Ok(())
+    ///     })
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// `signal` is any future. When it completes, the work is asked to end, and polled until it
+    /// has; then leadership is handed over, and the member leaves. The result is `Ok`, unless the
+    /// work returns [`GiveUp`]. Run everything else, such as an HTTP server, in tasks of its own,
+    /// until this has returned.
+    ///
+    /// The work runs as under [`Elector::while_leader`]. If it fails while this node leads, the
+    /// error is logged at `WARN`, and the work starts again on the next willing member, with a
+    /// backoff from [`RETRY_MIN`](super::RETRY_MIN) to [`RETRY_MAX`](super::RETRY_MAX) while failures repeat.
+    /// Work that should not begin again returns [`GiveUp`];
+    /// work that returns `Ok` has finished. In both cases this member leaves and stops voting. It
+    /// also leaves before a panic of the work continues in the caller.
+    ///
+    /// # Errors
+    /// [`LeadError::Work`] with the error inside of [`GiveUp`]; [`LeadError::Stopped`] if the
+    /// elector has stopped by itself, as it does when another process runs on a copy of its disk.
+    /// Either way this member has left.
+    pub async fn while_leader_until<S, F, Fut>(&self, signal: S, work: F) -> Result<(), LeadError>
+    where
+        S: Future,
+        F: FnMut(Leadership) -> Fut,
+        Fut: Future<Output = Result<(), BoxError>>,
+    {
+        let mut leading = pin!(catch_panic(work_again(self, work)));
+        let ended = tokio::select! {
+            biased;
+            ended = &mut leading => Some(ended),
+            _ = signal => None,
+        };
+        let ended = match ended {
+            Some(ended) => {
+                if matches!(ended, Ok(Ok(()))) && !self.shared.leaves() {
+                    warn_of_leaving(self);
+                }
+                self.shutdown().await;
+                ended
             }
-            Ending::Returned(Ok(())) => continue,
-            Ending::Dropped(cause) => {
-                warn_of_drop(elector, term, cause, limit);
-                continue;
-            }
-            Ending::Returned(Err(error)) if !lost || gives_up(&error) => {
-                session.set_work_end(WorkEnd::Failed(WorkFailure::of_error(&error)));
-                Err(LeadError::Work(error))
-            }
-            // `lead.sleep(..).await?` and the like.
-            Ending::Returned(Err(error)) if is_caused_by::<LossCause>(&error) => continue,
-            Ending::Returned(Err(error)) if resigned => {
-                session.set_work_end(WorkEnd::Failed(WorkFailure::of_error(&error)));
-                continue;
-            }
-            Ending::Returned(Err(error)) => {
-                crate::logging::promptly(move || {
-                    tracing::info!(target: "hustings::election", %error, "work failed after its leadership was lost");
-                });
-                continue;
+            // The work is polled until it has ended: the shutdown waits for that.
+            None => {
+                let ((), ended) = tokio::join!(biased; self.shutdown(), leading);
+                ended
             }
         };
-        let is_last = hold.is_last();
-        drop(hold);
-        farewell(elector, is_last.then_some(term)).await;
-        return result;
+        ended.unwrap_or_else(|panic| resume_unwind(panic))
     }
 }
 
@@ -113,20 +214,6 @@ async fn run(session: &Arc<Session>, work: impl Future<Output = Result<(), BoxEr
     .await
 }
 
-/// Records that the work is ended by force, and returns why.
-pub(super) fn record_kill(session: &Session) -> LossCause {
-    session.set_work_end(WorkEnd::Killed);
-    // The watchdog may not have noted the loss yet.
-    session.lease.tick(session.lease.now());
-    let loss = session.lease.loss().unwrap_or(LossCause::LeaseLapsed);
-    let cause = if loss == LossCause::DrainLimit { "drain_limit" } else { "lease_lost" };
-    #[cfg(feature = "telemetry")]
-    session.open_spans.for_each(|id, dispatch| crate::telemetry::mark_dropped(id, dispatch, cause));
-    let (work_term, drain_limit) = (session.lease.term, whole_millis(session.lease.drain_limit()));
-    session.send(Command::Report(ReportKind::WorkDropped { work_term, cause, drain_limit }));
-    loss
-}
-
 fn warn_of_drop(elector: &Elector, term: Term, cause: LossCause, limit: Duration) {
     let why = match cause {
         LossCause::DrainLimit => format!(
@@ -141,60 +228,6 @@ fn warn_of_drop(elector: &Elector, term: Term, cause: LossCause, limit: Duration
     crate::logging::promptly(move || {
         tracing::warn!(target: "hustings::election", %group, %node, term = term.0, %cause, "the work was dropped: {why}");
     });
-}
-
-/// Waits until the other members have heard of a resignation, if one is on its way: if the process
-/// ended before, its successor would have to wait for the whole promise. `ending` is a term whose
-/// leadership is about to end.
-pub(super) async fn farewell(elector: &Elector, ending: Option<Term>) {
-    let heard = async {
-        let mut view = elector.shared.handle.view.clone();
-        let _ = view.wait_for(|view| view.role != Role::Leader || Some(view.term) != ending).await;
-        let (caller, resignation) = Caller::new();
-        elector.shared.handle.send(Command::Farewell { caller });
-        if let Ok(resignation) = resignation.await {
-            resignation.cancelled().await;
-        }
-    };
-    let clock = &elector.shared.clock;
-    tokio::select! {
-        biased;
-        () = heard => {}
-        () = driver::until(clock.now() + FAREWELL_MAX, clock) => {}
-    }
-}
-
-pub(super) async fn while_leader_until<S, F, Fut>(
-    elector: &Elector,
-    signal: S,
-    work: F,
-) -> Result<(), LeadError>
-where
-    S: Future,
-    F: FnMut(Leadership) -> Fut,
-    Fut: Future<Output = Result<(), BoxError>>,
-{
-    let mut leading = pin!(catch_panic(work_again(elector, work)));
-    let ended = tokio::select! {
-        biased;
-        ended = &mut leading => Some(ended),
-        _ = signal => None,
-    };
-    let ended = match ended {
-        Some(ended) => {
-            if matches!(ended, Ok(Ok(()))) && !elector.shared.leaves() {
-                warn_of_leaving(elector);
-            }
-            elector.shutdown().await;
-            ended
-        }
-        // The work is polled until it has ended: the shutdown waits for that.
-        None => {
-            let ((), ended) = tokio::join!(biased; elector.shutdown(), leading);
-            ended
-        }
-    };
-    ended.unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 /// Returns the future's output, or its panic.

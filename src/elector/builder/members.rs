@@ -2,11 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use super::{ElectorBuilder, StartError};
+use super::{ElectorBuilder, StartError, Store, warnings};
 use crate::clock::Clock;
+use crate::config::Config;
 use crate::driver::Handle;
-use crate::elector::autopilot::{self, Policy};
+#[cfg(doc)]
+use crate::elector::Elector;
+use crate::elector::autopilot::{self, Policy, REMOVE_AFTER_MIN};
 use crate::elector::statefulset::{StatefulSet, ordinal, pod_of};
 use crate::transport::AddressRule;
 use crate::types::NodeId;
@@ -15,12 +19,126 @@ use crate::types::NodeId;
 const EVERYWHERE: &str = if cfg!(unix) { "[::]" } else { "0.0.0.0" };
 
 impl ElectorBuilder {
+    /// Every member, this one included, and its address. Required, here or by
+    /// [`ElectorBuilder::members`].
+    ///
+    /// The cluster is bootstrapped with these names at its first start. After that the stored
+    /// record determines the members, and this list only supplies addresses that
+    /// [`Elector::add_member`] has not replaced. A member with an empty disk accepts only a leader
+    /// that is on it.
+    pub fn peers<N: Into<String>, A: Into<String>>(
+        mut self,
+        peers: impl IntoIterator<Item = (N, A)>,
+    ) -> Self {
+        self.peers =
+            peers.into_iter().map(|(node, address)| (node.into(), Some(address.into()))).collect();
+        self.statefulset = None;
+        self
+    }
+
+    /// Every member, this one included, for a custom transport that knows the addresses.
+    pub fn members<N: Into<String>>(mut self, members: impl IntoIterator<Item = N>) -> Self {
+        self.peers = members.into_iter().map(|node| (node.into(), None)).collect();
+        self.statefulset = None;
+        self
+    }
+
+    /// Takes the members from the pods of a Kubernetes `StatefulSet` behind the headless service
+    /// `service`: `planner-0` at `planner-0.planner:7300`, and so on.
+    ///
+    /// This member is the pod, whose name is in the variable `HOSTNAME`, and listens on that port,
+    /// unless [`node`](ElectorBuilder::node) or [`listen`](ElectorBuilder::listen) say otherwise.
+    ///
+    /// `founders` is the number of replicas at the first start. **Leave that number as it is** when
+    /// you change `replicas`: pods with higher ordinals never bootstrap a cluster, but join the
+    /// existing one. The leader adds each that asks, up to twice `founders` members in all, and
+    /// removes it once the set was scaled down and the pod has been silent for
+    /// [`remove_after`](ElectorBuilder::remove_after). With [`ElectorBuilder::tls`] its certificate
+    /// must name it. `.admit(|_| None)` leaves all that to [`Elector::add_member`] and
+    /// [`Elector::remove_member`].
+    pub fn peers_of_statefulset(mut self, service: &str, founders: u32, port: u16) -> Self {
+        self.peers = Vec::new();
+        self.statefulset = Some(StatefulSet::new(service, founders, port));
+        self
+    }
+
     /// The `ordinals.start` of the `StatefulSet`, for [`ElectorBuilder::peers_of_statefulset`]: with
     /// 5 and three founders, these are `planner-5` to `planner-7`. Default 0. Never change it once
     /// the cluster exists.
     pub fn first_ordinal(mut self, ordinal: u32) -> Self {
         self.first_ordinal = ordinal;
         self
+    }
+
+    /// Refuses to start unless the member list has this many members, this one included.
+    ///
+    /// Set it wherever the list is generated, for example from DNS. Otherwise three replicas that
+    /// each see only themselves bootstrap three clusters, and each leads its own. A member that
+    /// [joins](ElectorBuilder::join_existing) never bootstraps, and is not checked. For a
+    /// `StatefulSet` it is the number of founders.
+    ///
+    /// `expect_members(1)` says that a single member is intended, and turns its warning off.
+    pub fn expect_members(mut self, members: usize) -> Self {
+        self.expected_members = Some(members);
+        self
+    }
+
+    /// Joins an existing cluster: this node never bootstraps one, and waits until the leader
+    /// has added it ([`Elector::add_member`]). [`ElectorBuilder::peers`] lists the present members
+    /// and this node.
+    ///
+    /// Required for the first start of a new member. Once the members of a cluster have changed,
+    /// set it on every node: otherwise a node that lost its disk, and still has the list of the
+    /// first start, could bootstrap a second cluster while every node that holds a record is
+    /// unreachable. It has no effect on a node that holds a record, nor on a new group beside groups
+    /// that do.
+    pub fn join_existing(mut self) -> Self {
+        self.joins = true;
+        self
+    }
+
+    /// Lets a node join automatically if `address_of` returns an address for it.
+    ///
+    /// Such a node runs with [`ElectorBuilder::join_existing`]. It asks the members on its list,
+    /// and the leader adds it, as long as such nodes do not outnumber the other voters. The leader
+    /// removes one that has been silent for [`remove_after`](ElectorBuilder::remove_after), unless
+    /// too few of the others are in contact. Return `None` for the bootstrap members, so that they
+    /// are never removed. All members need the same rule, and it must not block.
+    ///
+    /// With [`ElectorBuilder::tls`] a node's certificate must name it. Without, anyone who reaches
+    /// the port can have the node at such an address added.
+    pub fn admit(
+        mut self,
+        address_of: impl Fn(&NodeId) -> Option<String> + Send + Sync + 'static,
+    ) -> Self {
+        self.admitted = Some(AddressRule::new(address_of));
+        self
+    }
+
+    /// The time without contact after which the leader removes a member that joined automatically:
+    /// see [`ElectorBuilder::admit`]. It should outlast a restart. A member that returns joins
+    /// again. Default [`REMOVE_AFTER`](super::REMOVE_AFTER), at least 1 s; `Duration::MAX` removes nobody.
+    pub fn remove_after(mut self, silence: Duration) -> Self {
+        self.remove_after = silence.max(REMOVE_AFTER_MIN);
+        self
+    }
+
+    pub(super) fn check_size(&self, config: &Config) -> Result<(), StartError> {
+        // Volatile members always bootstrap.
+        let bootstraps = match &self.store {
+            Some(Store::Volatile) => true,
+            Some(Store::Custom(storage)) if storage.is_volatile() => true,
+            _ => !config.join_existing,
+        };
+        match self.expected_members {
+            Some(expected) if bootstraps && expected != config.members.len() => {
+                return Err(StartError::MemberCount { expected, listed: config.members.clone() });
+            }
+            None if bootstraps && config.members.len() == 1 => warnings::alone(config),
+            _ => {}
+        }
+        warnings::shared_address(config, &self.peers);
+        Ok(())
     }
 
     /// Everything that the name of this pod says.

@@ -4,15 +4,12 @@ use std::any::Any;
 use std::path::{Path, PathBuf};
 
 use super::ElectorBuilder;
-use crate::config::Config;
 use crate::elector::StartError;
 use crate::observer::explain::Recent;
 use crate::observer::journal::{Journal, Space};
 use crate::observer::log::Log;
 use crate::observer::{Observer, Propagator};
 use crate::status::TelemetryStatus;
-use crate::storage::file::FileStorage;
-use crate::storage::{Storage, StorageError};
 
 impl ElectorBuilder {
     /// Adds an observer, which receives every event in order. It runs on the observers' thread: one
@@ -83,17 +80,20 @@ impl ElectorBuilder {
         self
     }
 
-    /// Lets the storage of the data directory take the space of a default journal there.
-    pub(super) fn beside_journal(
-        &self,
-        opened: Result<FileStorage, StorageError>,
-        directory: &Path,
-        config: &Config,
-    ) -> Result<Box<dyn Storage>, StorageError> {
-        let Some(space) = self.journal_space.clone() else { return Ok(Box::new(opened?)) };
-        let open = || FileStorage::open(directory, &config.cluster, &config.node);
-        let storage = space.reclaim(opened, open)?;
-        Ok(Box::new(space.yield_to(storage)))
+    /// Samples one heartbeat round in `rounds` for the observers, as a span and as a measurement
+    /// of round trips and intervals. The first round of a leadership and a round that ends a gap
+    /// are always sampled. Default [`HEARTBEATS_PER_TRACE`](crate::elector::HEARTBEATS_PER_TRACE);
+    /// 1 samples every round.
+    pub fn heartbeats_per_trace(mut self, rounds: u32) -> Self {
+        self.sample_every = rounds.max(1);
+        self
+    }
+
+    /// Sets a propagator that observes nothing.
+    #[cfg(feature = "sim")]
+    pub(crate) fn propagator(mut self, propagator: impl Propagator) -> Self {
+        self.propagator = Some(Box::new(propagator));
+        self
     }
 
     /// Completes the observers. Returns the memory of recent elections, and what the status says of

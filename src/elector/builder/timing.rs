@@ -2,14 +2,43 @@
 
 use std::time::Duration;
 
-use super::{ElectorBuilder, groups};
+use super::ElectorBuilder;
 use crate::config::{Config, ConfigError, Timing};
 use crate::driver::OnStall;
+use crate::elector::groups;
 
 /// What a write may take on top of a pause until it counts as stalled.
 const WRITE_AFTER_PAUSE: Duration = Duration::from_millis(500);
 
 impl ElectorBuilder {
+    /// The protocol's timeouts, the same on every member. Default [`Timing::default`]; with more than
+    /// 200 [groups](ElectorBuilder::start_groups), [`Timing::of`] 50 ms per 200 groups, rounded up.
+    ///
+    /// A timing that you give is kept: heartbeats speed up only if you also set
+    /// [`fastest_heartbeat`](ElectorBuilder::fastest_heartbeat). To survive pauses, use
+    /// [`tolerate_pauses`](ElectorBuilder::tolerate_pauses) instead.
+    pub fn timing(mut self, timing: Timing) -> Self {
+        self.timing = Some(timing);
+        self
+    }
+
+    /// Sets the shortest interval for adaptive heartbeats. A leader switches to it once nothing on
+    /// its host or in the network has been late for ten seconds; the other durations of
+    /// [`timing`](ElectorBuilder::timing) shrink in proportion. Work then fails over from a killed
+    /// leader in about 26 ms, instead of 130 ms.
+    ///
+    /// Heartbeats cost CPU in proportion, and the lease is shorter: a leader that pauses for 17 ms
+    /// may lose its leadership. After a delay, heartbeats return to the configured interval, and
+    /// stay there for longer each time, up to an hour.
+    ///
+    /// Default: 10 ms. With a [`timing`](ElectorBuilder::timing), with
+    /// [`tolerate_pauses`](ElectorBuilder::tolerate_pauses) or with several groups, the interval
+    /// never changes by default.
+    pub fn fastest_heartbeat(mut self, interval: Duration) -> Self {
+        self.fastest_heartbeat = Some(interval);
+        self
+    }
+
     /// Keeps the leader and its work through pauses of up to this length: of the leader's process,
     /// of followers, of all members, or of the network. Two seconds suit most services. Give all
     /// members the same value; a rolling restart changes it.

@@ -1,0 +1,150 @@
+//! Answers status requests and admin commands on the member's port.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::sync::Mutex;
+
+use super::status::millis;
+use super::{Elector, Leadership, Shared, orders};
+use crate::observer::journal;
+use crate::status::Order;
+use crate::transport::{Boxed, Reception};
+use crate::types::{GroupId, NodeId, Term, Time};
+
+/// For how long an answer is given again: whoever asks without a pause costs the driver this much and
+/// no more.
+const FRESH: Duration = Duration::from_millis(50);
+
+/// Answers outsiders for the electors of a member, which it does not keep alive.
+pub(super) struct Desk {
+    groups: Vec<Served>,
+    journal: Option<journal::Source>,
+}
+
+struct Served {
+    group: GroupId,
+    shared: Weak<Shared>,
+    newest: Mutex<Option<Answer>>,
+}
+
+/// An answer, and of when.
+struct Answer {
+    at: Time,
+    leader: Option<NodeId>,
+    term: Term,
+    text: Arc<str>,
+}
+
+impl Desk {
+    pub(super) fn of(electors: &[Elector], journal: Option<journal::Source>) -> Desk {
+        let served = |elector: &Elector| Served {
+            group: elector.group().clone(),
+            shared: Arc::downgrade(&elector.shared),
+            newest: Mutex::new(None),
+        };
+        Desk { groups: electors.iter().map(served).collect(), journal }
+    }
+
+    fn served(&self, group: Option<&str>) -> Option<&Served> {
+        match group {
+            Some(name) => self.groups.iter().find(|served| served.group.as_str() == name),
+            None => {
+                self.groups.iter().find(|served| served.running().is_some()).or(self.groups.first())
+            }
+        }
+    }
+
+    /// The groups that have not left.
+    fn running(&self) -> Vec<Elector> {
+        self.groups.iter().filter_map(Served::running).collect()
+    }
+}
+
+impl Served {
+    fn elector(&self) -> Option<Elector> {
+        self.shared.upgrade().map(|shared| Elector { shared })
+    }
+
+    fn running(&self) -> Option<Elector> {
+        self.elector().filter(|elector| !elector.shared.handle.ended.is_cancelled())
+    }
+}
+
+impl Reception for Desk {
+    fn leads(&self, group: Option<&str>) -> Option<bool> {
+        let elector = self.served(group)?.elector();
+        Some(elector.is_some_and(|elector| elector.leadership().is_some()))
+    }
+
+    fn leader(&self, group: Option<&str>) -> Option<(bool, Value)> {
+        let elector = self.served(group)?.elector()?;
+        let Shared { handle, group, clock, .. } = &*elector.shared;
+        let (view, lead) = (elector.view(), elector.leadership());
+        // The view may be a step behind the leadership.
+        let (leader, term) = match &lead {
+            Some(lead) => (Some(lead.node()), lead.fence().term()),
+            None => (view.leader.as_ref(), view.term),
+        };
+        let answer = json!({
+            "cluster": handle.gauges.who().cluster,
+            "group": group,
+            "node": handle.node,
+            "term": term.0,
+            "leader": leader,
+            "advertised": view.advertised.as_deref().filter(|_| view.leader.as_ref() == leader),
+            "fence": lead.as_ref().map(|lead| lead.fence().get()),
+            "work": elector.work_state().code(),
+            "exclusive": lead.as_ref().is_some_and(Leadership::is_exclusive),
+            "lease_ms": lead.as_ref().map(|lead| millis(lead.valid_until().since(clock.now()))),
+        });
+        Some((lead.is_some(), answer))
+    }
+
+    fn status(&self, group: Option<String>) -> Boxed<'_, Option<Arc<str>>> {
+        Box::pin(async move {
+            let served = self.served(group.as_deref())?;
+            // Held while the answer is made: those who ask meanwhile get the same.
+            let mut newest = served.newest.lock().await;
+            let elector = served.elector()?;
+            let (view, now) = (elector.view(), elector.shared.clock.now());
+            if let Some(answer) = &*newest
+                && now.since(answer.at) < FRESH
+                && (&answer.leader, answer.term) == (&view.leader, view.term)
+            {
+                return Some(answer.text.clone());
+            }
+            let mut status = elector.status().await;
+            let is_here =
+                |other: &&Served| other.group == served.group || other.running().is_some();
+            status.groups =
+                self.groups.iter().filter(is_here).map(|other| other.group.clone()).collect();
+            let text: Arc<str> = status.to_json().into();
+            let at = elector.shared.clock.now();
+            let (leader, term) = (view.leader, view.term);
+            *newest = Some(Answer { at, leader, term, text: text.clone() });
+            Some(text)
+        })
+    }
+
+    fn journal(&self) -> Option<journal::Source> {
+        self.journal.clone()
+    }
+
+    fn carry_out(
+        &self,
+        group: Option<String>,
+        order: Order,
+    ) -> Boxed<'_, Option<Result<String, String>>> {
+        Box::pin(async move {
+            let elector = self.served(group.as_deref())?.elector()?;
+            let done = orders::carry_out(&elector, group.is_some(), &self.running(), order).await;
+            // The next status shows what the command has changed.
+            for served in &self.groups {
+                *served.newest.lock().await = None;
+            }
+            Some(done)
+        })
+    }
+}

@@ -1,0 +1,186 @@
+//! Starts electors: turns the builder's settings into configurations, and runs the driver.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex};
+
+use super::{ElectorBuilder, StartError, given, members, warnings};
+use crate::config::Config;
+use crate::driver::{self, Setup};
+use crate::elector::admin::Desk;
+use crate::elector::{Elector, Shared, groups};
+use crate::message::ADVERTISED_LEN_MAX;
+use crate::types::{ClusterId, GroupId, NameError, NodeId};
+
+impl ElectorBuilder {
+    /// Starts the elector: recovers the hard state, listens, and takes part in elections. Returns
+    /// when it listens, and never waits for peers.
+    ///
+    /// If an elector of this process was dropped a moment ago and is still leaving, this waits for
+    /// its data directory, for at most [`FORMER_LIFE_MAX`](super::FORMER_LIFE_MAX). Otherwise it takes as long as the disk
+    /// does.
+    ///
+    /// # Errors
+    /// [`StartError`]; nothing runs.
+    pub async fn start(mut self) -> Result<Elector, StartError> {
+        self.settle_statefulset()?;
+        let mut configs = vec![self.config()?];
+        self.settle_timing(&mut configs)?;
+        let electors = self.run(configs).await?;
+        let none = || StartError::Driver("it has no group".into());
+        electors.into_iter().next().ok_or_else(none)
+    }
+
+    /// Starts an elector for each of these groups, in their order. All share the port, the data
+    /// directory, the connections and the thread of this member, and each elects a leader of its
+    /// own.
+    ///
+    /// All members start the same groups; a rolling restart adds or removes one. A different member
+    /// campaigns first in each group, so that no member leads them all. For that, each member adds
+    /// an offset, below the number of members, to its [`ElectorBuilder::priority`] in each group.
+    /// [`balance`](crate::elector::balance) redistributes leadership after failovers.
+    ///
+    /// A group leaves when its elector does; the port closes with the last.
+    ///
+    /// ```no_run
+    /// # async fn example(builder: hustings::ElectorBuilder) -> Result<(), hustings::BoxError> {
+    /// let electors = builder.start_groups(["billing", "search"]).await?;
+    /// for elector in &electors {
+    ///     println!("{}: {:?}", elector.group(), elector.leader());
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// [`StartError`]; nothing runs.
+    pub async fn start_groups<G: Into<String>>(
+        mut self,
+        groups: impl IntoIterator<Item = G>,
+    ) -> Result<Vec<Elector>, StartError> {
+        self.settle_statefulset()?;
+        let (mut configs, mut named) = (Vec::new(), BTreeSet::new());
+        for group in groups {
+            self.group = Some(group.into());
+            let config = self.config()?;
+            if !named.insert(config.group.clone()) {
+                return Err(StartError::GroupTwice(config.group));
+            }
+            configs.push(config);
+        }
+        if configs.is_empty() {
+            let advice = "name at least one: .start_groups([\"billing\"])";
+            return Err(StartError::Missing { what: "groups", advice });
+        }
+        groups::spread(&mut configs);
+        self.maintenance.is_spread = true;
+        self.settle_timing(&mut configs)?;
+        groups::limit_repeats(&mut configs);
+        groups::widen_slots(&mut configs);
+        self.run(configs).await
+    }
+
+    /// Runs one driver for these groups of one member.
+    async fn run(mut self, mut configs: Vec<Config>) -> Result<Vec<Elector>, StartError> {
+        configs.iter().try_for_each(Config::validate)?;
+        self.check_size(&configs[0])?;
+        let advertised = self.take_advertised()?;
+        let storage = self.open_storage(&configs[0]).await?;
+        for config in &mut configs {
+            config.volatile = storage.is_volatile();
+        }
+        let policy = self.policy().filter(|_| !storage.is_volatile());
+        if storage.is_volatile() && self.is_newcomer() {
+            let advice = "this pod is not a bootstrap member, and a volatile cluster cannot add members: keep votes with .data_dir(\"/var/lib/planner\")";
+            return Err(StartError::Missing { what: "storage", advice });
+        }
+        let uses_grpc = self.transport.is_none();
+        let transport = match self.transport.take() {
+            Some(transport) => transport,
+            None => self.default_transport(&configs[0])?,
+        };
+        let (recent, telemetry) = self.complete_observers(uses_grpc)?;
+        let (addresses, rule) = (self.addresses(), self.rule());
+        let names: Vec<GroupId> = configs.iter().map(|config| config.group.clone()).collect();
+        let (clock, work_timeout) = (self.clock.clone(), self.tolerant_work_timeout());
+        let setup = Setup {
+            configs,
+            storage,
+            transport,
+            observers: self.observers,
+            propagator: self.propagator,
+            advertised: advertised.map(Into::into),
+            addresses,
+            rule,
+            is_witness: self.maintenance.is_witness,
+            failback: self.maintenance.failback(),
+            drain_limit: self.drain_limit,
+            clock: self.clock,
+            on_current_runtime: self.on_current_runtime,
+            sample_every: self.sample_every.into(),
+        };
+        warnings::log(&setup.configs[0]);
+        let handles = driver::start(setup).await?;
+        if let Some(policy) = policy {
+            members::look_after(policy, &handles, &clock);
+        }
+        let all_groups: Arc<[_]> = handles.as_slice().into();
+        let elector = |(handle, group)| Elector {
+            shared: Arc::new(Shared {
+                handle,
+                group,
+                recent: recent.clone(),
+                telemetry: telemetry.clone(),
+                start_when: self.start_when,
+                work_timeout,
+                clock: clock.clone(),
+                leaves: AtomicBool::new(false),
+                insecure: self.insecure,
+                all_groups: all_groups.clone(),
+                is_witness: self.maintenance.is_witness,
+                drain_limit: self.drain_limit,
+                session: Mutex::default(),
+            }),
+        };
+        let electors: Vec<Elector> = handles.into_iter().zip(names).map(elector).collect();
+        if let Some(handle) = all_groups.first() {
+            handle.inbox.receive_outsiders(Desk::of(&electors, self.served_journal));
+        }
+        Ok(electors)
+    }
+
+    fn take_advertised(&mut self) -> Result<Option<String>, StartError> {
+        let advertised = self.advertised.take().filter(|text| !text.is_empty());
+        if let Some(text) = advertised.as_ref().filter(|text| text.len() > ADVERTISED_LEN_MAX) {
+            let (what, len) = ("the advertised value", text.len());
+            return Err(StartError::TooLong { what, len, max: ADVERTISED_LEN_MAX });
+        }
+        Ok(advertised)
+    }
+
+    pub(super) fn config(&self) -> Result<Config, StartError> {
+        let cluster =
+            given(&self.cluster, "cluster", "name the cluster with .cluster(\"planner\")")?;
+        let node = given(&self.node, "node", "name this member with .node(\"planner-0\")")?;
+        if self.peers.is_empty() {
+            let advice = "list every member, this one included, with .peers([(\"planner-0\", \"planner-0:7300\"), ..])";
+            return Err(StartError::Missing { what: "peers", advice });
+        }
+        let members = self.peers.iter().map(|(peer, _)| NodeId::new(peer).map_err(named("peer")));
+        let members = members.collect::<Result<_, _>>()?;
+        let cluster = ClusterId::new(cluster).map_err(named("cluster"))?;
+        let node = NodeId::new(node).map_err(named("node"))?;
+        let mut config = Config::new(cluster, node, members);
+        if let Some(group) = &self.group {
+            config.group = GroupId::new(group).map_err(named("group"))?;
+        }
+        config.priority = self.priority;
+        config.trust_connection_refused = self.trust_connection_refused;
+        config.join_existing = self.joins;
+        config.fence_floor = self.fence_floor;
+        Ok(config)
+    }
+}
+
+fn named(what: &'static str) -> impl Fn(NameError) -> StartError {
+    move |source| StartError::Name { what, source }
+}

@@ -1,0 +1,114 @@
+//! The builder's storage settings, and the opening of the storage.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::{ElectorBuilder, StartError, Store};
+use crate::clock::Clock;
+use crate::config::Config;
+use crate::driver;
+use crate::storage::file::FileStorage;
+use crate::storage::memory::VolatileStorage;
+use crate::storage::{Storage, StorageError};
+
+/// How long [`ElectorBuilder::start`] waits for an elector of the same process that is still
+/// leaving and holds the data directory.
+pub const FORMER_LIFE_MAX: Duration = Duration::from_secs(3);
+/// How long a program that this process has just begun may hold the lock: until it runs its own code,
+/// it has inherited everything.
+const FORK_MAX: Duration = Duration::from_millis(200);
+/// How often it looks.
+const FORMER_LIFE_LOOK: Duration = Duration::from_millis(5);
+
+impl ElectorBuilder {
+    /// Keeps the hard state in this directory, which this node must not share. Required, unless
+    /// [`ElectorBuilder::volatile`] or [`ElectorBuilder::storage`] is set.
+    ///
+    /// It must be on a local disk, and where no cleanup deletes it; a path below `/tmp` is warned
+    /// of. If the directory is deleted while the member runs, that is noticed before the next save
+    /// counts, or within ten seconds, and the state is written anew.
+    pub fn data_dir(mut self, directory: impl Into<PathBuf>) -> Self {
+        self.store = Some(Store::Directory(directory.into()));
+        self
+    }
+
+    /// Keeps the hard state in memory. A restart forgets votes, so that two leaders in one term are
+    /// possible if a majority restarts within an election. All members must be volatile, or none.
+    pub fn volatile(mut self) -> Self {
+        self.store = Some(Store::Volatile);
+        self
+    }
+
+    /// Keeps the hard state in a custom storage.
+    pub fn storage(mut self, storage: impl Storage) -> Self {
+        self.store = Some(Store::Custom(Box::new(storage)));
+        self
+    }
+
+    /// If this start bootstraps the cluster, its fences begin above `fence`, at most
+    /// [`FENCE_FLOOR_MAX`](crate::config::FENCE_FLOOR_MAX). Default 0: they begin at 1.
+    ///
+    /// For a cluster that has lost all of its disks and is bootstrapped again: the resource
+    /// remembers the former fences and would refuse smaller ones. On every member, set the highest
+    /// fence that the resource has seen, such as `db.highest_fence()`. The setting may remain: it
+    /// has no effect on a member that holds a record, or on a new disk that joins a running
+    /// cluster. With [`ElectorBuilder::volatile`] every start bootstraps the cluster. See
+    /// [how to recover from lost disks](crate::storage::file::recovery).
+    pub fn fence_floor(mut self, fence: u64) -> Self {
+        self.fence_floor = fence;
+        self
+    }
+
+    pub(super) async fn open_storage(
+        &mut self,
+        config: &Config,
+    ) -> Result<Box<dyn Storage>, StartError> {
+        let advice = "keep votes with .data_dir(\"/var/lib/planner\"), or accept losing them with .volatile()";
+        let missing = StartError::Missing { what: "storage", advice };
+        Ok(match self.store.take().ok_or(missing)? {
+            Store::Directory(directory) => {
+                let opened = open_directory(&directory, config, &self.clock).await;
+                self.beside_journal(opened, &directory, config)?
+            }
+            Store::Volatile => Box::new(VolatileStorage::new()),
+            Store::Custom(storage) => storage,
+        })
+    }
+
+    /// Lets the storage of the data directory take the space of a default journal there.
+    fn beside_journal(
+        &self,
+        opened: Result<FileStorage, StorageError>,
+        directory: &Path,
+        config: &Config,
+    ) -> Result<Box<dyn Storage>, StorageError> {
+        let Some(space) = self.journal_space.clone() else { return Ok(Box::new(opened?)) };
+        let open = || FileStorage::open(directory, &config.cluster, &config.node);
+        let storage = space.reclaim(opened, open)?;
+        Ok(Box::new(space.yield_to(storage)))
+    }
+}
+
+/// Opens the data directory. An elector of this process that was dropped, or whose shutdown was not
+/// awaited, may still hold it for a moment.
+async fn open_directory(
+    directory: &Path,
+    config: &Config,
+    clock: &Clock,
+) -> Result<FileStorage, StorageError> {
+    let former_life = clock.now() + FORMER_LIFE_MAX;
+    let mut fork = None;
+    loop {
+        let opened = FileStorage::open(directory, &config.cluster, &config.node);
+        let now = clock.now();
+        let until = match &opened {
+            Err(StorageError::Locked { by_this_process: true, .. }) => former_life,
+            Err(StorageError::Locked { .. }) => *fork.get_or_insert(now + FORK_MAX),
+            _ => return opened,
+        };
+        if now >= until {
+            return opened;
+        }
+        driver::until(now + FORMER_LIFE_LOOK, clock).await;
+    }
+}

@@ -1,0 +1,112 @@
+//! The builder's network and security settings, and the built-in transport.
+
+use std::sync::Arc;
+
+use super::{ElectorBuilder, StartError};
+use crate::config::Config;
+#[cfg(doc)]
+use crate::elector::Elector;
+#[cfg(feature = "grpc")]
+use crate::transport::grpc::{GrpcConfig, GrpcTransport, Security};
+use crate::transport::{AnyTransport, Transport};
+
+impl ElectorBuilder {
+    /// The address to listen on, such as `0.0.0.0:7300`. Required with the built-in transport.
+    pub fn listen(mut self, address: impl Into<String>) -> Self {
+        self.listen = Some(address.into());
+        self
+    }
+
+    /// Sends and receives messages by a custom transport.
+    pub fn transport(mut self, transport: impl Transport) -> Self {
+        self.transport = Some(Arc::new(transport));
+        self
+    }
+
+    /// Encrypts traffic between members, and requires a certificate from the cluster's CA.
+    #[cfg(feature = "tls-no-provider")]
+    pub fn tls(mut self, tls: super::Tls) -> Self {
+        self.tls = Some(tls);
+        self
+    }
+
+    /// Allows plaintext beyond loopback, and unauthenticated requests in [`Elector::handle`]:
+    /// anyone who reaches the address can vote.
+    pub fn insecure(mut self) -> Self {
+        self.insecure = true;
+        self
+    }
+
+    /// With [`insecure`](ElectorBuilder::insecure), accepts admin commands from callers at `127.0.0.1`
+    /// or `::1`, as a loopback member always does. A proxy or sidecar that connects from there extends
+    /// this to all of its clients. With TLS, only operators' certificates count.
+    #[cfg(feature = "grpc")]
+    pub fn local_admin(mut self) -> Self {
+        self.local_admin = true;
+        self
+    }
+
+    /// Treats a refused connection as proof that the leader's process is dead, so that its
+    /// successor is exclusive at once.
+    ///
+    /// Set this only where members connect directly to each other's processes. Anything else that
+    /// can refuse a connection while the leader runs causes two exclusive leaders: a proxy, a
+    /// service mesh's sidecar, a published container port, a port forward, a firewall that answers
+    /// with REJECT, or a service name without ready endpoints. Fencing tokens still order their
+    /// writes. The member logs a warning about this at start.
+    pub fn trust_connection_refused(mut self) -> Self {
+        self.trust_connection_refused = true;
+        self
+    }
+
+    /// Uses the sockets of a simulation.
+    #[cfg(all(feature = "sim", feature = "grpc"))]
+    pub(crate) fn net(mut self, net: super::Net) -> Self {
+        self.net = net;
+        self
+    }
+
+    /// The built-in transport: gRPC on a port of its own.
+    #[cfg(feature = "grpc")]
+    pub(super) fn default_transport(
+        &self,
+        config: &Config,
+    ) -> Result<Arc<dyn AnyTransport>, StartError> {
+        let advice = "give the address to listen on with .listen(\"0.0.0.0:7300\")";
+        let listen = super::given(&self.listen, "listen", advice)?.to_owned();
+        let peers = config.members.iter().zip(&self.peers);
+        let grpc = GrpcConfig {
+            node: config.node.clone(),
+            listen,
+            peers: peers
+                .filter_map(|(node, (_, address))| Some((node.clone(), address.clone()?)))
+                .collect(),
+            security: self.security(config),
+            backoff_max: self.backoff_max(&config.timing),
+        };
+        Ok(Arc::new(GrpcTransport::on(self.net.clone(), grpc).with_rule(self.rule())))
+    }
+
+    #[cfg(feature = "grpc")]
+    fn security(&self, config: &Config) -> Security {
+        #[cfg(feature = "tls-no-provider")]
+        if let Some(tls) = &self.tls {
+            return Security::Tls(tls.clone().cluster(config.cluster.clone()));
+        }
+        let _ = config;
+        match (self.insecure, self.local_admin) {
+            (true, true) => Security::InsecureLocalAdmin,
+            (true, false) => Security::Insecure,
+            (false, _) => Security::Loopback,
+        }
+    }
+
+    #[cfg(not(feature = "grpc"))]
+    pub(super) fn default_transport(
+        &self,
+        _: &Config,
+    ) -> Result<Arc<dyn AnyTransport>, StartError> {
+        let advice = "give one with .transport(..), or enable the feature `grpc`";
+        Err(StartError::Missing { what: "transport", advice })
+    }
+}

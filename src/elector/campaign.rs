@@ -1,0 +1,122 @@
+//! Waiting for leadership, and the member's willingness to lead.
+
+use std::sync::Arc;
+
+use tokio::sync::oneshot;
+
+use super::{
+    Elector, LeadError, Leadership, STATUS_LEN_MAX, StartWhen, StatusError, caller_context,
+};
+use crate::driver::{Caller, Command, Delivery, Guard, Handle, OwnedSession};
+
+impl Elector {
+    /// Waits until this node leads, and returns its leadership: by default once no other node can
+    /// lead ([`StartWhen::Exclusive`]).
+    ///
+    /// A member is willing to lead while a call waits for leadership or works under it. One that is
+    /// not still votes, campaigns last, and hands leadership to a member that is willing. Dropping
+    /// this future cancels the call.
+    ///
+    /// Dropping the returned leadership resigns in the background. If the work has failed, call
+    /// [`Leadership::fail`] instead. A program that is about to end should await
+    /// [`Elector::shutdown`] first.
+    ///
+    /// This forces no election; [`Elector::campaign_now`] does. Calls that overlap share one
+    /// leadership. Once the work of a term has ended, a new call waits for the next term.
+    ///
+    /// # Errors
+    /// [`LeadError::Stopped`].
+    pub async fn campaign(&self) -> Result<Leadership, LeadError> {
+        #[allow(deprecated)]
+        self.campaign_when(self.shared.start_when).await
+    }
+
+    /// Like [`campaign`](Self::campaign), with the start condition given for this call.
+    #[deprecated(note = "use `ElectorBuilder::start_when` and `campaign`")]
+    pub async fn campaign_when(&self, when: StartWhen) -> Result<Leadership, LeadError> {
+        let guard = self.guard(when).await?;
+        let hold = OwnedSession::of_handles(&self.shared.handle, guard, self.shared.work_timeout);
+        self.shared.set_session(hold.session());
+        Ok(Leadership::held(hold, when))
+    }
+
+    /// Makes this node campaign at once, instead of when its election timeout ends. Does not wait
+    /// for the outcome.
+    ///
+    /// Voters that hear a leader refuse, with a reason that [`Elector::explain`] shows, and this
+    /// node follows that leader again at its next heartbeat. Nothing happens if it leads, campaigns
+    /// already, has no vote, is drained or is a witness. To move leadership, call
+    /// [`Elector::transfer_to`] on the leader. In the trace, the election links to the caller's
+    /// current span.
+    ///
+    /// # Errors
+    /// [`LeadError::Stopped`].
+    pub fn campaign_now(&self) -> Result<(), LeadError> {
+        let command = Command::Campaign { context: caller_context() };
+        self.shared.handle.send(command).then_some(()).ok_or(LeadError::Stopped)
+    }
+
+    /// Sets whether the application is healthy enough to lead. An unfit member votes, campaigns
+    /// last, and hands leadership to a fit member that is willing, even while work runs, once both
+    /// have been stable for the shortest election timeout. If there is no such member, it leads and
+    /// works all the same. `why` is a short reason (`warming up`), at most [`STATUS_LEN_MAX`]
+    /// bytes, for the log and the trace.
+    ///
+    /// A member is fit until you set otherwise. To keep work off a member even then, use
+    /// [`Elector::drain`].
+    ///
+    /// # Errors
+    /// [`StatusError`]; nothing has changed.
+    pub fn set_fit(&self, fit: bool, why: impl AsRef<str>) -> Result<(), StatusError> {
+        let why = why.as_ref();
+        if why.len() > STATUS_LEN_MAX {
+            return Err(StatusError::TooLong { len: why.len(), max: STATUS_LEN_MAX });
+        }
+        let command = Command::SetFit { fit, why: why.to_owned() };
+        self.shared.handle.send(command).then_some(()).ok_or(StatusError::Stopped)
+    }
+
+    /// The guard of a leadership that lasts. A drop of this future leaves it to the next one who
+    /// waits.
+    pub(super) async fn guard(&self, when: StartWhen) -> Result<Arc<Guard>, LeadError> {
+        loop {
+            let guard = self.delivered(when).await?;
+            // Where the runtime was blocked, leadership may have been lost on its way here: the
+            // next one is waited for.
+            if guard.lease.holds(guard.lease.now()) {
+                return Ok(guard);
+            }
+        }
+    }
+
+    async fn delivered(&self, when: StartWhen) -> Result<Arc<Guard>, LeadError> {
+        let (caller, delivery) = Caller::new();
+        self.shared.handle.send(Command::Lead { when, caller });
+        // A call that is dropped while it waits makes this member willing no longer: the driver has
+        // to know.
+        let mut waiting = Waiting { handle: &self.shared.handle, delivery: Some(delivery) };
+        let delivered = match &mut waiting.delivery {
+            Some(delivery) => delivery.await,
+            None => return Err(LeadError::Stopped),
+        };
+        waiting.delivery = None;
+        let delivered = delivered.map_err(|_| LeadError::Stopped)?;
+        delivered.introduced().await;
+        delivered.accept().ok_or(LeadError::Stopped)
+    }
+}
+
+/// A call that waits for leadership.
+struct Waiting<'a> {
+    handle: &'a Handle,
+    delivery: Option<oneshot::Receiver<Delivery>>,
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        // Closed first, so that the driver finds the call gone.
+        if self.delivery.take().is_some() {
+            self.handle.send(Command::WaiterGone);
+        }
+    }
+}

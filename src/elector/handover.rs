@@ -1,0 +1,84 @@
+//! Giving up leadership: resignations and transfers.
+
+use std::time::Duration;
+
+use super::{Elector, ResignError, TransferDone, TransferError, caller_context, current_work};
+use crate::driver::{self, Caller, Command, Transfer};
+use crate::event::Role;
+use crate::observer::HandoverReason;
+use crate::types::{NodeId, Term};
+
+/// The longest time that [`Elector::while_leader`] and [`Elector::resign`] wait, once leadership
+/// has ended, for the other members to be notified.
+pub const FAREWELL_MAX: Duration = Duration::from_millis(300);
+
+impl Elector {
+    /// Gives up leadership: asks the work to end, waits until it has, and resigns. Returns once the
+    /// other members are notified: at the latest after the drain limit, two election timeouts and
+    /// [`FAREWELL_MAX`].
+    ///
+    /// Inside the work of [`Elector::while_leader`] it does not wait for that work, but returns at
+    /// once. A spawned task counts as outside: do not let the work wait for a task that awaits
+    /// this, or both wait until the drain limit.
+    ///
+    /// # Errors
+    /// [`ResignError::NotLeader`] at once if this node does not lead;
+    /// [`ResignError::AfterThisWork`] inside the work, which should return now.
+    pub async fn resign(&self) -> Result<(), ResignError> {
+        let (caller, outcome) = Caller::new();
+        self.shared.handle.send(Command::Resign { term: None, caller: Some(caller) });
+        match current_work::unless_taken(current_work::of(&self.shared.handle), outcome).await {
+            None => Err(ResignError::AfterThisWork),
+            Some(Ok(resigned)) => {
+                resigned?;
+                farewell(self, None).await;
+                Ok(())
+            }
+            Some(Err(_)) => Err(ResignError::Stopped),
+        }
+    }
+
+    /// Hands leadership to `to`, or to the best successor, once the work has ended. Returns when
+    /// the successor leads. In the trace, `raft.transfer` links to the caller's current span. A
+    /// drained member or a witness is no successor.
+    ///
+    /// # Errors
+    /// [`TransferError::NotLeader`] at once if this node does not lead;
+    /// [`TransferError::AfterThisWork`] at once inside the work of [`Elector::while_leader`]. The
+    /// other variants document whether this node still leads.
+    pub async fn transfer_to(&self, to: Option<NodeId>) -> Result<TransferDone, TransferError> {
+        self.transfer_for(to, HandoverReason::Request).await
+    }
+
+    pub(super) async fn transfer_for(
+        &self,
+        to: Option<NodeId>,
+        reason: HandoverReason,
+    ) -> Result<TransferDone, TransferError> {
+        let (caller, outcome) = Caller::new();
+        let transfer = Transfer { term: None, to, reason, context: caller_context(), caller };
+        self.shared.handle.send(Command::Transfer(transfer));
+        current_work::transferred(current_work::of(&self.shared.handle), outcome).await
+    }
+}
+
+/// Waits until the other members have heard of a resignation, if one is on its way: if the process
+/// ended before, its successor would have to wait for the whole promise. `ending` is a term whose
+/// leadership is about to end.
+pub(super) async fn farewell(elector: &Elector, ending: Option<Term>) {
+    let heard = async {
+        let mut view = elector.shared.handle.view.clone();
+        let _ = view.wait_for(|view| view.role != Role::Leader || Some(view.term) != ending).await;
+        let (caller, resignation) = Caller::new();
+        elector.shared.handle.send(Command::Farewell { caller });
+        if let Ok(resignation) = resignation.await {
+            resignation.cancelled().await;
+        }
+    };
+    let clock = &elector.shared.clock;
+    tokio::select! {
+        biased;
+        () = heard => {}
+        () = driver::until(clock.now() + FAREWELL_MAX, clock) => {}
+    }
+}

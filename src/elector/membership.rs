@@ -1,0 +1,81 @@
+//! Reads and changes the replicated record: the members and the proclaimed value.
+
+use bytes::Bytes;
+
+use super::{Elector, MembershipError, ProclaimError};
+use crate::driver::{Caller, Command};
+use crate::event::Change;
+use crate::record::{Member, PROCLAIMED_LEN_MAX};
+use crate::types::NodeId;
+
+impl Elector {
+    /// Adds a voter, reached at `address` (`host:port`; a transport that knows the addresses
+    /// ignores it). Returns once it is a voter, and a quorum of the new voters has that on disk.
+    ///
+    /// Call this on the leader, for a node that runs or will soon run with
+    /// [`join_existing`](super::ElectorBuilder::join_existing). The leader contacts it, makes it a member without a vote,
+    /// and a voter once it has caught up. Only one change runs at a time (dissertation §4). It
+    /// changes this group only.
+    ///
+    /// For a node that is a member already, this changes its address, in all groups. The member must
+    /// answer at the new address; otherwise nothing is changed.
+    ///
+    /// The gRPC transport passes the address on to all members. Each stores it, and prefers it to an
+    /// older address among its [`peers`](super::ElectorBuilder::peers).
+    ///
+    /// # Errors
+    /// [`MembershipError`]; each variant documents what was changed.
+    pub async fn add_member(
+        &self,
+        node: NodeId,
+        address: impl Into<String>,
+    ) -> Result<(), MembershipError> {
+        self.shared.handle.change_members(Change::Add, node, Some(address.into())).await
+    }
+
+    /// Removes a member. To remove the leader, call [`Elector::transfer_to`] first. Returns once a
+    /// quorum of the remaining members has the change on disk. It changes this group only.
+    ///
+    /// A quorum of the remaining voters must first answer heartbeats that were sent after this call.
+    /// If they do not within the longest election timeout, the removal is refused.
+    ///
+    /// The removed node reports that it is no member, and no longer campaigns; stop its process
+    /// yourself. It may keep its disk, and be added again later.
+    ///
+    /// # Errors
+    /// [`MembershipError`]; each variant documents what was changed.
+    pub async fn remove_member(&self, node: NodeId) -> Result<(), MembershipError> {
+        self.shared.handle.change_members(Change::Remove, node, None).await
+    }
+
+    /// Returns the members in the newest record known to be committed, sorted by name. Empty while
+    /// none is known, as after a restart.
+    #[must_use]
+    pub fn members(&self) -> Vec<Member> {
+        self.shared.handle.members.borrow().clone()
+    }
+
+    /// Replaces the value that every member stores, at most 64 KiB. Returns once a quorum has it on
+    /// disk.
+    ///
+    /// If several values are proclaimed at once, only the newest is sure to be kept.
+    ///
+    /// # Errors
+    /// [`ProclaimError`]; each variant documents whether the value may still be committed.
+    pub async fn proclaim(&self, value: impl Into<Bytes>) -> Result<(), ProclaimError> {
+        let value = value.into();
+        if value.len() > PROCLAIMED_LEN_MAX {
+            return Err(ProclaimError::TooLong { len: value.len(), max: PROCLAIMED_LEN_MAX });
+        }
+        let (caller, outcome) = Caller::new();
+        self.shared.handle.send(Command::Proclaim { value, caller });
+        outcome.await.unwrap_or(Err(ProclaimError::Stopped))
+    }
+
+    /// The newest proclaimed value that is known to be committed. `None` while none is known, as
+    /// after a restart, and after an empty value.
+    #[must_use]
+    pub fn proclaimed(&self) -> Option<Bytes> {
+        self.shared.handle.proclaimed.borrow().clone().filter(|value| !value.is_empty())
+    }
+}
