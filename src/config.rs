@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_work_at_every_scale() {
+    fn scaled_defaults_are_valid() {
         config().validate().expect("the defaults");
         for ms in [5, 50, 500, 600_000] {
             let timing = Timing::of(Duration::from_millis(ms));
@@ -166,12 +166,12 @@ mod tests {
                 Config { timing: timing.clone(), ..config() }.validate().expect_err("no room");
             let ConfigError::ShortLease { suggestion, .. } = &refused else { panic!("{refused}") };
             let promise = suggestion.0;
-            let times = |at_least: Duration| at_least.max(promise);
+            let at_least_promise = |duration: Duration| duration.max(promise);
             let timing = Timing {
                 promise,
-                promise_max: times(timing.promise_max),
-                election_timeout_min: times(timing.election_timeout_min),
-                election_timeout_max: times(timing.election_timeout_max) * 2,
+                promise_max: at_least_promise(timing.promise_max),
+                election_timeout_min: at_least_promise(timing.election_timeout_min),
+                election_timeout_max: at_least_promise(timing.election_timeout_max) * 2,
                 ..timing
             };
             Config { timing, ..config() }.validate().expect("what the error proposed");
@@ -181,7 +181,7 @@ mod tests {
     /// E10: a configuration in which the lease would lapse without a fault is refused, with numbers
     /// that work.
     #[test]
-    fn a_lease_that_cannot_last_is_refused_with_what_works() {
+    fn a_short_lease_is_refused_with_a_valid_suggestion() {
         let mut config = config();
         config.timing.promise = Duration::from_millis(60);
         let error = config
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn every_refusal_names_its_culprit() {
+    fn each_invalid_value_gives_its_error_code() {
         let refused = |change: fn(&mut Config)| {
             let mut config = config();
             change(&mut config);
@@ -219,7 +219,7 @@ mod tests {
 
     /// What is just allowed is allowed, and a nanosecond more is not.
     #[test]
-    fn the_bounds_themselves_are_allowed() {
+    fn values_at_a_bound_are_valid_and_beyond_it_invalid() {
         let valid = |change: fn(&mut Timing)| {
             let mut config = config();
             change(&mut config.timing);
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_members_as_are_permitted_and_no_more() {
+    fn more_than_the_maximum_of_members_is_refused() {
         let of = |members: usize| {
             let names =
                 (0..members).map(|at| NodeId::new(format!("n{at}")).expect("a name")).collect();
@@ -266,7 +266,7 @@ mod tests {
 
     /// Members compare fingerprints: each time that both sides must agree on is in it.
     #[test]
-    fn other_times_have_another_fingerprint() {
+    fn each_shared_timing_value_changes_the_fingerprint() {
         let changes: [fn(&mut Timing); 7] = [
             |_| {},
             |t| t.heartbeat *= 2,
@@ -287,7 +287,7 @@ mod tests {
 
     /// Found by fuzzing: the sums and products of the check itself overflowed.
     #[test]
-    fn the_longest_times_are_refused_like_any_other() {
+    fn maximal_values_are_refused_without_overflow() {
         let changes: [fn(&mut Timing); 7] = [
             |t| *t = Timing::of(Duration::MAX),
             |t| t.heartbeat = Duration::MAX,
@@ -302,13 +302,13 @@ mod tests {
             change(&mut config.timing);
             let timing = &config.timing;
             assert!(timing.lease_of(timing.promise) <= timing.outlasting(timing.promise));
-            assert_eq!(timing.fastest(), None);
+            assert_eq!(timing.default_fastest(), None);
             config.validate().expect_err("too long");
         }
     }
 
     #[test]
-    fn drift_shortens_leases_and_lengthens_debts() {
+    fn drift_shortens_the_lease_and_outlasting_inverts_that() {
         let timing = Timing { drift_ppm: 200_000, ..Timing::default() };
         let promise = Duration::from_millis(120);
         assert_eq!(timing.lease_of(promise), Duration::from_millis(80));

@@ -31,6 +31,7 @@
 //! ```
 
 mod admin;
+mod admin_commands;
 mod autopilot;
 mod builder;
 mod campaign;
@@ -43,7 +44,6 @@ mod groups;
 mod handover;
 mod leadership;
 mod membership;
-mod orders;
 mod readiness;
 mod statefulset;
 mod status;
@@ -129,7 +129,7 @@ struct Shared {
     work_timeout: Option<(Duration, OnStall)>,
     clock: Clock,
     /// This member was asked to leave.
-    leaves: AtomicBool,
+    is_leaving: AtomicBool,
     /// Whether anybody may speak for a member.
     insecure: bool,
     /// Every group of this member, this one included.
@@ -154,8 +154,8 @@ pub struct Leader {
 
 impl Shared {
     /// Whether this member was asked to leave.
-    fn leaves(&self) -> bool {
-        self.leaves.load(Ordering::Relaxed)
+    fn is_leaving(&self) -> bool {
+        self.is_leaving.load(Ordering::Relaxed)
     }
 
     fn set_session(&self, session: &Arc<Session>) {
@@ -166,7 +166,7 @@ impl Shared {
 impl Drop for Shared {
     fn drop(&mut self) {
         let view = self.handle.view.borrow().clone();
-        if view.role == Role::Leader && !self.leaves() {
+        if view.role == Role::Leader && !self.is_leaving() {
             let (group, node, term) = (self.group.clone(), self.handle.node.clone(), view.term.0);
             crate::logging::promptly(move || {
                 tracing::warn!(
@@ -218,7 +218,7 @@ impl Elector {
     #[must_use]
     pub fn leadership(&self) -> Option<Leadership> {
         let session = self.shared.session.lock().unwrap_or_else(PoisonError::into_inner).upgrade();
-        let leadership = Leadership::view(session?, self.shared.start_when);
+        let leadership = Leadership::non_owning(session?, self.shared.start_when);
         leadership.is_valid().then_some(leadership)
     }
 
@@ -256,7 +256,7 @@ impl Elector {
     /// Inside the work of [`Elector::while_leader`] this does not wait for that work, but returns
     /// at once. The work should return then; outside of it, [`Elector::stopped`] waits for the end.
     pub async fn shutdown(&self) {
-        self.shared.leaves.store(true, Ordering::Relaxed);
+        self.shared.is_leaving.store(true, Ordering::Relaxed);
         self.shared.handle.send(Command::Shutdown);
         if current_work::of(&self.shared.handle).is_some() {
             return;

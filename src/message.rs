@@ -131,13 +131,13 @@ impl Instance {
     #[must_use]
     #[inline]
     pub fn is(&self, other: &Instance) -> bool {
-        let lives = self.start_id == other.start_id
+        let same_start = self.start_id == other.start_id
             || self.start_id == StartId(0)
             || other.start_id == StartId(0);
         self.incarnation == other.incarnation
             && self.disk == other.disk
             && self.node == other.node
-            && lives
+            && same_start
     }
 
     /// Whether this instance supersedes `other`, a different run of the same node and disk.
@@ -147,8 +147,8 @@ impl Instance {
     #[must_use]
     pub fn outlives(&self, other: &Instance) -> bool {
         let later = self.incarnation > other.incarnation;
-        let twin = self.incarnation == other.incarnation && !self.is(other);
-        (later || twin) && self.disk == other.disk && self.node == other.node
+        let is_copy = self.incarnation == other.incarnation && !self.is(other);
+        (later || is_copy) && self.disk == other.disk && self.node == other.node
     }
 }
 

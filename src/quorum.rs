@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn two_quorums_always_meet() {
+    fn two_quorums_always_overlap() {
         for voters in 1..=9 {
             assert!(2 * quorum(voters) > voters);
         }
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn reached_is_what_a_quorum_has() {
+    fn reached_and_within_select_by_rank() {
         assert_eq!(reached(&mut [9, 1, 5]), Some(5));
         assert_eq!(reached(&mut [9, 1, 5, 7]), Some(5));
         assert_eq!(reached(&mut [3]), Some(3));

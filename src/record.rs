@@ -133,15 +133,15 @@ impl Record {
     #[must_use]
     pub fn cluster_hash(&self) -> ClusterHash {
         let mut hash = 0xcbf2_9ce4_8422_2325_u64;
-        let mut eat = |bytes: &[u8]| {
+        let mut feed = |bytes: &[u8]| {
             for &byte in bytes {
                 hash = (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
             }
         };
         for member in &self.members {
-            eat(member.node.as_str().as_bytes());
-            eat(&[0, u8::from(member.voter)]);
-            eat(&member.disk.0.to_be_bytes());
+            feed(member.node.as_str().as_bytes());
+            feed(&[0, u8::from(member.voter)]);
+            feed(&member.disk.0.to_be_bytes());
         }
         ClusterHash(hash.clamp(1, ClusterHash::WITHHELD.0 - 1))
     }
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_record_is_the_same_whoever_forms_it() {
+    fn the_first_record_does_not_depend_on_member_order() {
         let ab = Record::first(vec![member("a", 1), member("b", 2)]);
         let ba = Record::first(vec![member("b", 2), member("a", 1)]);
         assert_eq!(ab, ba);
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_names_a_node_only_on_its_disk() {
+    fn a_voter_counts_only_with_its_recorded_disk() {
         let record = Record::first(vec![member("a", 1)]);
         let a = NodeId::new("a").expect("a name");
         assert!(record.has_voter(&a, DiskId(1)));

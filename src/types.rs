@@ -38,7 +38,7 @@ pub enum NameError {
     },
 }
 
-fn checked(name: &str) -> Result<Text, NameError> {
+fn validate_name(name: &str) -> Result<Text, NameError> {
     if name.is_empty() {
         return Err(NameError::Empty);
     }
@@ -67,7 +67,7 @@ macro_rules! name {
             /// # Errors
             /// [`NameError`] says what is wrong with it.
             pub fn new(name: impl AsRef<str>) -> Result<Self, NameError> {
-                checked(name.as_ref()).map(Self)
+                validate_name(name.as_ref()).map(Self)
             }
 
             /// The name as text.
@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn traceparent_round_trips_and_refuses_nonsense() {
+    fn traceparent_round_trips_and_invalid_headers_are_refused() {
         let text = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
         let context = TraceContext::from_traceparent(text).expect("a valid header");
         assert_eq!(context.to_traceparent().as_deref(), Some(text));
@@ -430,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn terms_end_without_wrapping() {
+    fn the_last_term_has_no_next() {
         assert_eq!(Term(1).next(), Some(Term(2)));
         assert_eq!(Term(u64::MAX).next(), None);
     }

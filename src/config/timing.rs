@@ -83,7 +83,7 @@ impl Timing {
 
     /// How quick heartbeats become where the user has not said it: a fifth of the wait after a crash,
     /// for some four times the CPU. `None` where they are quick already, or no lease would outlast that.
-    pub(crate) fn fastest(&self) -> Option<Duration> {
+    pub(crate) fn default_fastest(&self) -> Option<Duration> {
         let fastest = (self.heartbeat / 5).max(LATENESS_MAX * 2);
         (fastest < self.heartbeat && self.paced(fastest).validate().is_ok()).then_some(fastest)
     }
@@ -122,8 +122,8 @@ impl Timing {
 
     /// The longest round trip with which a leader can renew its lease before its guard says no.
     pub(crate) fn round_trip_limit(&self) -> Duration {
-        let spent = self.margin() * 2 + self.heartbeat + LATENESS_MAX;
-        self.lease_of(self.promise).saturating_sub(spent)
+        let reserved = self.margin() * 2 + self.heartbeat + LATENESS_MAX;
+        self.lease_of(self.promise).saturating_sub(reserved)
     }
 
     /// The heartbeat interval with which [`Timing::of`] allows for such a round trip.
@@ -137,8 +137,8 @@ impl Timing {
     /// A promise whose lease outlasts its renewal by half a heartbeat.
     fn sufficient_promise(&self) -> Duration {
         let renewal = self.renewal_time();
-        let share = (renewal / 15).clamp(MARGIN_MIN * 2, MARGIN_MAX * 2);
-        self.outlasting(renewal.saturating_add(share).saturating_add(self.heartbeat / 2))
+        let margins = (renewal / 15).clamp(MARGIN_MIN * 2, MARGIN_MAX * 2);
+        self.outlasting(renewal.saturating_add(margins).saturating_add(self.heartbeat / 2))
     }
 
     /// Returns a hash of the timing values that members must share (E10).
@@ -248,9 +248,9 @@ pub(crate) fn margin_of(lease: Duration) -> Duration {
     (lease / 32).clamp(MARGIN_MIN, MARGIN_MAX)
 }
 
-pub(super) fn scaled(duration: Duration, numerator: u64, denominator: u64, up: bool) -> Duration {
+pub(super) fn scaled(duration: Duration, numerator: u64, denominator: u64, ceil: bool) -> Duration {
     let product = u128::from(nanos(duration)) * u128::from(numerator);
     let divisor = u128::from(denominator.max(1));
-    let quotient = if up { product.div_ceil(divisor) } else { product / divisor };
+    let quotient = if ceil { product.div_ceil(divisor) } else { product / divisor };
     Duration::from_nanos(u64::try_from(quotient).unwrap_or(u64::MAX))
 }

@@ -39,11 +39,11 @@ impl Timing {
     pub fn tolerating(pause: Duration) -> Result<Timing, ConfigError> {
         check_range(pause)?;
         let heartbeat = whole_millis(pause / 8).clamp(Timing::default().heartbeat, HEARTBEAT_MAX);
-        Ok(Timing::bearing(pause, heartbeat, heartbeat / 4))
+        Ok(Timing::for_pause(pause, heartbeat, heartbeat / 4))
     }
 
     /// The timing that bears `pause`, if an unanswered heartbeat is sent again within `resend`.
-    pub(crate) fn bearing(pause: Duration, heartbeat: Duration, resend: Duration) -> Timing {
+    pub(crate) fn for_pause(pause: Duration, heartbeat: Duration, resend: Duration) -> Timing {
         let base = Timing { heartbeat, ..Timing::default() };
         let reconnect = RECONNECT_BACKOFF + base.round_trip_max * HANDSHAKE_ROUND_TRIPS;
         let silence = pause + reconnect + resend + base.renewal_time();
@@ -62,7 +62,7 @@ impl Timing {
 
     /// The longest pause through which the lease lasts, if the pause begins just before a heartbeat
     /// and the leader's clock runs fast.
-    pub(crate) fn pause_borne(&self) -> Duration {
+    pub(crate) fn tolerated_pause(&self) -> Duration {
         let usable = self.lease_of(self.promise).saturating_sub(self.margin() * 2);
         let usable = scaled(usable, MILLION, MILLION + u64::from(self.drift_ppm), false);
         whole_millis(usable.saturating_sub(self.renewal_time()))
@@ -85,13 +85,13 @@ impl Timing {
     ) -> Result<(), ConfigError> {
         check_range(pause)?;
         self.validate()?;
-        let (tolerance, borne) = (Millis(pause), self.pause_borne());
+        let (tolerance, borne) = (Millis(pause), self.tolerated_pause());
         if borne < pause {
             return Err(ConfigError::ToleranceAndTiming { tolerance, borne: Millis(borne) });
         }
         match fastest_heartbeat {
             Some(fastest)
-                if fastest > self.heartbeat || self.paced(fastest).pause_borne() < pause =>
+                if fastest > self.heartbeat || self.paced(fastest).tolerated_pause() < pause =>
             {
                 let (fastest, heartbeat) = (Millis(fastest), Millis(self.heartbeat));
                 Err(ConfigError::ToleranceAndFastestHeartbeat { tolerance, fastest, heartbeat })
@@ -124,12 +124,12 @@ mod tests {
     }
 
     #[test]
-    fn every_tolerance_is_borne_with_time_to_reconnect() {
+    fn a_derived_timing_covers_its_pause_and_a_reconnect() {
         let pauses = (10..3_000).chain([10_000, 300_000]).map(ms);
         for pause in pauses {
             let timing = Timing::tolerating(pause).expect("in range");
             timing.check_tolerance(pause, None).expect("its own timing");
-            assert!(timing.pause_borne() >= pause + ms(120), "{pause:?}: {timing:?}");
+            assert!(timing.tolerated_pause() >= pause + ms(120), "{pause:?}: {timing:?}");
             assert_eq!((timing.round_timeout(), timing.succession_slot), (ms(150), ms(15)));
         }
     }
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn scaled_defaults_retry_by_their_election_timeout() {
+    fn the_round_timeout_of_scaled_defaults_is_the_election_timeout() {
         for timing in [5, 50, 500, 600_000].map(ms).map(Timing::of) {
             assert_eq!(timing.round_timeout(), timing.election_timeout_min);
         }

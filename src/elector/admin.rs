@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
 use super::status::millis;
-use super::{Elector, Leadership, Shared, orders};
+use super::{Elector, Leadership, Shared, admin_commands};
 use crate::observer::journal;
 use crate::status::Order;
 use crate::transport::{Boxed, Reception};
@@ -15,39 +15,39 @@ use crate::types::{GroupId, NodeId, Term, Time};
 
 /// For how long an answer is given again: whoever asks without a pause costs the driver this much and
 /// no more.
-const FRESH: Duration = Duration::from_millis(50);
+const STATUS_CACHE_TTL: Duration = Duration::from_millis(50);
 
 /// Answers outsiders for the electors of a member, which it does not keep alive.
-pub(super) struct Desk {
-    groups: Vec<Served>,
+pub(super) struct AdminHandler {
+    groups: Vec<ServedGroup>,
     journal: Option<journal::Source>,
 }
 
-struct Served {
+struct ServedGroup {
     group: GroupId,
     shared: Weak<Shared>,
-    newest: Mutex<Option<Answer>>,
+    cache: Mutex<Option<CachedStatus>>,
 }
 
 /// An answer, and of when.
-struct Answer {
+struct CachedStatus {
     at: Time,
     leader: Option<NodeId>,
     term: Term,
     text: Arc<str>,
 }
 
-impl Desk {
-    pub(super) fn of(electors: &[Elector], journal: Option<journal::Source>) -> Desk {
-        let served = |elector: &Elector| Served {
+impl AdminHandler {
+    pub(super) fn of(electors: &[Elector], journal: Option<journal::Source>) -> AdminHandler {
+        let served = |elector: &Elector| ServedGroup {
             group: elector.group().clone(),
             shared: Arc::downgrade(&elector.shared),
-            newest: Mutex::new(None),
+            cache: Mutex::new(None),
         };
-        Desk { groups: electors.iter().map(served).collect(), journal }
+        AdminHandler { groups: electors.iter().map(served).collect(), journal }
     }
 
-    fn served(&self, group: Option<&str>) -> Option<&Served> {
+    fn find_group(&self, group: Option<&str>) -> Option<&ServedGroup> {
         match group {
             Some(name) => self.groups.iter().find(|served| served.group.as_str() == name),
             None => {
@@ -58,11 +58,11 @@ impl Desk {
 
     /// The groups that have not left.
     fn running(&self) -> Vec<Elector> {
-        self.groups.iter().filter_map(Served::running).collect()
+        self.groups.iter().filter_map(ServedGroup::running).collect()
     }
 }
 
-impl Served {
+impl ServedGroup {
     fn elector(&self) -> Option<Elector> {
         self.shared.upgrade().map(|shared| Elector { shared })
     }
@@ -72,14 +72,14 @@ impl Served {
     }
 }
 
-impl Reception for Desk {
+impl Reception for AdminHandler {
     fn leads(&self, group: Option<&str>) -> Option<bool> {
-        let elector = self.served(group)?.elector();
+        let elector = self.find_group(group)?.elector();
         Some(elector.is_some_and(|elector| elector.leadership().is_some()))
     }
 
     fn leader(&self, group: Option<&str>) -> Option<(bool, Value)> {
-        let elector = self.served(group)?.elector()?;
+        let elector = self.find_group(group)?.elector()?;
         let Shared { handle, group, clock, .. } = &*elector.shared;
         let (view, lead) = (elector.view(), elector.leadership());
         // The view may be a step behind the leadership.
@@ -104,26 +104,26 @@ impl Reception for Desk {
 
     fn status(&self, group: Option<String>) -> Boxed<'_, Option<Arc<str>>> {
         Box::pin(async move {
-            let served = self.served(group.as_deref())?;
+            let served = self.find_group(group.as_deref())?;
             // Held while the answer is made: those who ask meanwhile get the same.
-            let mut newest = served.newest.lock().await;
+            let mut cache = served.cache.lock().await;
             let elector = served.elector()?;
             let (view, now) = (elector.view(), elector.shared.clock.now());
-            if let Some(answer) = &*newest
-                && now.since(answer.at) < FRESH
+            if let Some(answer) = &*cache
+                && now.since(answer.at) < STATUS_CACHE_TTL
                 && (&answer.leader, answer.term) == (&view.leader, view.term)
             {
                 return Some(answer.text.clone());
             }
             let mut status = elector.status().await;
-            let is_here =
-                |other: &&Served| other.group == served.group || other.running().is_some();
+            let is_listed =
+                |other: &&ServedGroup| other.group == served.group || other.running().is_some();
             status.groups =
-                self.groups.iter().filter(is_here).map(|other| other.group.clone()).collect();
+                self.groups.iter().filter(is_listed).map(|other| other.group.clone()).collect();
             let text: Arc<str> = status.to_json().into();
             let at = elector.shared.clock.now();
             let (leader, term) = (view.leader, view.term);
-            *newest = Some(Answer { at, leader, term, text: text.clone() });
+            *cache = Some(CachedStatus { at, leader, term, text: text.clone() });
             Some(text)
         })
     }
@@ -138,11 +138,12 @@ impl Reception for Desk {
         order: Order,
     ) -> Boxed<'_, Option<Result<String, String>>> {
         Box::pin(async move {
-            let elector = self.served(group.as_deref())?.elector()?;
-            let done = orders::carry_out(&elector, group.is_some(), &self.running(), order).await;
+            let elector = self.find_group(group.as_deref())?.elector()?;
+            let done =
+                admin_commands::execute(&elector, group.is_some(), &self.running(), order).await;
             // The next status shows what the command has changed.
             for served in &self.groups {
-                *served.newest.lock().await = None;
+                *served.cache.lock().await = None;
             }
             Some(done)
         })

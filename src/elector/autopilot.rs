@@ -21,9 +21,9 @@ pub const REMOVE_AFTER: Duration = Duration::from_secs(600);
 /// The least that can be set.
 pub(super) const REMOVE_AFTER_MIN: Duration = Duration::from_secs(1);
 /// How often somebody looks whether there is something to do.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a node waits after a change that has failed, so that the next one gets its turn.
-const REST: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Who comes and goes.
 #[derive(Debug)]
@@ -36,47 +36,47 @@ pub(super) struct Policy {
     /// How long a member is silent until it counts as gone.
     pub(super) remove_after: Duration,
     /// Whether a node may join whose name nothing proves.
-    pub(super) trusts_names: bool,
+    pub(super) admits_unauthenticated: bool,
 }
 
 /// A member, as the leader sees it.
 #[derive(Debug)]
-struct Seen {
+struct MemberView {
     node: NodeId,
     voter: bool,
     in_contact: bool,
     /// For how long this leader has not heard it.
     silence: Duration,
     /// The policy may remove it.
-    comes_and_goes: bool,
+    is_managed: bool,
 }
 
 /// What is remembered of one group from one look to the next.
-struct Watched {
+struct ManagedGroup {
     group: Handle,
     /// Who was refused at the last look, and why.
     refused: Vec<(NodeId, &'static str)>,
     /// Whose change has failed, and until when it waits.
-    resting: Vec<(NodeId, Time)>,
+    retry_at: Vec<(NodeId, Time)>,
 }
 
 /// Looks after the members of these groups until the last one has left.
 pub(super) async fn run(policy: Policy, groups: Vec<Handle>, clock: Clock) {
-    let watched = |group| Watched { group, refused: Vec::new(), resting: Vec::new() };
-    let mut groups: Vec<Watched> = groups.into_iter().map(watched).collect();
+    let managed = |group| ManagedGroup { group, refused: Vec::new(), retry_at: Vec::new() };
+    let mut groups: Vec<ManagedGroup> = groups.into_iter().map(managed).collect();
     while let Some(first) = groups.first() {
         let ended = first.group.ended.clone();
-        let _ = clock.timeout_on_thread(LOOK, ended.cancelled()).await;
-        groups.retain(|watched| !watched.group.ended.is_cancelled());
-        for watched in &mut groups {
-            watched.look(&policy).await;
+        let _ = clock.timeout_on_thread(POLL_INTERVAL, ended.cancelled()).await;
+        groups.retain(|managed| !managed.group.ended.is_cancelled());
+        for managed in &mut groups {
+            managed.reconcile(&policy).await;
         }
     }
 }
 
-impl Watched {
+impl ManagedGroup {
     /// Does at most one thing: the next look sees what has come of it.
-    async fn look(&mut self, policy: &Policy) {
+    async fn reconcile(&mut self, policy: &Policy) {
         let view = self.group.view.borrow().clone();
         if view.leader.is_none() {
             // Perhaps it was removed while it was away. Members have no use for the question.
@@ -89,34 +89,35 @@ impl Watched {
         let Some(applicants) = self.group.ask(|caller| Command::Applicants { caller }).await else {
             return;
         };
-        let (now, members) = (state.at, policy.see(&state, since));
-        self.resting.retain(|(_, until)| *until > now);
+        let (now, members) = (state.at, policy.member_views(&state, since));
+        self.retry_at.retain(|(_, until)| *until > now);
         if let Some((node, address)) = self.next_to_add(policy, &members, &applicants) {
             self.add(node, address, now).await;
-        } else if let Some(gone) = policy.next_to_remove(&members)
-            && !self.rests(&gone.node)
+        } else if let Some(member) = policy.next_to_remove(&members)
+            && !self.is_backing_off(&member.node)
         {
-            self.remove(gone, now).await;
+            self.remove(member, now).await;
         }
     }
 
-    fn rests(&self, node: &NodeId) -> bool {
-        self.resting.iter().any(|(other, _)| other == node)
+    fn is_backing_off(&self, node: &NodeId) -> bool {
+        self.retry_at.iter().any(|(other, _)| other == node)
     }
 
     /// Who may join now, and where it is. The log says who may not, once.
     fn next_to_add(
         &mut self,
         policy: &Policy,
-        members: &[Seen],
+        members: &[MemberView],
         applicants: &[Applicant],
     ) -> Option<(NodeId, String)> {
         let mut refused = Vec::new();
-        let mut next = policy.half_added(members).filter(|(node, _)| !self.rests(node));
+        let mut next =
+            policy.unpromoted_member(members).filter(|(node, _)| !self.is_backing_off(node));
         for applicant in applicants {
             let node = &applicant.node;
             match policy.admit(members, applicant) {
-                Ok(address) if !self.rests(node) => {
+                Ok(address) if !self.is_backing_off(node) => {
                     next = next.or(Some((node.clone(), address)));
                 }
                 Ok(_) => {}
@@ -141,9 +142,9 @@ impl Watched {
                     tracing::info!(target: "hustings::election", %node, "{node} asked to join and is now a voter");
                 });
             }
-            Err(error) if will_pass(&error) => {}
+            Err(error) if is_transient(&error) => {}
             Err(error) => {
-                self.resting.push((node.clone(), now + REST));
+                self.retry_at.push((node.clone(), now + RETRY_DELAY));
                 crate::logging::defer(move || {
                     tracing::warn!(target: "hustings::election", %node, %error, "{node} asked to join and could not be added: {error}");
                 });
@@ -151,8 +152,8 @@ impl Watched {
         }
     }
 
-    async fn remove(&mut self, gone: &Seen, now: Time) {
-        let (node, silence) = (gone.node.clone(), gone.silence);
+    async fn remove(&mut self, member: &MemberView, now: Time) {
+        let (node, silence) = (member.node.clone(), member.silence);
         match self.group.change_members(Change::Remove, node.clone(), None).await {
             Ok(()) => {
                 crate::logging::defer(move || {
@@ -162,9 +163,9 @@ impl Watched {
                     );
                 });
             }
-            Err(error) if will_pass(&error) => {}
+            Err(error) if is_transient(&error) => {}
             Err(error) => {
-                self.resting.push((node.clone(), now + REST));
+                self.retry_at.push((node.clone(), now + RETRY_DELAY));
                 crate::logging::defer(move || {
                     tracing::warn!(target: "hustings::election", %node, %error, "{node} is unreachable and could not be removed: {error}");
                 });
@@ -174,7 +175,7 @@ impl Watched {
 }
 
 /// Whether the leader only has to be asked again, or another one.
-fn will_pass(error: &MembershipError) -> bool {
+fn is_transient(error: &MembershipError) -> bool {
     matches!(
         error,
         MembershipError::Refused(MembershipRefused::InProgress | MembershipRefused::NotExclusive)
@@ -187,33 +188,33 @@ fn will_pass(error: &MembershipError) -> bool {
 impl Policy {
     /// The members as a leader sees them that has led since then. What others heard before does not
     /// count: it is this leader that must have listened for so long.
-    fn see(&self, state: &CollectiveState, since: Time) -> Vec<Seen> {
+    fn member_views(&self, state: &CollectiveState, since: Time) -> Vec<MemberView> {
         let led_for = state.at.since(since);
-        let members = state.members.iter().map(|member| Seen {
+        let members = state.members.iter().map(|member| MemberView {
             node: member.node.clone(),
             voter: member.voter,
             in_contact: member.in_contact == Some(true),
             silence: member.contact_age.map_or(led_for, |age| age.min(led_for)),
-            comes_and_goes: self.addresses.address_of(&member.node).is_some(),
+            is_managed: self.addresses.address_of(&member.node).is_some(),
         });
         members.collect()
     }
 
     /// Where an applicant is reached, if it may join.
-    fn admit(&self, members: &[Seen], applicant: &Applicant) -> Result<String, &'static str> {
+    fn admit(&self, members: &[MemberView], applicant: &Applicant) -> Result<String, &'static str> {
         let Some(address) = self.addresses.address_of(&applicant.node) else {
             return Err(
                 "its name is not eligible to join automatically; add it with `hustings add-member`",
             );
         };
-        if !applicant.is_authenticated && !self.trusts_names {
+        if !applicant.is_authenticated && !self.admits_unauthenticated {
             return Err("its name is not authenticated by a certificate");
         }
         // A founder whose disk is empty may found a second cluster with the others, if theirs are
         // empty, too. The rest must not be able to go on without all of them.
         let voters = || members.iter().filter(|member| member.voter);
-        let later = voters().filter(|member| member.comes_and_goes).count();
-        if later + 1 >= quorum(voters().count() + 1) {
+        let managed_voters = voters().filter(|member| member.is_managed).count();
+        if managed_voters + 1 >= quorum(voters().count() + 1) {
             return Err(
                 "the cluster is at its limit for automatic joins: twice the number of bootstrap members",
             );
@@ -222,26 +223,27 @@ impl Policy {
     }
 
     /// A member in contact that was to get a vote when its leader was lost.
-    fn half_added(&self, members: &[Seen]) -> Option<(NodeId, String)> {
-        let half = members
+    fn unpromoted_member(&self, members: &[MemberView]) -> Option<(NodeId, String)> {
+        let non_voter = members
             .iter()
-            .find(|member| member.comes_and_goes && !member.voter && member.in_contact)?;
-        Some((half.node.clone(), self.addresses.address_of(&half.node)?))
+            .find(|member| member.is_managed && !member.voter && member.in_contact)?;
+        Some((non_voter.node.clone(), self.addresses.address_of(&non_voter.node)?))
     }
 
     /// The member that is gone for good, if the others are a quorum without it, and without all that
     /// are gone, and one more may still fail then.
-    fn next_to_remove<'a>(&self, members: &'a [Seen]) -> Option<&'a Seen> {
-        let is_gone = |member: &&Seen| {
-            member.comes_and_goes && !member.in_contact && member.silence >= self.remove_after
+    fn next_to_remove<'a>(&self, members: &'a [MemberView]) -> Option<&'a MemberView> {
+        let is_gone = |member: &&MemberView| {
+            member.is_managed && !member.in_contact && member.silence >= self.remove_after
         };
-        let highest_here = members.iter().filter(|one| !is_gone(one)).map(number).max();
-        let has_left =
-            |one: &&Seen| is_gone(one) && (!self.highest_first || Some(number(one)) > highest_here);
-        let last = members.iter().filter(has_left).max_by_key(|one| number(one))?;
+        let highest_live = members.iter().filter(|one| !is_gone(one)).map(ordinal_key).max();
+        let removable = |one: &&MemberView| {
+            is_gone(one) && (!self.highest_first || Some(ordinal_key(one)) > highest_live)
+        };
+        let last = members.iter().filter(removable).max_by_key(|one| ordinal_key(one))?;
         let voters = members.iter().filter(|member| member.voter);
         let (remaining, in_contact) = (
-            voters.clone().filter(|voter| !has_left(voter)).count(),
+            voters.clone().filter(|voter| !removable(voter)).count(),
             voters.filter(|voter| voter.in_contact).count(),
         );
         (!last.voter || in_contact > quorum(remaining)).then_some(last)
@@ -249,7 +251,7 @@ impl Policy {
 }
 
 /// Orders the pods of a set by their numbers: `app-9` before `app-10`.
-fn number(member: &Seen) -> (usize, &NodeId) {
+fn ordinal_key(member: &MemberView) -> (usize, &NodeId) {
     (member.node.as_str().len(), &member.node)
 }
 
@@ -264,42 +266,42 @@ mod tests {
     }
 
     /// Pods above `founders` come and go.
-    fn policy(founders: u32) -> Policy {
+    fn policy(bootstrap_members: u32) -> Policy {
         let rule = move |node: &NodeId| {
             let number: u32 = node.as_str().strip_prefix("p-")?.parse().ok()?;
-            (number >= founders).then(|| format!("{node}:1"))
+            (number >= bootstrap_members).then(|| format!("{node}:1"))
         };
         Policy {
             addresses: AddressRule::new(rule),
             highest_first: true,
             remove_after: LIMIT,
-            trusts_names: true,
+            admits_unauthenticated: true,
         }
     }
 
     /// One character for each pod: `+` is there, `-` is gone for good, `.` is away for a moment, and
     /// `o` is there without a vote.
-    fn members(policy: &Policy, pods: &str) -> Vec<Seen> {
-        let seen = |(number, how): (usize, char)| {
+    fn members(policy: &Policy, pods: &str) -> Vec<MemberView> {
+        let view = |(number, state): (usize, char)| {
             let node = name(&format!("p-{number}"));
-            Seen {
-                voter: how != 'o',
-                in_contact: "+o".contains(how),
-                silence: if how == '-' { LIMIT } else { Duration::from_secs(1) },
-                comes_and_goes: policy.addresses.address_of(&node).is_some(),
+            MemberView {
+                voter: state != 'o',
+                in_contact: "+o".contains(state),
+                silence: if state == '-' { LIMIT } else { Duration::from_secs(1) },
+                is_managed: policy.addresses.address_of(&node).is_some(),
                 node,
             }
         };
-        pods.chars().enumerate().map(seen).collect()
+        pods.chars().enumerate().map(view).collect()
     }
 
-    fn removed(founders: u32, pods: &str) -> Option<String> {
-        let policy = policy(founders);
-        policy.next_to_remove(&members(&policy, pods)).map(|gone| gone.node.to_string())
+    fn removed(bootstrap_members: u32, pods: &str) -> Option<String> {
+        let policy = policy(bootstrap_members);
+        policy.next_to_remove(&members(&policy, pods)).map(|member| member.node.to_string())
     }
 
     #[test]
-    fn the_highest_go_one_by_one() {
+    fn silent_pods_are_removed_highest_first() {
         assert_eq!(removed(3, "+++--").as_deref(), Some("p-4"));
         assert_eq!(removed(3, "+++-").as_deref(), Some("p-3"));
         assert_eq!(removed(3, "++++-").as_deref(), Some("p-4"));
@@ -307,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn who_will_be_back_stays() {
+    fn restarting_and_bootstrap_members_are_not_removed() {
         assert_eq!(removed(3, "+++.."), None, "a restart");
         assert_eq!(removed(3, "+++-+"), None, "a set that was made smaller has no p-4");
         assert_eq!(removed(3, "+++-."), None);
@@ -315,32 +317,32 @@ mod tests {
     }
 
     #[test]
-    fn the_quorum_is_never_cut_to_those_who_are_there() {
+    fn a_removal_needs_one_voter_in_contact_beyond_the_quorum() {
         assert_eq!(removed(3, "++-+-"), None, "three of four, and nobody could fail");
         assert_eq!(removed(1, "++-"), None, "two of two");
         assert_eq!(removed(2, "+++-").as_deref(), Some("p-3"));
     }
 
     #[test]
-    fn only_so_many_join_that_no_majority_is_without_a_founder() {
+    fn joins_are_refused_if_ineligible_unauthenticated_or_over_the_limit() {
         let policy = policy(3);
-        let asks = |node: &str, pods: &str| {
+        let admit = |node: &str, pods: &str| {
             let applicant = Applicant::unproven(name(node));
             policy.admit(&members(&policy, pods), &applicant)
         };
-        assert_eq!(asks("p-3", "+++"), Ok("p-3:1".to_owned()));
-        assert_eq!(asks("p-5", "+++++"), Ok("p-5:1".to_owned()));
-        assert!(asks("p-6", "++++++").is_err_and(|reason| reason.contains("bootstrap members")));
-        assert!(asks("p-1", "++").is_err_and(|reason| reason.contains("add-member")));
-        let strict = Policy { trusts_names: false, ..policy };
+        assert_eq!(admit("p-3", "+++"), Ok("p-3:1".to_owned()));
+        assert_eq!(admit("p-5", "+++++"), Ok("p-5:1".to_owned()));
+        assert!(admit("p-6", "++++++").is_err_and(|reason| reason.contains("bootstrap members")));
+        assert!(admit("p-1", "++").is_err_and(|reason| reason.contains("add-member")));
+        let strict = Policy { admits_unauthenticated: false, ..policy };
         let refused = strict.admit(&members(&strict, "+++"), &Applicant::unproven(name("p-3")));
         assert!(refused.is_err_and(|reason| reason.contains("certificate")));
     }
 
     #[test]
-    fn who_was_half_added_gets_its_vote() {
+    fn an_interrupted_add_member_is_completed() {
         let policy = policy(3);
-        let next = |pods| policy.half_added(&members(&policy, pods)).map(|(node, _)| node);
+        let next = |pods| policy.unpromoted_member(&members(&policy, pods)).map(|(node, _)| node);
         assert_eq!(next("+++o"), Some(name("p-3")));
         assert_eq!(next("++++"), None);
     }

@@ -51,7 +51,7 @@ pub struct ElectorBuilder {
     expected_members: Option<usize>,
     maintenance: maintenance::Options,
     /// Who may join, and where it is, if the user says so.
-    admitted: Option<AddressRule>,
+    admit_rule: Option<AddressRule>,
     remove_after: Duration,
     timing: Option<Timing>,
     tolerance: Option<Duration>,
@@ -59,13 +59,13 @@ pub struct ElectorBuilder {
     fastest_heartbeat: Option<Duration>,
     advertised: Option<String>,
     trust_connection_refused: bool,
-    joins: bool,
+    join_existing: bool,
     insecure: bool,
     #[cfg(feature = "grpc")]
     local_admin: bool,
     #[cfg(feature = "tls-no-provider")]
     tls: Option<Tls>,
-    store: Option<Store>,
+    storage: Option<StorageKind>,
     transport: Option<Arc<dyn AnyTransport>>,
     observers: Vec<Box<dyn Observer>>,
     writes_log: bool,
@@ -75,7 +75,7 @@ pub struct ElectorBuilder {
     /// Where the default journal of `hustings run` is kept.
     journal_space: Option<Arc<journal::Space>>,
     served_journal: Option<journal::Source>,
-    explained: usize,
+    explain_capacity: usize,
     propagator: Option<Box<dyn Propagator>>,
     drain_limit: Duration,
     start_when: StartWhen,
@@ -89,7 +89,7 @@ pub struct ElectorBuilder {
 }
 
 /// Where the hard state is kept.
-enum Store {
+enum StorageKind {
     Directory(PathBuf),
     Volatile,
     Custom(Box<dyn Storage>),
@@ -119,7 +119,7 @@ impl ElectorBuilder {
             first_ordinal: 0,
             expected_members: None,
             maintenance: maintenance::Options::default(),
-            admitted: None,
+            admit_rule: None,
             remove_after: REMOVE_AFTER,
             timing: None,
             tolerance: None,
@@ -127,13 +127,13 @@ impl ElectorBuilder {
             fastest_heartbeat: None,
             advertised: None,
             trust_connection_refused: false,
-            joins: false,
+            join_existing: false,
             insecure: false,
             #[cfg(feature = "grpc")]
             local_admin: false,
             #[cfg(feature = "tls-no-provider")]
             tls: None,
-            store: None,
+            storage: None,
             transport: None,
             observers: Vec::new(),
             writes_log: true,
@@ -142,7 +142,7 @@ impl ElectorBuilder {
             journal_bytes_max: journal::BYTES_MAX,
             journal_space: None,
             served_journal: None,
-            explained: explain::CAPACITY,
+            explain_capacity: explain::CAPACITY,
             propagator: None,
             drain_limit: DRAIN_LIMIT,
             start_when: StartWhen::default(),
@@ -244,7 +244,7 @@ impl ElectorBuilder {
     }
 }
 
-fn given<'a>(
+fn required<'a>(
     setting: &'a Option<String>,
     what: &'static str,
     advice: &'static str,

@@ -34,10 +34,10 @@ impl Elector {
     /// Like [`campaign`](Self::campaign), with the start condition given for this call.
     #[deprecated(note = "use `ElectorBuilder::start_when` and `campaign`")]
     pub async fn campaign_when(&self, when: StartWhen) -> Result<Leadership, LeadError> {
-        let guard = self.guard(when).await?;
-        let hold = OwnedSession::of_handles(&self.shared.handle, guard, self.shared.work_timeout);
-        self.shared.set_session(hold.session());
-        Ok(Leadership::held(hold, when))
+        let guard = self.await_valid_guard(when).await?;
+        let owner = OwnedSession::of_handles(&self.shared.handle, guard, self.shared.work_timeout);
+        self.shared.set_session(owner.session());
+        Ok(Leadership::owning(owner, when))
     }
 
     /// Makes this node campaign at once, instead of when its election timeout ends. Does not wait
@@ -78,9 +78,9 @@ impl Elector {
 
     /// The guard of a leadership that lasts. A drop of this future leaves it to the next one who
     /// waits.
-    pub(super) async fn guard(&self, when: StartWhen) -> Result<Arc<Guard>, LeadError> {
+    pub(super) async fn await_valid_guard(&self, when: StartWhen) -> Result<Arc<Guard>, LeadError> {
         loop {
-            let guard = self.delivered(when).await?;
+            let guard = self.await_guard(when).await?;
             // Where the runtime was blocked, leadership may have been lost on its way here: the
             // next one is waited for.
             if guard.lease.holds(guard.lease.now()) {
@@ -89,17 +89,17 @@ impl Elector {
         }
     }
 
-    async fn delivered(&self, when: StartWhen) -> Result<Arc<Guard>, LeadError> {
+    async fn await_guard(&self, when: StartWhen) -> Result<Arc<Guard>, LeadError> {
         let (caller, delivery) = Caller::new();
         self.shared.handle.send(Command::Lead { when, caller });
         // A call that is dropped while it waits makes this member willing no longer: the driver has
         // to know.
-        let mut waiting = Waiting { handle: &self.shared.handle, delivery: Some(delivery) };
-        let delivered = match &mut waiting.delivery {
+        let mut pending = PendingCampaign { handle: &self.shared.handle, delivery: Some(delivery) };
+        let delivered = match &mut pending.delivery {
             Some(delivery) => delivery.await,
             None => return Err(LeadError::Stopped),
         };
-        waiting.delivery = None;
+        pending.delivery = None;
         let delivered = delivered.map_err(|_| LeadError::Stopped)?;
         delivered.introduced().await;
         delivered.accept().ok_or(LeadError::Stopped)
@@ -107,12 +107,12 @@ impl Elector {
 }
 
 /// A call that waits for leadership.
-struct Waiting<'a> {
+struct PendingCampaign<'a> {
     handle: &'a Handle,
     delivery: Option<oneshot::Receiver<Delivery>>,
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for PendingCampaign<'_> {
     fn drop(&mut self) {
         // Closed first, so that the driver finds the call gone.
         if self.delivery.take().is_some() {

@@ -165,9 +165,9 @@ impl Leadership {
     /// operation of a leadership that lasts for months would end up in one trace.
     #[must_use]
     pub fn carrier(&self) -> Vec<(&'static str, String)> {
-        let baggage = merged(&super::caller_baggage(), &self.members());
+        let baggage = merged(&super::caller_baggage(), &self.baggage_members());
         let parent = super::caller_context().to_traceparent().map(|header| (TRACEPARENT, header));
-        let state = Some((TRACESTATE, caller_state())).filter(|(_, state)| !state.is_empty());
+        let state = Some((TRACESTATE, caller_tracestate())).filter(|(_, state)| !state.is_empty());
         parent.into_iter().chain(state).chain([(BAGGAGE, baggage)]).collect()
     }
 
@@ -185,26 +185,26 @@ impl Leadership {
     /// # }
     /// ```
     pub fn inject(&self, into: &mut impl Carrier) {
-        let there = into.get(BAGGAGE).unwrap_or_default();
+        let existing = into.get(BAGGAGE).unwrap_or_default();
         // The caller's own baggage may have been injected before, by a propagator: a member is
         // there once.
         let own = super::caller_baggage();
         let is_new =
-            |member: &&str| !there.split(',').any(|other| replaces(key(other), key(member)));
-        let all: Vec<&str> = there.split(',').chain(own.split(',').filter(is_new)).collect();
-        into.set(BAGGAGE, merged(&all.join(","), &self.members()));
+            |member: &&str| !existing.split(',').any(|other| replaces(key(other), key(member)));
+        let all: Vec<&str> = existing.split(',').chain(own.split(',').filter(is_new)).collect();
+        into.set(BAGGAGE, merged(&all.join(","), &self.baggage_members()));
         if into.get(TRACEPARENT).is_none() {
-            set_parent(into, super::caller_context(), &caller_state());
+            set_parent(into, super::caller_context(), &caller_tracestate());
         }
     }
 
-    fn members(&self) -> Cow<'_, [(String, String)]> {
+    fn baggage_members(&self) -> Cow<'_, [(String, String)]> {
         let carried = &self.session.carried;
         if let Some(known) = carried.get() {
             return Cow::Borrowed(known);
         }
         let (who, election) = (&self.session.who, self.election_context());
-        let members = members(&who.cluster, &who.group, self.fence(), election);
+        let members = baggage_members(&who.cluster, &who.group, self.fence(), election);
         // Observers may tell of the election a little later.
         match election.is_valid() {
             true => Cow::Borrowed(carried.get_or_init(|| members)),
@@ -238,12 +238,12 @@ impl Fence {
         group: &str,
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Fence, CarrierError> {
-        let mut read = Read {
-            wanted: member_name(FENCE, cluster, group),
+        let mut reader = FenceReader {
+            fence_name: member_name(FENCE, cluster, group),
             cluster,
             group,
             fence: None,
-            stranger: None,
+            first_other: None,
         };
         let mut len = 0_usize;
         for (name, value) in pairs {
@@ -252,11 +252,11 @@ impl Fence {
                 if len > BAGGAGE_LEN_MAX {
                     return Err(CarrierError::TooLong { max: BAGGAGE_LEN_MAX });
                 }
-                let no_text = |_| CarrierError::Malformed { name: BAGGAGE.to_owned() };
-                read.baggage(std::str::from_utf8(value.as_ref()).map_err(no_text)?)?;
+                let not_utf8 = |_| CarrierError::Malformed { name: BAGGAGE.to_owned() };
+                reader.read_baggage(std::str::from_utf8(value.as_ref()).map_err(not_utf8)?)?;
             }
         }
-        read.result()
+        reader.finish()
     }
 }
 
@@ -269,7 +269,7 @@ pub(crate) fn election(cluster: &str, group: &str, baggage: &str) -> Option<Trac
     TraceContext::from_traceparent(&decode(value.split(';').next()?)?)
 }
 
-fn members(
+fn baggage_members(
     cluster: &ClusterId,
     group: &GroupId,
     fence: Fence,
@@ -282,25 +282,28 @@ fn members(
 
 /// This leadership first, so that it survives a limit on the length, then the other members. The
 /// election of a fence that is replaced goes with it.
-fn merged(there: &str, ours: &[(String, String)]) -> String {
+fn merged(existing: &str, ours: &[(String, String)]) -> String {
     let own: Vec<String> = ours.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let stays = |member: &&str| !ours.iter().any(|(name, _)| replaces(name, key(member)));
-    baggage::header(own.iter().map(String::as_str).chain(there.split(',').filter(stays)))
+    baggage::header(own.iter().map(String::as_str).chain(existing.split(',').filter(stays)))
 }
 
 /// Adds inherited baggage to a message. It replaces members of the same name, but never a fence or
 /// its election.
 #[cfg(feature = "agent")]
 pub(crate) fn add_baggage(into: &mut impl Carrier, inherited: &str) {
-    let there = into.get(BAGGAGE).unwrap_or_default();
+    let existing = into.get(BAGGAGE).unwrap_or_default();
     let is_fenced = |name| {
-        there.split(',').map(key).any(|there| there.starts_with(FENCE) && replaces(there, name))
+        existing
+            .split(',')
+            .map(key)
+            .any(|existing| existing.starts_with(FENCE) && replaces(existing, name))
     };
     let added = inherited.split(',').filter(|member| !member.is_empty() && !is_fenced(key(member)));
     let added: Vec<&str> = added.collect();
     if !added.is_empty() {
         let stays = |member: &&str| !added.iter().any(|new| replaces(key(new), key(member)));
-        let all = there.split(',').filter(stays).chain(added.iter().copied());
+        let all = existing.split(',').filter(stays).chain(added.iter().copied());
         into.set(BAGGAGE, baggage::header(all));
     }
 }
@@ -317,7 +320,7 @@ pub(crate) fn set_parent(into: &mut impl Carrier, parent: TraceContext, state: &
     }
 }
 
-fn caller_state() -> String {
+fn caller_tracestate() -> String {
     #[cfg(feature = "telemetry")]
     return crate::telemetry::propagation::caller_state();
     #[cfg(not(feature = "telemetry"))]
@@ -343,34 +346,34 @@ fn member_name(kind: &str, cluster: &str, group: &str) -> String {
 }
 
 /// What has been found of the fence.
-struct Read<'a> {
-    wanted: String,
+struct FenceReader<'a> {
+    fence_name: String,
     cluster: &'a str,
     group: &'a str,
     fence: Option<u64>,
     /// The first fence of another leadership.
-    stranger: Option<(String, String)>,
+    first_other: Option<(String, String)>,
 }
 
-impl Read<'_> {
+impl FenceReader<'_> {
     /// Takes the member that is wanted. Whatever else an application puts into its baggage is not
     /// looked at.
-    fn baggage(&mut self, baggage: &str) -> Result<(), CarrierError> {
+    fn read_baggage(&mut self, baggage: &str) -> Result<(), CarrierError> {
         for member in baggage.split(',') {
             let Some((name, value)) = member.split_once('=') else { continue };
             let name = name.trim();
-            if name != self.wanted {
-                self.stranger = self.stranger.take().or_else(|| leadership_of(name));
+            if name != self.fence_name {
+                self.first_other = self.first_other.take().or_else(|| parse_fence_name(name));
                 continue;
             }
             // What follows a semicolon are properties of the member: none is known.
             let value = value.split(';').next().unwrap_or_default().trim();
-            let malformed = || CarrierError::Malformed { name: self.wanted.clone() };
-            let second = decode(value).as_deref().and_then(number).ok_or_else(malformed)?;
+            let malformed = || CarrierError::Malformed { name: self.fence_name.clone() };
+            let second = decode(value).as_deref().and_then(parse_fence).ok_or_else(malformed)?;
             match self.fence.replace(second) {
                 Some(first) if first != second => {
                     return Err(CarrierError::Contradicting {
-                        name: self.wanted.clone(),
+                        name: self.fence_name.clone(),
                         first,
                         second,
                     });
@@ -381,10 +384,10 @@ impl Read<'_> {
         Ok(())
     }
 
-    fn result(self) -> Result<Fence, CarrierError> {
-        match (self.fence, self.stranger) {
+    fn finish(self) -> Result<Fence, CarrierError> {
+        match (self.fence, self.first_other) {
             (Some(fence), _) => Ok(Fence::new(self.cluster, self.group, Term(fence))),
-            (None, None) => Err(CarrierError::Missing { name: self.wanted }),
+            (None, None) => Err(CarrierError::Missing { name: self.fence_name }),
             (None, Some((cluster, group))) => {
                 let found = format!("{cluster}/{group}");
                 let same = cluster == self.cluster;
@@ -399,13 +402,13 @@ impl Read<'_> {
 }
 
 /// The cluster and the group that a member of the baggage names, if it is a fence.
-fn leadership_of(name: &str) -> Option<(String, String)> {
+fn parse_fence_name(name: &str) -> Option<(String, String)> {
     let (cluster, group) = name.strip_prefix(FENCE)?.split_once('.')?;
     Some((unescape(cluster, b'~')?, unescape(group, b'~')?))
 }
 
 /// A term in which somebody can lead: digits only, and not zero.
-fn number(text: &str) -> Option<u64> {
+fn parse_fence(text: &str) -> Option<u64> {
     let digits =
         !text.is_empty() && text.len() <= 20 && text.bytes().all(|byte| byte.is_ascii_digit());
     text.parse().ok().filter(|number| digits && *number > 0)
@@ -458,16 +461,16 @@ mod tests {
         Fence::from_carrier("planner", "main", [("baggage", baggage)]).map(Fence::get)
     }
 
-    fn baggage_of(cluster: &str, group: &str, fence: u64, there: &str) -> String {
+    fn baggage_of(cluster: &str, group: &str, fence: u64, existing: &str) -> String {
         let fence = Fence::new(cluster, group, Term(fence));
         let (cluster, group) = ids(cluster, group);
-        merged(there, &members(&cluster, &group, fence, ELECTED))
+        merged(existing, &baggage_members(&cluster, &group, fence, ELECTED))
     }
 
     const ELECTED: TraceContext = TraceContext { trace_id: 0xabc, span_id: 0xdef, flags: 1 };
 
     #[test]
-    fn what_leaves_is_what_is_read() {
+    fn a_written_fence_is_read_back() {
         for (cluster, group) in [("planner", "main"), ("größe;%\"", "a;b%2C"), ("a.b~", "c.d:e@f")]
         {
             let baggage = baggage_of(cluster, group, u64::MAX, "user=alice");
@@ -486,7 +489,7 @@ mod tests {
     /// An agent that leads one group acts for the leader of another; and a retry adds what is there
     /// already.
     #[test]
-    fn two_leaderships_travel_side_by_side_and_one_stands_once() {
+    fn baggage_holds_the_fences_of_two_groups_once_each() {
         let both = baggage_of("worker", "main", 3, &baggage_of("planner", "main", 7, "user=alice"));
         assert_eq!(read(&both), Ok(7));
         assert_eq!(
@@ -519,7 +522,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_of_carrier_keeps_what_it_holds() {
+    fn merging_keeps_existing_baggage_in_every_carrier() {
         fn check(mut carrier: impl Carrier) {
             carrier.set("Baggage", "user=alice".to_owned());
             let merged = merged(
@@ -545,7 +548,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_in_the_baggage_and_in_the_headers_do_no_harm() {
+    fn unrelated_headers_and_baggage_members_are_ignored() {
         let headers = [
             ("content-type", "text/plain"),
             ("BAGGAGE", "user=x%2, = ,,a=b;p=1 , raft.fence.planner.main = 7 ;ttl=3,raft.fences=9"),
@@ -555,7 +558,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn missing_and_malformed_fences_give_their_errors() {
         let name = || "raft.fence.planner.main".to_owned();
         assert_eq!(read(""), Err(CarrierError::Missing { name: name() }));
         assert_eq!(read("raft.fence=7"), Err(CarrierError::Missing { name: name() }));
@@ -564,8 +567,8 @@ mod tests {
             read("raft.fence.planner.b=7"),
             Err(CarrierError::WrongGroup { found: found() })
         );
-        let no_text = Fence::from_carrier("planner", "main", [("baggage", [0xff_u8])]);
-        assert_eq!(no_text, Err(CarrierError::Malformed { name: "baggage".to_owned() }));
+        let not_utf8 = Fence::from_carrier("planner", "main", [("baggage", [0xff_u8])]);
+        assert_eq!(not_utf8, Err(CarrierError::Malformed { name: "baggage".to_owned() }));
         for bad in [
             "",
             "0",
@@ -590,13 +593,13 @@ mod tests {
     }
 
     #[test]
-    fn sql_gets_a_signed_number() {
+    fn as_i64_saturates() {
         let signed = |term| Fence::new("planner", "main", Term(term)).as_i64();
         assert_eq!([7, u64::MAX].map(signed), [7, i64::MAX]);
     }
 
     #[test]
-    fn what_is_too_long_is_not_read() {
+    fn baggage_over_the_limit_is_refused() {
         let long = format!("raft.fence.planner.main=7,x={}", "y".repeat(BAGGAGE_LEN_MAX));
         assert_eq!(read(&long), Err(CarrierError::TooLong { max: BAGGAGE_LEN_MAX }));
         let many = std::iter::repeat_n(("baggage", "a=b,".repeat(512)), 5);
@@ -608,7 +611,7 @@ mod tests {
 
     /// Whatever comes: an answer, and no panic.
     #[test]
-    fn nonsense_gives_an_error() {
+    fn random_baggage_gives_an_error_and_no_panic() {
         let pieces =
             ["raft.fence.", "planner", "=", ",", ";", "%", "%f", "~", "7", "\0", "ä", " ", "."];
         let mut seed = 0x9e37_79b9_7f4a_7c15_u64;

@@ -10,7 +10,7 @@ use crate::driver::{Handle, Session, TransferDone, TransferError};
 
 thread_local! {
     /// The sessions whose work this thread is polling, the innermost last.
-    static WORKS: RefCell<Vec<Arc<Session>>> = const { RefCell::new(Vec::new()) };
+    static POLLED_SESSIONS: RefCell<Vec<Arc<Session>>> = const { RefCell::new(Vec::new()) };
 }
 
 /// This thread polls the work of a session until this is dropped.
@@ -18,39 +18,40 @@ pub(super) struct PolledWork(());
 
 impl PolledWork {
     pub(super) fn enter(session: &Arc<Session>) -> PolledWork {
-        WORKS.with_borrow_mut(|works| works.push(session.clone()));
+        POLLED_SESSIONS.with_borrow_mut(|sessions| sessions.push(session.clone()));
         PolledWork(())
     }
 }
 
 impl Drop for PolledWork {
     fn drop(&mut self) {
-        WORKS.with_borrow_mut(Vec::pop);
+        POLLED_SESSIONS.with_borrow_mut(Vec::pop);
     }
 }
 
 /// The work of this elector that the caller is part of. Tasks that it has spawned are not.
 pub(super) fn of(handle: &Handle) -> Option<Arc<Session>> {
-    found(|work| work.is_of(handle))
+    find_session(|work| work.is_of(handle))
 }
 
 /// The work that the caller is part of, if it is under the same leadership.
-pub(super) fn beside(session: &Session) -> Option<Arc<Session>> {
-    found(|work| Arc::ptr_eq(&work.lease, &session.lease))
+pub(super) fn of_lease(session: &Session) -> Option<Arc<Session>> {
+    find_session(|work| Arc::ptr_eq(&work.lease, &session.lease))
 }
 
 /// Gives the span an error status if the caller's work is dropped while the span is open.
 #[cfg(feature = "agent")]
 pub(crate) fn fail_if_dropped(span: &tracing::Span) {
-    WORKS.with_borrow(|works| works.iter().for_each(|work| work.open_spans.add(span)));
+    POLLED_SESSIONS
+        .with_borrow(|sessions| sessions.iter().for_each(|work| work.open_spans.add(span)));
 }
 
 /// The outcome of a transfer, unless the caller is the work that it waits for.
-pub(super) async fn transferred(
+pub(super) async fn await_transfer(
     current_work: Option<Arc<Session>>,
     outcome: oneshot::Receiver<Result<TransferDone, TransferError>>,
 ) -> Result<TransferDone, TransferError> {
-    match unless_taken(current_work, outcome).await {
+    match await_reply(current_work, outcome).await {
         None => Err(TransferError::AfterThisWork),
         Some(outcome) => outcome.unwrap_or(Err(TransferError::Stopped)),
     }
@@ -58,7 +59,7 @@ pub(super) async fn transferred(
 
 /// The answer to a command that waits for work to end. `None` if the caller is that work: it stops
 /// waiting once leadership is being given up.
-pub(super) async fn unless_taken<T>(
+pub(super) async fn await_reply<T>(
     current_work: Option<Arc<Session>>,
     outcome: oneshot::Receiver<T>,
 ) -> Option<Result<T, oneshot::error::RecvError>> {
@@ -74,6 +75,7 @@ pub(super) async fn unless_taken<T>(
     answer
 }
 
-fn found(is_it: impl Fn(&Session) -> bool) -> Option<Arc<Session>> {
-    WORKS.with_borrow(|works| works.iter().rev().find(|work| is_it(work)).cloned())
+fn find_session(predicate: impl Fn(&Session) -> bool) -> Option<Arc<Session>> {
+    POLLED_SESSIONS
+        .with_borrow(|sessions| sessions.iter().rev().find(|work| predicate(work)).cloned())
 }

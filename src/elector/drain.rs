@@ -9,9 +9,9 @@ use crate::driver::{Command, DrainChange, Handle, Standby};
 use crate::types::{GroupId, NodeId, Time};
 
 /// How often the state of a group is read while a drain waits.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a drain waits for other members at least. With a slow timing it is two promises.
-const PATIENCE_MIN: Duration = Duration::from_secs(2);
+const WAIT_MIN: Duration = Duration::from_secs(2);
 
 /// The outcome of a drain: no work runs on this member.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -96,8 +96,8 @@ impl Elector {
     /// [`DrainError::Storage`], [`DrainError::Stopped`].
     pub async fn undrain(&self) -> Result<(), DrainError> {
         self.set_drained(false).await?;
-        let leader_knows = |state: &_, since| leads(state) || follows(state, since);
-        self.groups_without(leader_knows, Duration::ZERO).await;
+        let leader_knows = |state: &_, since| is_leader(state) || is_following(state, since);
+        self.wait_in_each_group(leader_knows, Duration::ZERO).await;
         Ok(())
     }
 
@@ -114,8 +114,9 @@ impl Elector {
     }
 
     pub(super) async fn drain_with(&self, force: bool) -> Result<DrainDone, DrainError> {
-        let is_spared = |state: &_, since| follows(state, since) || has_successor(state, since);
-        let without_work = self.groups_without(is_spared, Duration::ZERO).await;
+        let work_continues =
+            |state: &_, since| is_following(state, since) || has_successor(state, since);
+        let without_work = self.wait_in_each_group(work_continues, Duration::ZERO).await;
         let without_work: Vec<_> = without_work.iter().map(group).collect();
         let stops_work = !self.is_drained() && !self.is_witness();
         if let Some(group) = without_work.first().filter(|_| stops_work && !force) {
@@ -126,12 +127,13 @@ impl Elector {
             return Err(DrainError::AfterThisWork);
         }
         let unfinished = |state: &_| DrainError::Unfinished { group: group(state) };
-        let working = self.groups_without(|state, _| !works(state), self.shared.drain_limit).await;
+        let working =
+            self.wait_in_each_group(|state, _| !runs_work(state), self.shared.drain_limit).await;
         working.first().map(unfinished).map_or(Ok(()), Err)?;
-        let may_stay = |state: &_| leads(state) && without_work.contains(&group(state));
-        let is_settled = |state: &_, since| follows(state, since) || may_stay(state);
-        let unsettled = self.groups_without(is_settled, Duration::ZERO).await;
-        unsettled.iter().find(|state| leads(state)).map(unfinished).map_or(Ok(()), Err)?;
+        let may_stay = |state: &_| is_leader(state) && without_work.contains(&group(state));
+        let is_settled = |state: &_, since| is_following(state, since) || may_stay(state);
+        let unsettled = self.wait_in_each_group(is_settled, Duration::ZERO).await;
+        unsettled.iter().find(|state| is_leader(state)).map(unfinished).map_or(Ok(()), Err)?;
         let running = self.shared.all_groups.iter().filter(|handle| !handle.ended.is_cancelled());
         let leader = |handle: &Handle| {
             (handle.gauges.who().group.clone(), handle.view.borrow().leader.clone())
@@ -148,24 +150,24 @@ impl Elector {
 
     /// Waits until `holds` in every group, and returns the states of those in which it never did.
     /// `holds` is also given the time of this call.
-    async fn groups_without(
+    async fn wait_in_each_group(
         &self,
-        holds: impl Fn(&CollectiveState, Time) -> bool,
-        longer: Duration,
+        condition: impl Fn(&CollectiveState, Time) -> bool,
+        extra_wait: Duration,
     ) -> Vec<CollectiveState> {
         let clock = &self.shared.clock;
         let (began, mut failed) = (clock.now(), Vec::new());
         for handle in self.shared.all_groups.iter() {
             while let Some(state) = handle.ask(|caller| Command::CollectiveState { caller }).await {
-                if holds(&state, began) {
+                if condition(&state, began) {
                     break;
                 }
-                let patience = PATIENCE_MIN.max(state.promise * 2).saturating_add(longer);
-                if state.at.since(began) >= patience {
+                let timeout = WAIT_MIN.max(state.promise * 2).saturating_add(extra_wait);
+                if state.at.since(began) >= timeout {
                     failed.push(state);
                     break;
                 }
-                clock.sleep(LOOK).await;
+                clock.sleep(POLL_INTERVAL).await;
             }
         }
         failed
@@ -176,11 +178,11 @@ fn group(state: &CollectiveState) -> GroupId {
     state.who.group.clone()
 }
 
-fn leads(state: &CollectiveState) -> bool {
+fn is_leader(state: &CollectiveState) -> bool {
     state.leader.as_ref() == Some(&state.who.node)
 }
 
-fn works(state: &CollectiveState) -> bool {
+fn runs_work(state: &CollectiveState) -> bool {
     state.member(&state.who.node).is_some_and(|own| {
         own.works == Some(true)
             || own.work_age.is_some()
@@ -189,9 +191,9 @@ fn works(state: &CollectiveState) -> bool {
 }
 
 /// Whether another member leads, and has been answered since then.
-fn follows(state: &CollectiveState, since: Time) -> bool {
+fn is_following(state: &CollectiveState, since: Time) -> bool {
     let leader = state.leader.as_ref().and_then(|leader| state.member(leader));
-    !leads(state) && leader.is_some_and(|leader| is_heard(state, leader, since))
+    !is_leader(state) && leader.is_some_and(|leader| heard_since(state, leader, since))
 }
 
 /// Whether this member leads, and another voter has said since then that it can take the work. If
@@ -206,13 +208,13 @@ fn has_successor(state: &CollectiveState, since: Time) -> bool {
         _ => false,
     };
     let mut others = state.members.iter().filter(|other| other.node != *me && other.voter);
-    leads(state)
+    is_leader(state)
         && others.any(|other| {
-            other.disk == DiskState::Good && is_heard(state, other, since) && can_work(other)
+            other.disk == DiskState::Good && heard_since(state, other, since) && can_work(other)
         })
 }
 
 /// A message that arrives within a heartbeat interval may have been sent before `since`.
-fn is_heard(state: &CollectiveState, member: &MemberState, since: Time) -> bool {
+fn heard_since(state: &CollectiveState, member: &MemberState, since: Time) -> bool {
     member.contact_age.is_some_and(|age| age + state.heartbeat < state.at.since(since))
 }

@@ -8,40 +8,40 @@ use crate::config::{Config, ConfigError, Timing};
 use crate::types::NodeId;
 
 /// The heartbeats of so many groups at the default interval cost three members a seventh of a slow core.
-const GROUPS_AT_DEFAULT: usize = 200;
+const GROUPS_AT_DEFAULT_HEARTBEAT: usize = 200;
 /// With all their repeats, so many send as much.
-const REPEATING_MAX: usize = GROUPS_AT_DEFAULT / 4;
+const REPEATING_GROUPS_MAX: usize = GROUPS_AT_DEFAULT_HEARTBEAT / 4;
 /// What the election of one group adds to those of the others, on a slow core.
 const ELECTION_COST: Duration = Duration::from_micros(200);
 
 /// The default heartbeat interval, stretched so that more groups send no more heartbeats together.
-pub(super) fn heartbeat(groups: usize) -> Duration {
-    let times = u32::try_from(groups.div_ceil(GROUPS_AT_DEFAULT)).unwrap_or(u32::MAX);
-    Timing::default().heartbeat * times
+pub(super) fn default_heartbeat(groups: usize) -> Duration {
+    let factor = u32::try_from(groups.div_ceil(GROUPS_AT_DEFAULT_HEARTBEAT)).unwrap_or(u32::MAX);
+    Timing::default().heartbeat * factor
 }
 
 /// [`Timing::tolerating`] for so many groups. Without repeats, the first heartbeat after a pause may
 /// be a whole interval away.
-pub(super) fn tolerating(pause: Duration, groups: usize) -> Result<Timing, ConfigError> {
+pub(super) fn tolerant_timing(pause: Duration, groups: usize) -> Result<Timing, ConfigError> {
     let timing = Timing::tolerating(pause)?;
-    if groups <= REPEATING_MAX {
+    if groups <= REPEATING_GROUPS_MAX {
         return Ok(timing);
     }
-    let heartbeat = timing.heartbeat.max(heartbeat(groups));
-    Ok(Timing::bearing(pause, heartbeat, heartbeat))
+    let heartbeat = timing.heartbeat.max(default_heartbeat(groups));
+    Ok(Timing::for_pause(pause, heartbeat, heartbeat))
 }
 
 /// Has many groups repeat no heartbeats. Theirs are late rather than lost, and repeats would make them
 /// later still: leases would lapse, and elections keep the members too busy to recover.
 pub(super) fn limit_repeats(configs: &mut [Config]) {
-    let are_few = configs.len() <= REPEATING_MAX;
+    let are_few = configs.len() <= REPEATING_GROUPS_MAX;
     for config in configs {
         config.repeat_heartbeats = are_few;
     }
 }
 
 /// Gives the first successor the time for the elections of all groups, before the second begins.
-pub(super) fn widen_slots(configs: &mut [Config]) {
+pub(super) fn widen_succession_slots(configs: &mut [Config]) {
     let all = ELECTION_COST * u32::try_from(configs.len()).unwrap_or(u32::MAX);
     for config in configs {
         config.timing.succession_slot = config.timing.succession_slot.max(all);
@@ -49,7 +49,7 @@ pub(super) fn widen_slots(configs: &mut [Config]) {
 }
 
 /// Has another member campaign first in each group. Every member finds the same order.
-pub(super) fn spread(configs: &mut [Config]) {
+pub(super) fn spread_priorities(configs: &mut [Config]) {
     let mut groups: Vec<_> = configs.iter().map(|config| config.group.clone()).collect();
     groups.sort();
     for config in configs {
@@ -58,9 +58,9 @@ pub(super) fn spread(configs: &mut [Config]) {
         let count = members.len();
         let me = members.iter().position(|member| *member == config.node).unwrap_or(0);
         let first = groups.binary_search(&config.group).unwrap_or(0) % count;
-        let behind = (me + count - first) % count;
-        let ahead = u8::try_from(count - 1 - behind).unwrap_or(u8::MAX);
-        config.priority = config.priority.saturating_add(ahead);
+        let rank = (me + count - first) % count;
+        let bonus = u8::try_from(count - 1 - rank).unwrap_or(u8::MAX);
+        config.priority = config.priority.saturating_add(bonus);
     }
 }
 
@@ -74,11 +74,11 @@ pub(super) fn spread(configs: &mut [Config]) {
 /// or when those that do cannot take over.
 pub async fn balance(electors: &[Elector]) -> usize {
     let mut handed_over = 0;
-    let mut unable: Vec<NodeId> = Vec::new();
-    while let Some((elector, to)) = next_to_hand_over(electors, &unable) {
+    let mut failed_targets: Vec<NodeId> = Vec::new();
+    while let Some((elector, to)) = next_to_hand_over(electors, &failed_targets) {
         match elector.transfer_to(Some(to.clone())).await {
             Ok(_) => handed_over += 1,
-            Err(_) => unable.push(to),
+            Err(_) => failed_targets.push(to),
         }
     }
     handed_over
@@ -86,13 +86,13 @@ pub async fn balance(electors: &[Elector]) -> usize {
 
 fn next_to_hand_over<'a>(
     electors: &'a [Elector],
-    unable: &[NodeId],
+    failed_targets: &[NodeId],
 ) -> Option<(&'a Elector, NodeId)> {
-    let mut led: BTreeMap<NodeId, usize> = BTreeMap::new();
+    let mut groups_led: BTreeMap<NodeId, usize> = BTreeMap::new();
     for leader in electors.iter().filter_map(|elector| elector.view().leader) {
-        *led.entry(leader).or_default() += 1;
+        *groups_led.entry(leader).or_default() += 1;
     }
-    let leads = |node: &NodeId| led.get(node).copied().unwrap_or(0);
+    let load = |node: &NodeId| groups_led.get(node).copied().unwrap_or(0);
     electors.iter().find_map(|elector| {
         let me = &elector.shared.handle.node;
         if elector.view().leader.as_ref() != Some(me) {
@@ -101,8 +101,8 @@ fn next_to_hand_over<'a>(
         let others = elector.members().into_iter().filter(|member| member.voter);
         let to = others
             .map(|member| member.node)
-            .filter(|node| node != me && !unable.contains(node))
-            .min_by_key(leads)?;
-        (leads(me) > leads(&to) + 1).then_some((elector, to))
+            .filter(|node| node != me && !failed_targets.contains(node))
+            .min_by_key(load)?;
+        (load(me) > load(&to) + 1).then_some((elector, to))
     })
 }

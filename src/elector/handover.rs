@@ -27,11 +27,11 @@ impl Elector {
     pub async fn resign(&self) -> Result<(), ResignError> {
         let (caller, outcome) = Caller::new();
         self.shared.handle.send(Command::Resign { term: None, caller: Some(caller) });
-        match current_work::unless_taken(current_work::of(&self.shared.handle), outcome).await {
+        match current_work::await_reply(current_work::of(&self.shared.handle), outcome).await {
             None => Err(ResignError::AfterThisWork),
             Some(Ok(resigned)) => {
                 resigned?;
-                farewell(self, None).await;
+                await_resignation(self, None).await;
                 Ok(())
             }
             Some(Err(_)) => Err(ResignError::Stopped),
@@ -58,17 +58,18 @@ impl Elector {
         let (caller, outcome) = Caller::new();
         let transfer = Transfer { term: None, to, reason, context: caller_context(), caller };
         self.shared.handle.send(Command::Transfer(transfer));
-        current_work::transferred(current_work::of(&self.shared.handle), outcome).await
+        current_work::await_transfer(current_work::of(&self.shared.handle), outcome).await
     }
 }
 
 /// Waits until the other members have heard of a resignation, if one is on its way: if the process
 /// ended before, its successor would have to wait for the whole promise. `ending` is a term whose
 /// leadership is about to end.
-pub(super) async fn farewell(elector: &Elector, ending: Option<Term>) {
-    let heard = async {
+pub(super) async fn await_resignation(elector: &Elector, ending_term: Option<Term>) {
+    let notified = async {
         let mut view = elector.shared.handle.view.clone();
-        let _ = view.wait_for(|view| view.role != Role::Leader || Some(view.term) != ending).await;
+        let _ =
+            view.wait_for(|view| view.role != Role::Leader || Some(view.term) != ending_term).await;
         let (caller, resignation) = Caller::new();
         elector.shared.handle.send(Command::Farewell { caller });
         if let Ok(resignation) = resignation.await {
@@ -78,7 +79,7 @@ pub(super) async fn farewell(elector: &Elector, ending: Option<Term>) {
     let clock = &elector.shared.clock;
     tokio::select! {
         biased;
-        () = heard => {}
+        () = notified => {}
         () = driver::until(clock.now() + FAREWELL_MAX, clock) => {}
     }
 }

@@ -86,19 +86,19 @@ impl CancelToken {
 pub struct Leadership {
     pub(super) session: Arc<Session>,
     /// The owner, unless this is a view.
-    _hold: Option<Arc<OwnedSession>>,
+    _owner: Option<Arc<OwnedSession>>,
     when: StartWhen,
 }
 
 impl Leadership {
     /// A view of a session that another value owns.
-    pub(super) fn view(session: Arc<Session>, when: StartWhen) -> Leadership {
-        Leadership { session, _hold: None, when }
+    pub(super) fn non_owning(session: Arc<Session>, when: StartWhen) -> Leadership {
+        Leadership { session, _owner: None, when }
     }
 
     /// An owner of the session.
-    pub(super) fn held(hold: Arc<OwnedSession>, when: StartWhen) -> Leadership {
-        Leadership { session: hold.session().clone(), _hold: Some(hold), when }
+    pub(super) fn owning(owner: Arc<OwnedSession>, when: StartWhen) -> Leadership {
+        Leadership { session: owner.session().clone(), _owner: Some(owner), when }
     }
 
     /// The member that holds this leadership.
@@ -369,7 +369,8 @@ impl Leadership {
         self.session.send(Command::Transfer(Transfer { term, to, reason, context, caller }));
         let session = self.session.clone();
         async move {
-            let outcome = current_work::transferred(current_work::beside(&session), outcome).await;
+            let outcome =
+                current_work::await_transfer(current_work::of_lease(&session), outcome).await;
             session.lease.note_answer();
             outcome
         }

@@ -11,38 +11,43 @@ pub(super) struct StatefulSet {
     name: String,
     service: String,
     /// How many pods found the cluster: those with the lowest numbers.
-    founders: u32,
+    bootstrap_pods: u32,
     /// The lowest number: `ordinals.start`.
     first: u32,
     pub(super) port: u16,
 }
 
 impl StatefulSet {
-    pub(super) fn new(service: &str, founders: u32, port: u16) -> StatefulSet {
-        StatefulSet { name: String::new(), service: service.to_owned(), founders, first: 0, port }
+    pub(super) fn new(service: &str, bootstrap_pods: u32, port: u16) -> StatefulSet {
+        StatefulSet {
+            name: String::new(),
+            service: service.to_owned(),
+            bootstrap_pods,
+            first: 0,
+            port,
+        }
     }
 
     /// Takes the set's name from one of its pods, which are numbered from `first`.
-    pub(super) fn name_after(&mut self, pod: &str, first: u32) {
+    pub(super) fn set_name_from_pod(&mut self, pod: &str, first: u32) {
         self.name = pod.rsplit_once('-').map_or(pod, |(set, _)| set).to_owned();
         self.first = first;
     }
 
     /// Whether this pod joins a cluster that others found.
-    pub(super) fn is_newcomer(&self, pod: &str) -> bool {
-        self.founders > 0 && self.index(pod).is_some_and(|index| index >= self.founders)
+    pub(super) fn is_joining_pod(&self, pod: &str) -> bool {
+        self.bootstrap_pods > 0 && self.index(pod).is_some_and(|index| index >= self.bootstrap_pods)
     }
 
     /// The list of this pod. A newcomer lists everybody who may lead when it comes; who is there of
     /// them beside the founders, it finds out.
     pub(super) fn peers(&self, me: &str) -> Vec<(String, Option<String>)> {
-        let founders = (0..self.founders).map(|index| self.pod(index));
+        let pods = (0..self.bootstrap_pods).map(|index| self.pod(index));
         // One more than is possible is refused, with the reason.
-        let founders = founders.take(MEMBERS_MAX + 1);
-        let mut peers: Vec<_> =
-            founders.map(|pod| (pod.clone(), Some(self.address(&pod)))).collect();
-        if self.is_newcomer(me) {
-            let others = self.later_pods().filter(|pod| pod != me);
+        let pods = pods.take(MEMBERS_MAX + 1);
+        let mut peers: Vec<_> = pods.map(|pod| (pod.clone(), Some(self.address(&pod)))).collect();
+        if self.is_joining_pod(me) {
+            let others = self.joining_pods().filter(|pod| pod != me);
             let room = MEMBERS_MAX.saturating_sub(peers.len() + 1);
             peers.extend(others.take(room).map(|pod| (pod, None)));
             peers.push((me.to_owned(), None));
@@ -51,17 +56,17 @@ impl StatefulSet {
     }
 
     /// The pods that may join by themselves: as many as there are founders.
-    pub(super) fn later_pods(&self) -> impl Iterator<Item = String> {
-        let later = self.founders..self.founders.saturating_mul(2);
-        later.take(MEMBERS_MAX).map(|index| self.pod(index))
+    pub(super) fn joining_pods(&self) -> impl Iterator<Item = String> {
+        let indexes = self.bootstrap_pods..self.bootstrap_pods.saturating_mul(2);
+        indexes.take(MEMBERS_MAX).map(|index| self.pod(index))
     }
 
     /// Where the pods are that are no founders.
-    pub(super) fn rule(&self) -> AddressRule {
+    pub(super) fn address_rule(&self) -> AddressRule {
         let set = self.clone();
         AddressRule::new(move |node| {
             let pod = node.as_str();
-            set.is_newcomer(pod).then(|| set.address(pod))
+            set.is_joining_pod(pod).then(|| set.address(pod))
         })
     }
 
@@ -96,9 +101,9 @@ mod tests {
     use super::*;
     use crate::types::NodeId;
 
-    fn set(founders: u32, pod: &str) -> StatefulSet {
-        let mut set = StatefulSet::new("town", founders, 7300);
-        set.name_after(pod, 0);
+    fn set(bootstrap_pods: u32, pod: &str) -> StatefulSet {
+        let mut set = StatefulSet::new("town", bootstrap_pods, 7300);
+        set.set_name_from_pod(pod, 0);
         set
     }
 
@@ -107,47 +112,51 @@ mod tests {
     }
 
     #[test]
-    fn founders_list_each_other_and_newcomers_whoever_may_lead() {
+    fn bootstrap_pods_list_each_other_and_joining_pods_every_possible_leader() {
         let of =
             |numbers: &[u32]| numbers.iter().map(|n| format!("my-app-{n}")).collect::<Vec<_>>();
         let pods = set(3, "my-app-0");
         assert_eq!(pods.peers("my-app-0")[1].1.as_deref(), Some("my-app-1.town:7300"));
-        for founder in of(&[0, 1, 2]) {
-            assert!(!pods.is_newcomer(&founder));
-            assert_eq!(names(&pods, &founder), of(&[0, 1, 2]));
+        for pod in of(&[0, 1, 2]) {
+            assert!(!pods.is_joining_pod(&pod));
+            assert_eq!(names(&pods, &pod), of(&[0, 1, 2]));
         }
-        assert!(pods.is_newcomer("my-app-4"));
+        assert!(pods.is_joining_pod("my-app-4"));
         assert_eq!(names(&pods, "my-app-4"), of(&[0, 1, 2, 3, 5, 4]));
         assert_eq!(names(&pods, "my-app-7"), of(&[0, 1, 2, 3, 4, 5, 7]));
     }
 
     #[test]
-    fn only_later_pods_of_the_set_are_found_by_the_rule() {
-        let rule = set(3, "app-3").rule();
-        let at = |node: &str| rule.address_of(&NodeId::new(node).expect("a name"));
+    fn the_address_rule_resolves_only_joining_pods() {
+        let address_rule = set(3, "app-3").address_rule();
+        let at = |node: &str| address_rule.address_of(&NodeId::new(node).expect("a name"));
         assert_eq!(at("app-3").as_deref(), Some("app-3.town:7300"));
-        for stranger in ["app-2", "app-03", "app-+3", "app", "app-x", "other-3", "app-3-3"] {
-            assert_eq!(at(stranger), None, "{stranger}");
+        for other in ["app-2", "app-03", "app-+3", "app", "app-x", "other-3", "app-3-3"] {
+            assert_eq!(at(other), None, "{other}");
         }
     }
 
     #[test]
-    fn founders_and_later_pods_count_from_the_first_ordinal() {
+    fn pods_are_counted_from_the_first_ordinal() {
         let mut pods = set(3, "app-9");
-        pods.name_after("app-9", 8);
+        pods.set_name_from_pod("app-9", 8);
         assert_eq!(names(&pods, "app-10"), ["app-8", "app-9", "app-10"]);
-        assert_eq!(pods.later_pods().collect::<Vec<_>>(), ["app-11", "app-12", "app-13"]);
-        let joins = ["app-3", "app-7", "app-10", "app-11"].map(|pod| pods.is_newcomer(pod));
+        assert_eq!(pods.joining_pods().collect::<Vec<_>>(), ["app-11", "app-12", "app-13"]);
+        let joins = ["app-3", "app-7", "app-10", "app-11"].map(|pod| pods.is_joining_pod(pod));
         assert_eq!(joins, [false, false, false, true]);
-        pods.name_after("app-9", u32::MAX);
+        pods.set_name_from_pod("app-9", u32::MAX);
         assert_eq!(names(&pods, "app-9")[1], "app-4294967296");
     }
 
     #[test]
-    fn absurd_numbers_make_no_long_lists() {
-        for (founders, pod) in [(u32::MAX, "a-1"), (40, "a-50"), (60, "a-4000000000"), (64, "a-64")]
+    fn huge_counts_and_ordinals_give_a_bounded_peer_list() {
+        for (bootstrap_pods, pod) in
+            [(u32::MAX, "a-1"), (40, "a-50"), (60, "a-4000000000"), (64, "a-64")]
         {
-            assert!(names(&set(founders, pod), pod).len() <= MEMBERS_MAX + 1, "{founders}");
+            assert!(
+                names(&set(bootstrap_pods, pod), pod).len() <= MEMBERS_MAX + 1,
+                "{bootstrap_pods}"
+            );
         }
         assert!(names(&set(0, "a-1"), "a-1").is_empty());
     }

@@ -14,7 +14,7 @@ use crate::status::{
 use crate::types::Time;
 
 /// How long the driver may take to tell what it knows of the others.
-const PATIENCE: Duration = Duration::from_secs(1);
+const STATE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Elector {
     /// Returns this member's status, for an application's own status page. `GET /status` on the
@@ -24,7 +24,7 @@ impl Elector {
     /// without [`Status::members`].
     pub async fn status(&self) -> Status {
         let Shared { handle, group, recent, clock, telemetry, .. } = &*self.shared;
-        let known = clock.timeout(PATIENCE, self.collective_state()).await.flatten();
+        let state = clock.timeout(STATE_TIMEOUT, self.collective_state()).await.flatten();
         let (view, readiness, now) = (self.view(), self.readiness(), clock.now());
         let since = |at: Time| millis(now.since(at));
         let (elections, conditions) = (recent.elections(group), self.conditions());
@@ -37,12 +37,12 @@ impl Elector {
             node: handle.node.clone(),
             role: view.role.code().to_owned(),
             term: view.term.0,
-            exclusive: known.as_ref().map(|known| known.is_exclusive),
+            exclusive: state.as_ref().map(|state| state.is_exclusive),
             leader: view.leader,
             leader_ms: view.leader_since.map(since),
             advertised: view.advertised.as_deref().map(str::to_owned),
-            heartbeat_ms: known.as_ref().map(|known| millis(known.heartbeat)),
-            promise_ms: known.as_ref().map(|known| millis(known.promise)),
+            heartbeat_ms: state.as_ref().map(|state| millis(state.heartbeat)),
+            promise_ms: state.as_ref().map(|state| millis(state.promise)),
             health: readiness.health().code().to_owned(),
             ready: readiness.is_ready(),
             unready: readiness.message.map(str::to_owned),
@@ -53,9 +53,9 @@ impl Elector {
             witness: self.is_witness(),
             certificate_remaining_ms: gauges.certificate_remaining(now).map(millis),
             telemetry: gauges.telemetry().or_else(|| Some(telemetry.clone())),
-            members: known.iter().flat_map(|known| &known.members).map(member).collect(),
+            members: state.iter().flat_map(|state| &state.members).map(member_status).collect(),
             other_clusters: other_clusters(&conditions),
-            conditions: conditions.iter().map(|found| condition(found, now)).collect(),
+            conditions: conditions.iter().map(|one| condition_status(one, now)).collect(),
             elections: elections.iter().map(|election| election_status(election, now)).collect(),
         }
     }
@@ -128,8 +128,8 @@ fn work_status(summary: WorkSummary, now: Time) -> WorkStatus {
 }
 
 fn other_clusters(conditions: &[Condition]) -> Vec<String> {
-    let apart = conditions.iter().filter(|found| found.kind == ConditionKind::OtherBootstrap);
-    let peers = apart.flat_map(|found| &found.peers);
+    let foreign = conditions.iter().filter(|one| one.kind == ConditionKind::OtherBootstrap);
+    let peers = foreign.flat_map(|one| &one.peers);
     peers.filter_map(|peer| peer.address.as_deref().map(str::to_owned)).collect()
 }
 
@@ -137,7 +137,7 @@ pub(super) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-fn member(member: &MemberState) -> MemberStatus {
+fn member_status(member: &MemberState) -> MemberStatus {
     MemberStatus {
         node: member.node.clone(),
         address: member.address.as_deref().map(str::to_owned),
@@ -151,7 +151,7 @@ fn member(member: &MemberState) -> MemberStatus {
     }
 }
 
-fn condition(condition: &Condition, now: Time) -> ConditionStatus {
+fn condition_status(condition: &Condition, now: Time) -> ConditionStatus {
     ConditionStatus {
         kind: condition.kind.code().to_owned(),
         for_ms: millis(now.since(condition.since)),

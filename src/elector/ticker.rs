@@ -24,7 +24,7 @@ impl Leadership {
     /// A ticker for periodic work. Its first tick is at once. A period below 1 ms counts as 1 ms.
     #[must_use]
     pub fn ticker(&self, period: Duration) -> Ticker {
-        let lead = Leadership::view(self.session.clone(), self.started_when());
+        let lead = Leadership::non_owning(self.session.clone(), self.started_when());
         Ticker { due: lead.now(), lead, period: period.max(PERIOD_MIN) }
     }
 }

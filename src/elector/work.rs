@@ -9,7 +9,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use super::current_work::PolledWork;
-use super::handover::farewell;
+use super::handover::await_resignation;
 use super::leadership::record_kill;
 use super::{BoxError, Elector, GiveUp, LeadError, Leadership};
 use crate::driver::{LossCause, OwnedSession, Session, WorkEnd};
@@ -18,7 +18,7 @@ use crate::quorum::quorum;
 use crate::types::{Millis, Term};
 
 /// How the work of one term ended.
-enum Ending {
+enum Outcome {
     /// By itself.
     Returned(Result<(), BoxError>),
     /// It was dropped, since the lease was lost or the drain limit had passed.
@@ -69,45 +69,45 @@ impl Elector {
         loop {
             // Outlives the work in every way out, a panic and a drop of this future included: first the
             // work ends, then its leadership is invalid, then the node resigns.
-            let guard = self.guard(when).await?;
-            let hold = OwnedSession::of_work(&self.shared.handle, guard, self.shared.work_timeout);
-            let session = hold.session();
+            let guard = self.await_valid_guard(when).await?;
+            let owner = OwnedSession::of_work(&self.shared.handle, guard, self.shared.work_timeout);
+            let session = owner.session();
             self.shared.set_session(session);
-            let ending = run(session, work(Leadership::view(session.clone(), when))).await;
+            let outcome = drive(session, work(Leadership::non_owning(session.clone(), when))).await;
             let (term, limit) = (session.lease.term, session.lease.drain_limit());
             let lost = !session.holds(session.lease.now());
-            let (resigned, ordered) =
+            let (resigned, handing_over) =
                 (session.lease.has_resigned(), session.lease.has_open_order());
-            let result = match ending {
-                Ending::Returned(Ok(())) if !lost && !ordered => {
+            let result = match outcome {
+                Outcome::Returned(Ok(())) if !lost && !handing_over => {
                     session.set_work_end(WorkEnd::Finished);
                     Ok(())
                 }
-                Ending::Returned(Ok(())) => continue,
-                Ending::Dropped(cause) => {
+                Outcome::Returned(Ok(())) => continue,
+                Outcome::Dropped(cause) => {
                     warn_of_drop(self, term, cause, limit);
                     continue;
                 }
-                Ending::Returned(Err(error)) if !lost || gives_up(&error) => {
+                Outcome::Returned(Err(error)) if !lost || gives_up(&error) => {
                     session.set_work_end(WorkEnd::Failed(WorkFailure::of_error(&error)));
                     Err(LeadError::Work(error))
                 }
                 // `lead.sleep(..).await?` and the like.
-                Ending::Returned(Err(error)) if is_caused_by::<LossCause>(&error) => continue,
-                Ending::Returned(Err(error)) if resigned => {
+                Outcome::Returned(Err(error)) if is_caused_by::<LossCause>(&error) => continue,
+                Outcome::Returned(Err(error)) if resigned => {
                     session.set_work_end(WorkEnd::Failed(WorkFailure::of_error(&error)));
                     continue;
                 }
-                Ending::Returned(Err(error)) => {
+                Outcome::Returned(Err(error)) => {
                     crate::logging::promptly(move || {
                         tracing::info!(target: "hustings::election", %error, "work failed after its leadership was lost");
                     });
                     continue;
                 }
             };
-            let is_last = hold.is_last();
-            drop(hold);
-            farewell(self, is_last.then_some(term)).await;
+            let is_last = owner.is_last();
+            drop(owner);
+            await_resignation(self, is_last.then_some(term)).await;
             return result;
         }
     }
@@ -157,7 +157,7 @@ impl Elector {
         F: FnMut(Leadership) -> Fut,
         Fut: Future<Output = Result<(), BoxError>>,
     {
-        let mut leading = pin!(catch_panic(work_again(self, work)));
+        let mut leading = pin!(catch_panic(run_with_retries(self, work)));
         let ended = tokio::select! {
             biased;
             ended = &mut leading => Some(ended),
@@ -165,7 +165,7 @@ impl Elector {
         };
         let ended = match ended {
             Some(ended) => {
-                if matches!(ended, Ok(Ok(()))) && !self.shared.leaves() {
+                if matches!(ended, Ok(Ok(()))) && !self.shared.is_leaving() {
                     warn_of_leaving(self);
                 }
                 self.shutdown().await;
@@ -192,24 +192,27 @@ fn is_caused_by<E: Error + 'static>(error: &BoxError) -> bool {
 }
 
 /// Polls the work until it returns or must have ended. The work is dropped before this returns.
-async fn run(session: &Arc<Session>, work: impl Future<Output = Result<(), BoxError>>) -> Ending {
+async fn drive(
+    session: &Arc<Session>,
+    work: impl Future<Output = Result<(), BoxError>>,
+) -> Outcome {
     let mut work = pin!(work);
     let mut expired = pin!(session.lease.expired());
-    let mut told = pin!(session.lost());
-    let mut heard = false;
+    let mut stop_requested = pin!(session.lost());
+    let mut has_seen_stop = false;
     poll_fn(|context| {
-        if !heard && told.as_mut().poll(context).is_ready() {
-            heard = true;
+        if !has_seen_stop && stop_requested.as_mut().poll(context).is_ready() {
+            has_seen_stop = true;
             session.hear();
         }
         // The clock is read as well: on a busy machine this poll may come before the watchdog has
         // run.
         let expired = expired.as_mut().poll(context).is_ready() || session.lease.has_expired();
         if expired {
-            return Poll::Ready(Ending::Dropped(record_kill(session)));
+            return Poll::Ready(Outcome::Dropped(record_kill(session)));
         }
         let _inside = PolledWork::enter(session);
-        work.as_mut().poll(context).map(Ending::Returned)
+        work.as_mut().poll(context).map(Outcome::Returned)
     })
     .await
 }
@@ -260,7 +263,7 @@ fn warn_of_leaving(elector: &Elector) {
 }
 
 /// Runs work again and again, until it has finished or gives up, or the elector has stopped.
-async fn work_again<F, Fut>(elector: &Elector, mut work: F) -> Result<(), LeadError>
+async fn run_with_retries<F, Fut>(elector: &Elector, mut work: F) -> Result<(), LeadError>
 where
     F: FnMut(Leadership) -> Fut,
     Fut: Future<Output = Result<(), BoxError>>,
@@ -273,7 +276,7 @@ where
             }
             // The driver has recorded the failure, and applies the backoff.
             Err(LeadError::Work(_)) => {}
-            Err(LeadError::Stopped) if elector.shared.leaves() => return Ok(()),
+            Err(LeadError::Stopped) if elector.shared.is_leaving() => return Ok(()),
             ended => return ended,
         }
     }

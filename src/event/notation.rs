@@ -15,7 +15,10 @@ mod summary;
 use std::fmt;
 use std::time::Duration;
 
-use parts::{Ago, Causes, Last, Missing, Names, Of, OneLine, Record, Trace, Unasked, Under, Work};
+use parts::{
+    Ago, CauseList, InvoluntaryCause, LastRecord, MissingAcks, NodeList, OfTerm, OneLine, Record,
+    TraceId, UnderTerm, WorkRunning,
+};
 
 use super::{
     Alarm, Ballot, Change, ChangeOutcome, Counted, Event, EventKind, LeadershipEnd, LossOfLeader,
@@ -45,14 +48,14 @@ impl fmt::Display for Line<'_> {
         let event = self.event;
         let at = Millis(event.at.since(self.origin)).to_string();
         write!(f, "{at:>AT_WIDTH$} {:<width$}  ", event.who.node, width = self.width)?;
-        Text { kind: &event.kind, event: Some(event) }.fmt(f)
+        Description { kind: &event.kind, event: Some(event) }.fmt(f)
     }
 }
 
 impl Event {
     /// Returns the event's description, without the time and node columns.
     pub fn text(&self) -> impl fmt::Display + '_ {
-        Text { kind: &self.kind, event: Some(self) }
+        Description { kind: &self.kind, event: Some(self) }
     }
 }
 
@@ -67,11 +70,11 @@ impl fmt::Display for Event {
 /// so prefer to display the [`Event`].
 impl fmt::Display for EventKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Text { kind: self, event: None }.fmt(f)
+        Description { kind: self, event: None }.fmt(f)
     }
 }
 
-macro_rules! words {
+macro_rules! descriptions {
     ($($name:ident { $($variant:ident $words:literal,)* })*) => {$(
         impl $name {
             /// Returns the description used in the text notation of events.
@@ -89,7 +92,7 @@ macro_rules! words {
     )*};
 }
 
-words! {
+descriptions! {
     Role {
         Follower "follower",
         PreCandidate "pre-candidate",
@@ -269,20 +272,20 @@ impl fmt::Display for Answer<'_> {
 }
 
 /// The text of an event, with the event around it where there is one.
-struct Text<'a> {
+struct Description<'a> {
     kind: &'a EventKind,
     event: Option<&'a Event>,
 }
 
-impl fmt::Display for Text<'_> {
+impl fmt::Display for Description<'_> {
     // tidy: a table, one arm for each event
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         use EventKind as E;
         match self.kind {
             E::Started { amnesiac, quarantine, record } => {
-                self.started(f, *amnesiac, *quarantine, *record)
+                self.write_started(f, *amnesiac, *quarantine, *record)
             }
-            E::MembersAwaited { missing } => write!(f, "waiting for members {}", Names(missing)),
+            E::MembersAwaited { missing } => write!(f, "waiting for members {}", NodeList(missing)),
             E::Bootstrapped { cluster_hash, members } => {
                 write!(f, "cluster bootstrapped: {members} members, hash {cluster_hash}")
             }
@@ -298,12 +301,12 @@ impl fmt::Display for Text<'_> {
                 None => write!(f, "term was {from}"),
             },
             E::LeaderChanged { leader, election, leaderless_since, .. } => {
-                let term = Of(self.event.map(|event| event.term));
+                let term = OfTerm(self.event.map(|event| event.term));
                 write!(
                     f,
                     "leader {leader}{term} ({}){}",
                     self.ago("leaderless", *leaderless_since),
-                    Trace(election)
+                    TraceId(election)
                 )
             }
             E::LeaderLost { leader, leader_term, last_contact, cause } => {
@@ -316,15 +319,15 @@ impl fmt::Display for Text<'_> {
                 let how = if *refused { "refused" } else { "failed" };
                 write!(f, "connection to leader {leader} closed, reconnect {how}")
             }
-            E::ElectionStarted { .. } => self.campaign(f),
+            E::ElectionStarted { .. } => self.write_election_started(f),
             E::RoundStarted { ballot, round: _, asked_term, last, quorum, voters } => {
-                let last = Last(*last);
+                let last = LastRecord(*last);
                 write!(f, "{ballot} for {asked_term}: {quorum} of {voters} needed{last}")
             }
             E::RequestSent { id, to, kind, asked_term } => {
                 write!(f, "-> {to}  {kind} {asked_term} {id}")
             }
-            E::ReplyReceived { .. } => self.reply(f),
+            E::ReplyReceived { .. } => self.write_reply(f),
             E::CallFailed { id, to, kind, error } => {
                 write!(f, "-> {to}  {kind} {id} failed: {}", OneLine(&error.to_string()))
             }
@@ -336,7 +339,7 @@ impl fmt::Display for Text<'_> {
                 if unanswered.is_empty() {
                     Ok(())
                 } else {
-                    write!(f, ", no answer from {}", Names(unanswered))
+                    write!(f, ", no answer from {}", NodeList(unanswered))
                 }
             }
             E::ElectionEnded { outcome, took, .. } => match self.event.and_then(Event::summary) {
@@ -344,7 +347,7 @@ impl fmt::Display for Text<'_> {
                 None => write!(f, "election ended, {outcome} after {}", Millis(*took)),
             },
             E::Elected { barrier } => {
-                write!(f, "elected leader{}, ", Of(self.event.map(|event| event.term)))?;
+                write!(f, "elected leader{}, ", OfTerm(self.event.map(|event| event.term)))?;
                 if barrier.is_zero() {
                     return f.write_str("no former lease in force");
                 }
@@ -369,20 +372,21 @@ impl fmt::Display for Text<'_> {
             E::BecameExclusive { after } => write!(f, "exclusive after {}", Millis(*after)),
             E::LeadershipEnded { cause, since, work_running, missing } => {
                 let led = self.ago("led for", *since);
-                let missing = Missing { voters: missing, now: self.event.map(|event| event.at) };
-                write!(f, "leadership ended: {cause}, {led}{missing}{}", Work(*work_running))
+                let missing =
+                    MissingAcks { voters: missing, now: self.event.map(|event| event.at) };
+                write!(f, "leadership ended: {cause}, {led}{missing}{}", WorkRunning(*work_running))
             }
             E::GuardRevoked { cause, work_running } => {
-                write!(f, "guard revoked{}{}", Unasked(*cause), Work(*work_running))
+                write!(f, "guard revoked{}{}", InvoluntaryCause(*cause), WorkRunning(*work_running))
             }
             E::Resigned { resigned_term } => write!(f, "resigned {resigned_term}"),
             E::LeaderResigned { leader, resigned_term } => {
                 write!(f, "leader {leader} resigned {resigned_term}")
             }
             E::WorkStarted => {
-                write!(f, "work started{}", Under(self.event.map(|event| event.term)))
+                write!(f, "work started{}", UnderTerm(self.event.map(|event| event.term)))
             }
-            E::WorkEnded { work_term } => write!(f, "work ended{}", Under(Some(*work_term))),
+            E::WorkEnded { work_term } => write!(f, "work ended{}", UnderTerm(Some(*work_term))),
             E::WillingnessChanged { willingness, why } => {
                 write!(f, "{}", willingness.words())?;
                 why.as_ref().map_or(Ok(()), |why| write!(f, ": {}", OneLine(why)))
@@ -401,17 +405,17 @@ impl fmt::Display for Text<'_> {
             E::ChangeStarted { change, node } => write!(f, "{change} of {node} begins"),
             E::ChangeEnded { change, node, outcome } => write!(f, "{change} of {node} {outcome}"),
             E::MembersChanged { id, voters, non_voters } => {
-                write!(f, "members in {}: {}", Record(*id), Names(voters))?;
+                write!(f, "members in {}: {}", Record(*id), NodeList(voters))?;
                 if non_voters.is_empty() {
                     Ok(())
                 } else {
-                    write!(f, ", non-voters {}", Names(non_voters))
+                    write!(f, ", non-voters {}", NodeList(non_voters))
                 }
             }
             E::TransferStarted { to, cause } => write!(f, "transfer to {to} ({cause})"),
             E::TransferEnded { to, outcome } => write!(f, "transfer to {to} {outcome}"),
             E::RequestReceived { call: _, id, from, kind, asked_term, last: _, context } => {
-                write!(f, "<- {from}  {kind} {asked_term} {id}{}", Trace(context))
+                write!(f, "<- {from}  {kind} {asked_term} {id}{}", TraceId(context))
             }
             E::RequestAnswered {
                 call: _,
@@ -429,7 +433,7 @@ impl fmt::Display for Text<'_> {
                 durable.map_or(Ok(()), |record| write!(f, ", has stored {}", Record(record)))
             }
             E::PersistStarted { write, causes } => {
-                write!(f, "write {} ({})", write.0, Causes(causes))
+                write!(f, "write {} ({})", write.0, CauseList(causes))
             }
             E::PersistEnded { write, took } => {
                 write!(f, "write {} durable after {}", write.0, Millis(*took))
@@ -455,8 +459,8 @@ impl fmt::Display for Text<'_> {
     }
 }
 
-impl Text<'_> {
-    fn started(
+impl Description<'_> {
+    fn write_started(
         &self,
         f: &mut fmt::Formatter<'_>,
         amnesiac: bool,
@@ -481,7 +485,7 @@ impl Text<'_> {
         }
     }
 
-    fn campaign(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn write_election_started(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let EventKind::ElectionStarted {
             attempt,
             trigger,
@@ -509,7 +513,7 @@ impl Text<'_> {
         last_contact.map_or(Ok(()), |contact| write!(f, " {}", self.ago("last heard", contact)))
     }
 
-    fn reply(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn write_reply(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let EventKind::ReplyReceived {
             id,
             from,

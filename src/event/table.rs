@@ -312,11 +312,11 @@ macro_rules! event_kinds {
 pub(crate) use event_kinds;
 
 /// Writes what follows from the table here.
-macro_rules! define {
+macro_rules! define_from_table {
     ($event:ident $(
         $kind:ident { $($field:ident),* } $name:literal,
         $level:ident $(($other_level:ident for $other:pat))?,
-        $story:ident $((routine for $routine:pat))?,
+        $importance:ident $((routine for $routine:pat))?,
         $place:ident, $when:literal [$($key:literal = $value:expr,)*]
     )*) => {
         /// The table, in its order.
@@ -341,7 +341,7 @@ macro_rules! define {
             pub fn is_routine(&self) -> bool {
                 match self {
                     $($($routine => true,)?)*
-                    $(EventKind::$kind { .. } => is_routine!($story),)*
+                    $(EventKind::$kind { .. } => is_routine!($importance),)*
                 }
             }
         }
@@ -380,7 +380,7 @@ macro_rules! is_routine {
     };
 }
 
-event_kinds!(define);
+event_kinds!(define_from_table);
 
 /// What finds all traces of one term, those of rivals included.
 pub(crate) fn election_id(cluster: &ClusterId, group: &GroupId, term: Term) -> String {

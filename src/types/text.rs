@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn short_and_long_ones_read_and_compare_as_their_texts_do() {
+    fn inline_and_shared_texts_compare_like_strings() {
         let ends = |len| ["a", "z", "az", "za", "é", "語"].map(|end| "m".repeat(len) + end);
         let texts: Vec<String> = (0..SHORT_LEN_MAX + 2).flat_map(ends).collect();
         for a in &texts {

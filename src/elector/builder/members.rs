@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{ElectorBuilder, StartError, Store, warnings};
+use super::{ElectorBuilder, StartError, StorageKind, warnings};
 use crate::clock::Clock;
 use crate::config::Config;
 use crate::driver::Handle;
@@ -16,7 +16,7 @@ use crate::transport::AddressRule;
 use crate::types::NodeId;
 
 /// All addresses of the pod. Only on Unix does `[::]` include those of IPv4.
-const EVERYWHERE: &str = if cfg!(unix) { "[::]" } else { "0.0.0.0" };
+const ANY_ADDRESS: &str = if cfg!(unix) { "[::]" } else { "0.0.0.0" };
 
 impl ElectorBuilder {
     /// Every member, this one included, and its address. Required, here or by
@@ -93,7 +93,7 @@ impl ElectorBuilder {
     /// unreachable. It has no effect on a node that holds a record, nor on a new group beside groups
     /// that do.
     pub fn join_existing(mut self) -> Self {
-        self.joins = true;
+        self.join_existing = true;
         self
     }
 
@@ -111,7 +111,7 @@ impl ElectorBuilder {
         mut self,
         address_of: impl Fn(&NodeId) -> Option<String> + Send + Sync + 'static,
     ) -> Self {
-        self.admitted = Some(AddressRule::new(address_of));
+        self.admit_rule = Some(AddressRule::new(address_of));
         self
     }
 
@@ -123,18 +123,18 @@ impl ElectorBuilder {
         self
     }
 
-    pub(super) fn check_size(&self, config: &Config) -> Result<(), StartError> {
+    pub(super) fn check_member_count(&self, config: &Config) -> Result<(), StartError> {
         // Volatile members always bootstrap.
-        let bootstraps = match &self.store {
-            Some(Store::Volatile) => true,
-            Some(Store::Custom(storage)) if storage.is_volatile() => true,
+        let bootstraps = match &self.storage {
+            Some(StorageKind::Volatile) => true,
+            Some(StorageKind::Custom(storage)) if storage.is_volatile() => true,
             _ => !config.join_existing,
         };
         match self.expected_members {
             Some(expected) if bootstraps && expected != config.members.len() => {
                 return Err(StartError::MemberCount { expected, listed: config.members.clone() });
             }
-            None if bootstraps && config.members.len() == 1 => warnings::alone(config),
+            None if bootstraps && config.members.len() == 1 => warnings::single_member(config),
             _ => {}
         }
         warnings::shared_address(config, &self.peers);
@@ -142,7 +142,7 @@ impl ElectorBuilder {
     }
 
     /// Everything that the name of this pod says.
-    pub(super) fn settle_statefulset(&mut self) -> Result<(), StartError> {
+    pub(super) fn apply_statefulset(&mut self) -> Result<(), StartError> {
         let first_ordinal = self.first_ordinal;
         let Some(set) = &mut self.statefulset else {
             let advice = ".first_ordinal(..) needs .peers_of_statefulset(\"planner\", 3, 7300)";
@@ -157,37 +157,38 @@ impl ElectorBuilder {
         if ordinal(pod) < Some(first_ordinal) {
             return Err(StartError::NotAPod { name: pod.clone(), first_ordinal });
         }
-        set.name_after(pod, first_ordinal);
-        self.listen.get_or_insert_with(|| format!("{EVERYWHERE}:{}", set.port));
-        self.joins |= set.is_newcomer(pod);
+        set.set_name_from_pod(pod, first_ordinal);
+        self.listen.get_or_insert_with(|| format!("{ANY_ADDRESS}:{}", set.port));
+        self.join_existing |= set.is_joining_pod(pod);
         self.peers = set.peers(pod);
         Ok(())
     }
 
     /// Whether this pod has not founded its cluster.
-    pub(super) fn is_newcomer(&self) -> bool {
+    pub(super) fn is_joining_pod(&self) -> bool {
         let pod = self.node.as_deref().unwrap_or_default();
-        self.statefulset.as_ref().is_some_and(|set| set.is_newcomer(pod))
+        self.statefulset.as_ref().is_some_and(|set| set.is_joining_pod(pod))
     }
 
     /// Who comes and goes, if anybody does.
-    pub(super) fn policy(&self) -> Option<Policy> {
-        let of_set = self.statefulset.as_ref().map(StatefulSet::rule);
+    pub(super) fn autopilot_policy(&self) -> Option<Policy> {
+        let statefulset_rule = self.statefulset.as_ref().map(StatefulSet::address_rule);
         #[cfg(feature = "tls-no-provider")]
         let has_certificates = self.tls.is_some();
         #[cfg(not(feature = "tls-no-provider"))]
         let has_certificates = false;
         Some(Policy {
-            highest_first: self.admitted.is_none(),
+            highest_first: self.admit_rule.is_none(),
             remove_after: self.plus_tolerance(self.remove_after),
-            trusts_names: !has_certificates && (self.insecure || self.admitted.is_some()),
-            addresses: self.admitted.clone().or(of_set)?,
+            admits_unauthenticated: !has_certificates
+                && (self.insecure || self.admit_rule.is_some()),
+            addresses: self.admit_rule.clone().or(statefulset_rule)?,
         })
     }
 
     /// Where nodes are that are on no list.
-    pub(super) fn rule(&self) -> Option<AddressRule> {
-        self.statefulset.as_ref().map(StatefulSet::rule).or(self.admitted.clone())
+    pub(super) fn address_rule(&self) -> Option<AddressRule> {
+        self.statefulset.as_ref().map(StatefulSet::address_rule).or(self.admit_rule.clone())
     }
 
     /// Where the members are that are known by now.
@@ -195,18 +196,18 @@ impl ElectorBuilder {
         let listed =
             self.peers.iter().filter_map(|(node, address)| Some((node.clone(), address.clone()?)));
         let set = self.statefulset.iter();
-        let later =
-            set.flat_map(|set| set.later_pods().map(|pod| (pod.clone(), set.address(&pod))));
-        let named =
+        let joining =
+            set.flat_map(|set| set.joining_pods().map(|pod| (pod.clone(), set.address(&pod))));
+        let parsed =
             |(node, address): (String, String)| Some((NodeId::new(node).ok()?, address.into()));
-        listed.chain(later).filter_map(named).collect()
+        listed.chain(joining).filter_map(parsed).collect()
     }
 }
 
 /// Looks after the members on a thread of its own: the rule may be the user's, and the log may block.
-pub(super) fn look_after(policy: Policy, groups: &[Handle], clock: &Clock) {
-    let watch = autopilot::run(policy, groups.to_vec(), clock.clone());
-    if let Err(error) = clock.thread("hustings-members", watch) {
+pub(super) fn spawn_autopilot(policy: Policy, groups: &[Handle], clock: &Clock) {
+    let task = autopilot::run(policy, groups.to_vec(), clock.clone());
+    if let Err(error) = clock.thread("hustings-members", task) {
         tracing::error!(target: "hustings::election", %error, "failed to start the membership thread: this member will not add or remove members automatically");
     }
 }

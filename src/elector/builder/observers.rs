@@ -53,7 +53,7 @@ impl ElectorBuilder {
 
     /// How many elections [`Elector::explain`](crate::Elector::explain) remembers. Default 16.
     pub fn explained(mut self, elections: usize) -> Self {
-        self.explained = elections;
+        self.explain_capacity = elections;
         self
     }
 
@@ -63,10 +63,10 @@ impl ElectorBuilder {
     ///
     /// The log lines of events are left to it, since only it knows the span of each. If yours writes
     /// none, add [`Log`] as an [`observer`](ElectorBuilder::observer).
-    pub fn telemetry(mut self, both: impl Observer + Propagator + Clone) -> Self {
+    pub fn telemetry(mut self, observer: impl Observer + Propagator + Clone) -> Self {
         self.writes_log = false;
-        self.observers.push(Box::new(both.clone()));
-        self.propagator = Some(Box::new(both));
+        self.observers.push(Box::new(observer.clone()));
+        self.propagator = Some(Box::new(observer));
         self
     }
 
@@ -98,7 +98,7 @@ impl ElectorBuilder {
 
     /// Completes the observers. Returns the memory of recent elections, and what the status says of
     /// the telemetry unless a `Spans` knows better.
-    pub(super) fn complete_observers(
+    pub(super) fn add_builtin_observers(
         &mut self,
         uses_grpc: bool,
     ) -> Result<(Recent, TelemetryStatus), StartError> {
@@ -111,7 +111,7 @@ impl ElectorBuilder {
             self.served_journal = Some(journal.source());
             self.observers.insert(0, Box::new(journal));
         }
-        let recent = Recent::new(self.explained);
+        let recent = Recent::new(self.explain_capacity);
         self.observers.insert(0, Box::new(recent.clone()));
         let telemetry = if self.propagator.is_some() {
             TelemetryStatus::unknown("the application's own observer handles telemetry")

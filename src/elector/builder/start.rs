@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
-use super::{ElectorBuilder, StartError, given, members, warnings};
+use super::{ElectorBuilder, StartError, members, required, warnings};
 use crate::config::Config;
 use crate::driver::{self, Setup};
-use crate::elector::admin::Desk;
+use crate::elector::admin::AdminHandler;
 use crate::elector::{Elector, Shared, groups};
 use crate::message::ADVERTISED_LEN_MAX;
 use crate::types::{ClusterId, GroupId, NameError, NodeId};
@@ -23,9 +23,9 @@ impl ElectorBuilder {
     /// # Errors
     /// [`StartError`]; nothing runs.
     pub async fn start(mut self) -> Result<Elector, StartError> {
-        self.settle_statefulset()?;
+        self.apply_statefulset()?;
         let mut configs = vec![self.config()?];
-        self.settle_timing(&mut configs)?;
+        self.apply_timing(&mut configs)?;
         let electors = self.run(configs).await?;
         let none = || StartError::Driver("it has no group".into());
         electors.into_iter().next().ok_or_else(none)
@@ -57,12 +57,12 @@ impl ElectorBuilder {
         mut self,
         groups: impl IntoIterator<Item = G>,
     ) -> Result<Vec<Elector>, StartError> {
-        self.settle_statefulset()?;
-        let (mut configs, mut named) = (Vec::new(), BTreeSet::new());
+        self.apply_statefulset()?;
+        let (mut configs, mut seen) = (Vec::new(), BTreeSet::new());
         for group in groups {
             self.group = Some(group.into());
             let config = self.config()?;
-            if !named.insert(config.group.clone()) {
+            if !seen.insert(config.group.clone()) {
                 return Err(StartError::GroupTwice(config.group));
             }
             configs.push(config);
@@ -71,25 +71,25 @@ impl ElectorBuilder {
             let advice = "name at least one: .start_groups([\"billing\"])";
             return Err(StartError::Missing { what: "groups", advice });
         }
-        groups::spread(&mut configs);
+        groups::spread_priorities(&mut configs);
         self.maintenance.is_spread = true;
-        self.settle_timing(&mut configs)?;
+        self.apply_timing(&mut configs)?;
         groups::limit_repeats(&mut configs);
-        groups::widen_slots(&mut configs);
+        groups::widen_succession_slots(&mut configs);
         self.run(configs).await
     }
 
     /// Runs one driver for these groups of one member.
     async fn run(mut self, mut configs: Vec<Config>) -> Result<Vec<Elector>, StartError> {
         configs.iter().try_for_each(Config::validate)?;
-        self.check_size(&configs[0])?;
+        self.check_member_count(&configs[0])?;
         let advertised = self.take_advertised()?;
         let storage = self.open_storage(&configs[0]).await?;
         for config in &mut configs {
             config.volatile = storage.is_volatile();
         }
-        let policy = self.policy().filter(|_| !storage.is_volatile());
-        if storage.is_volatile() && self.is_newcomer() {
+        let policy = self.autopilot_policy().filter(|_| !storage.is_volatile());
+        if storage.is_volatile() && self.is_joining_pod() {
             let advice = "this pod is not a bootstrap member, and a volatile cluster cannot add members: keep votes with .data_dir(\"/var/lib/planner\")";
             return Err(StartError::Missing { what: "storage", advice });
         }
@@ -98,8 +98,8 @@ impl ElectorBuilder {
             Some(transport) => transport,
             None => self.default_transport(&configs[0])?,
         };
-        let (recent, telemetry) = self.complete_observers(uses_grpc)?;
-        let (addresses, rule) = (self.addresses(), self.rule());
+        let (recent, telemetry) = self.add_builtin_observers(uses_grpc)?;
+        let (addresses, rule) = (self.addresses(), self.address_rule());
         let names: Vec<GroupId> = configs.iter().map(|config| config.group.clone()).collect();
         let (clock, work_timeout) = (self.clock.clone(), self.tolerant_work_timeout());
         let setup = Setup {
@@ -118,10 +118,10 @@ impl ElectorBuilder {
             on_current_runtime: self.on_current_runtime,
             sample_every: self.sample_every.into(),
         };
-        warnings::log(&setup.configs[0]);
+        warnings::risky_settings(&setup.configs[0]);
         let handles = driver::start(setup).await?;
         if let Some(policy) = policy {
-            members::look_after(policy, &handles, &clock);
+            members::spawn_autopilot(policy, &handles, &clock);
         }
         let all_groups: Arc<[_]> = handles.as_slice().into();
         let elector = |(handle, group)| Elector {
@@ -133,7 +133,7 @@ impl ElectorBuilder {
                 start_when: self.start_when,
                 work_timeout,
                 clock: clock.clone(),
-                leaves: AtomicBool::new(false),
+                is_leaving: AtomicBool::new(false),
                 insecure: self.insecure,
                 all_groups: all_groups.clone(),
                 is_witness: self.maintenance.is_witness,
@@ -143,7 +143,7 @@ impl ElectorBuilder {
         };
         let electors: Vec<Elector> = handles.into_iter().zip(names).map(elector).collect();
         if let Some(handle) = all_groups.first() {
-            handle.inbox.receive_outsiders(Desk::of(&electors, self.served_journal));
+            handle.inbox.receive_outsiders(AdminHandler::of(&electors, self.served_journal));
         }
         Ok(electors)
     }
@@ -159,28 +159,29 @@ impl ElectorBuilder {
 
     pub(super) fn config(&self) -> Result<Config, StartError> {
         let cluster =
-            given(&self.cluster, "cluster", "name the cluster with .cluster(\"planner\")")?;
-        let node = given(&self.node, "node", "name this member with .node(\"planner-0\")")?;
+            required(&self.cluster, "cluster", "name the cluster with .cluster(\"planner\")")?;
+        let node = required(&self.node, "node", "name this member with .node(\"planner-0\")")?;
         if self.peers.is_empty() {
             let advice = "list every member, this one included, with .peers([(\"planner-0\", \"planner-0:7300\"), ..])";
             return Err(StartError::Missing { what: "peers", advice });
         }
-        let members = self.peers.iter().map(|(peer, _)| NodeId::new(peer).map_err(named("peer")));
+        let members =
+            self.peers.iter().map(|(peer, _)| NodeId::new(peer).map_err(name_error("peer")));
         let members = members.collect::<Result<_, _>>()?;
-        let cluster = ClusterId::new(cluster).map_err(named("cluster"))?;
-        let node = NodeId::new(node).map_err(named("node"))?;
+        let cluster = ClusterId::new(cluster).map_err(name_error("cluster"))?;
+        let node = NodeId::new(node).map_err(name_error("node"))?;
         let mut config = Config::new(cluster, node, members);
         if let Some(group) = &self.group {
-            config.group = GroupId::new(group).map_err(named("group"))?;
+            config.group = GroupId::new(group).map_err(name_error("group"))?;
         }
         config.priority = self.priority;
         config.trust_connection_refused = self.trust_connection_refused;
-        config.join_existing = self.joins;
+        config.join_existing = self.join_existing;
         config.fence_floor = self.fence_floor;
         Ok(config)
     }
 }
 
-fn named(what: &'static str) -> impl Fn(NameError) -> StartError {
+fn name_error(what: &'static str) -> impl Fn(NameError) -> StartError {
     move |source| StartError::Name { what, source }
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::{ElectorBuilder, StartError, Store};
+use super::{ElectorBuilder, StartError, StorageKind};
 use crate::clock::Clock;
 use crate::config::Config;
 use crate::driver;
@@ -16,9 +16,9 @@ use crate::storage::{Storage, StorageError};
 pub const FORMER_LIFE_MAX: Duration = Duration::from_secs(3);
 /// How long a program that this process has just begun may hold the lock: until it runs its own code,
 /// it has inherited everything.
-const FORK_MAX: Duration = Duration::from_millis(200);
+const FORK_LOCK_WAIT: Duration = Duration::from_millis(200);
 /// How often it looks.
-const FORMER_LIFE_LOOK: Duration = Duration::from_millis(5);
+const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl ElectorBuilder {
     /// Keeps the hard state in this directory, which this node must not share. Required, unless
@@ -28,20 +28,20 @@ impl ElectorBuilder {
     /// of. If the directory is deleted while the member runs, that is noticed before the next save
     /// counts, or within ten seconds, and the state is written anew.
     pub fn data_dir(mut self, directory: impl Into<PathBuf>) -> Self {
-        self.store = Some(Store::Directory(directory.into()));
+        self.storage = Some(StorageKind::Directory(directory.into()));
         self
     }
 
     /// Keeps the hard state in memory. A restart forgets votes, so that two leaders in one term are
     /// possible if a majority restarts within an election. All members must be volatile, or none.
     pub fn volatile(mut self) -> Self {
-        self.store = Some(Store::Volatile);
+        self.storage = Some(StorageKind::Volatile);
         self
     }
 
     /// Keeps the hard state in a custom storage.
     pub fn storage(mut self, storage: impl Storage) -> Self {
-        self.store = Some(Store::Custom(Box::new(storage)));
+        self.storage = Some(StorageKind::Custom(Box::new(storage)));
         self
     }
 
@@ -65,18 +65,18 @@ impl ElectorBuilder {
     ) -> Result<Box<dyn Storage>, StartError> {
         let advice = "keep votes with .data_dir(\"/var/lib/planner\"), or accept losing them with .volatile()";
         let missing = StartError::Missing { what: "storage", advice };
-        Ok(match self.store.take().ok_or(missing)? {
-            Store::Directory(directory) => {
+        Ok(match self.storage.take().ok_or(missing)? {
+            StorageKind::Directory(directory) => {
                 let opened = open_directory(&directory, config, &self.clock).await;
-                self.beside_journal(opened, &directory, config)?
+                self.share_space_with_journal(opened, &directory, config)?
             }
-            Store::Volatile => Box::new(VolatileStorage::new()),
-            Store::Custom(storage) => storage,
+            StorageKind::Volatile => Box::new(VolatileStorage::new()),
+            StorageKind::Custom(storage) => storage,
         })
     }
 
     /// Lets the storage of the data directory take the space of a default journal there.
-    fn beside_journal(
+    fn share_space_with_journal(
         &self,
         opened: Result<FileStorage, StorageError>,
         directory: &Path,
@@ -96,19 +96,19 @@ async fn open_directory(
     config: &Config,
     clock: &Clock,
 ) -> Result<FileStorage, StorageError> {
-    let former_life = clock.now() + FORMER_LIFE_MAX;
-    let mut fork = None;
+    let own_lock_deadline = clock.now() + FORMER_LIFE_MAX;
+    let mut fork_deadline = None;
     loop {
         let opened = FileStorage::open(directory, &config.cluster, &config.node);
         let now = clock.now();
         let until = match &opened {
-            Err(StorageError::Locked { by_this_process: true, .. }) => former_life,
-            Err(StorageError::Locked { .. }) => *fork.get_or_insert(now + FORK_MAX),
+            Err(StorageError::Locked { by_this_process: true, .. }) => own_lock_deadline,
+            Err(StorageError::Locked { .. }) => *fork_deadline.get_or_insert(now + FORK_LOCK_WAIT),
             _ => return opened,
         };
         if now >= until {
             return opened;
         }
-        driver::until(now + FORMER_LIFE_LOOK, clock).await;
+        driver::until(now + LOCK_POLL_INTERVAL, clock).await;
     }
 }

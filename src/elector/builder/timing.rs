@@ -62,20 +62,21 @@ impl ElectorBuilder {
     }
 
     /// Gives the groups of this member their timing.
-    pub(super) fn settle_timing(&self, configs: &mut [Config]) -> Result<(), ConfigError> {
+    pub(super) fn apply_timing(&self, configs: &mut [Config]) -> Result<(), ConfigError> {
         let count = configs.len();
         let timing = match (&self.timing, self.tolerance) {
             (Some(given), _) => given.clone(),
-            (None, Some(pause)) => groups::tolerating(pause, count)?,
-            (None, None) => Timing::of(groups::heartbeat(count)),
+            (None, Some(pause)) => groups::tolerant_timing(pause, count)?,
+            (None, None) => Timing::of(groups::default_heartbeat(count)),
         };
         if let Some(pause) = self.tolerance {
             timing.check_tolerance(pause, self.fastest_heartbeat)?;
         }
         // Of several groups each would pay for faster heartbeats, and they share a thread.
         let adapts = self.timing.is_none() && self.tolerance.is_none() && count == 1;
-        let fastest = self.fastest_heartbeat.or_else(|| timing.fastest().filter(|_| adapts));
-        let stall = timing.pause_borne().saturating_add(WRITE_AFTER_PAUSE);
+        let fastest =
+            self.fastest_heartbeat.or_else(|| timing.default_fastest().filter(|_| adapts));
+        let stall = timing.tolerated_pause().saturating_add(WRITE_AFTER_PAUSE);
         for config in configs {
             config.timing = timing.clone();
             config.fastest_heartbeat = fastest;
@@ -113,10 +114,10 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn settled(builder: ElectorBuilder) -> Config {
+    fn config_of(builder: ElectorBuilder) -> Config {
         let builder = builder.cluster("test").node("a").members(["a"]);
         let mut configs = [builder.config().expect("complete")];
-        builder.settle_timing(&mut configs).expect("valid");
+        builder.apply_timing(&mut configs).expect("valid");
         configs[0].clone()
     }
 
@@ -124,19 +125,19 @@ mod tests {
     fn only_the_default_timing_speeds_up_by_itself() {
         let (new, given) =
             (ElectorBuilder::new, || ElectorBuilder::new().timing(Timing::of(SECOND)));
-        assert_eq!(settled(new()).fastest_heartbeat, Some(SECOND / 100));
-        assert_eq!(settled(new().tolerate_pauses(SECOND)).fastest_heartbeat, None);
-        assert_eq!(settled(given()).fastest_heartbeat, None);
-        let adaptive = settled(given().fastest_heartbeat(SECOND / 2));
+        assert_eq!(config_of(new()).fastest_heartbeat, Some(SECOND / 100));
+        assert_eq!(config_of(new().tolerate_pauses(SECOND)).fastest_heartbeat, None);
+        assert_eq!(config_of(given()).fastest_heartbeat, None);
+        let adaptive = config_of(given().fastest_heartbeat(SECOND / 2));
         assert_eq!(adaptive.fastest_heartbeat, Some(SECOND / 2));
     }
 
     #[test]
-    fn limits_on_disks_and_work_bear_the_pause() {
+    fn the_tolerance_extends_the_storage_and_work_timeouts() {
         let builder = ElectorBuilder::new().work_timeout(SECOND, OnStall::HandOver);
         let builder = builder.tolerate_pauses(SECOND * 2);
         assert_eq!(builder.tolerant_work_timeout(), Some((SECOND * 3, OnStall::HandOver)));
-        assert!(settled(builder).storage_stall > SECOND * 5 / 2);
-        assert_eq!(settled(ElectorBuilder::new()).storage_stall, SECOND);
+        assert!(config_of(builder).storage_stall > SECOND * 5 / 2);
+        assert_eq!(config_of(ElectorBuilder::new()).storage_stall, SECOND);
     }
 }

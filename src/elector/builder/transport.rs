@@ -73,7 +73,7 @@ impl ElectorBuilder {
         config: &Config,
     ) -> Result<Arc<dyn AnyTransport>, StartError> {
         let advice = "give the address to listen on with .listen(\"0.0.0.0:7300\")";
-        let listen = super::given(&self.listen, "listen", advice)?.to_owned();
+        let listen = super::required(&self.listen, "listen", advice)?.to_owned();
         let peers = config.members.iter().zip(&self.peers);
         let grpc = GrpcConfig {
             node: config.node.clone(),
@@ -84,7 +84,7 @@ impl ElectorBuilder {
             security: self.security(config),
             backoff_max: self.backoff_max(&config.timing),
         };
-        Ok(Arc::new(GrpcTransport::on(self.net.clone(), grpc).with_rule(self.rule())))
+        Ok(Arc::new(GrpcTransport::on(self.net.clone(), grpc).with_rule(self.address_rule())))
     }
 
     #[cfg(feature = "grpc")]

@@ -2,7 +2,7 @@
 
 use crate::config::Config;
 
-pub(super) fn log(config: &Config) {
+pub(super) fn risky_settings(config: &Config) {
     if config.trust_connection_refused {
         tracing::warn!(
             target: "hustings::election", node = %config.node,
@@ -19,7 +19,7 @@ pub(super) fn log(config: &Config) {
     }
 }
 
-pub(super) fn alone(config: &Config) {
+pub(super) fn single_member(config: &Config) {
     tracing::warn!(
         target: "hustings::election", node = %config.node,
         "the member list names only this member: it bootstraps a cluster of its own, and every replica with such a \

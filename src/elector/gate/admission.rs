@@ -52,25 +52,25 @@ impl Admission {
         wait_max: Duration,
     ) -> Result<Pass, OutdatedFence> {
         let mut deadline = std::pin::pin!(sleep(wait_max));
-        let mut is_late = false;
+        let mut timed_out = false;
         loop {
             let drained = self.drained.notified();
             let superseded = {
                 let mut state = self.state();
                 state.advance(fence)?;
                 let superseded = state.superseded.clone();
-                if state.hold(fence) {
+                if state.try_add_pass(fence) {
                     return Ok(Pass { admission: Arc::clone(self), superseded });
                 }
                 superseded
             };
-            if is_late {
+            if timed_out {
                 return Err(OutdatedFence { fence: fence.get(), newest: fence.get() });
             }
             tokio::select! {
                 () = drained => {}
                 () = superseded.cancelled() => {}
-                () = &mut deadline => is_late = true,
+                () = &mut deadline => timed_out = true,
             }
         }
     }
@@ -112,7 +112,7 @@ impl State {
     }
 
     /// Counts a pass, unless another leader still has one.
-    fn hold(&mut self, fence: Fence) -> bool {
+    fn try_add_pass(&mut self, fence: Fence) -> bool {
         let holder = (fence.group_key(), fence.get());
         let is_free = self.passes == 0 || self.holder == holder;
         if is_free {

@@ -23,7 +23,7 @@ fn refusal<T>(result: Result<T, OutdatedFence>) -> Option<FenceRefusal> {
 
 /// The first leader has checked that it leads, stands still, and wakes behind its successor.
 #[tokio::test]
-async fn a_leader_that_slept_changes_nothing() {
+async fn an_outdated_leader_cannot_write() {
     let [first, second] = [1, 2].map(fence);
     let gate = FenceGate::new(vec!["empty"]);
     gate.enter(first).await.expect("it leads").push("first");
@@ -36,7 +36,7 @@ async fn a_leader_that_slept_changes_nothing() {
 
 /// Between a check and a write, nobody else comes in.
 #[tokio::test]
-async fn a_newer_leader_waits_for_a_write_and_then_closes_the_door() {
+async fn a_newer_leader_waits_for_a_running_write_and_outdates_its_fence() {
     let gate = FenceGate::after(4, 0);
     let mut old = gate.enter(fence(5)).await.expect("the newest so far");
     let mut new = std::pin::pin!(gate.enter(fence(6)));
@@ -54,18 +54,18 @@ async fn a_newer_leader_waits_for_a_write_and_then_closes_the_door() {
 
 /// Requests of one leader are handled together; the first of the next one waits for them.
 #[tokio::test]
-async fn acts_of_one_leader_share_the_resource_and_keep_the_next_one_out() {
+async fn shared_guards_of_one_leader_block_the_next_leader() {
     let gate = FenceGate::new("ledger");
     let [old, new] = [1, 2].map(fence);
-    let acts = [gate.share(old).await, gate.share(old).await];
-    assert!(acts.iter().all(|act| act.as_deref().is_ok_and(|ledger| *ledger == "ledger")));
+    let guards = [gate.share(old).await, gate.share(old).await];
+    assert!(guards.iter().all(|guard| guard.as_deref().is_ok_and(|ledger| *ledger == "ledger")));
     let mut next = std::pin::pin!(gate.share(new));
     tokio::select! {
         biased;
         _ = &mut next => panic!("two leaders are in"),
         () = std::future::ready(()) => {}
     }
-    drop(acts);
+    drop(guards);
     drop(next.await.expect("its turn"));
     gate.share(old).await.map(|_| ()).expect_err("a newer leader was here");
 }
@@ -176,14 +176,14 @@ async fn implausible_fences_are_refused_and_recoveries_pass() {
 }
 
 #[tokio::test]
-async fn a_gate_belongs_to_one_group() {
-    let strangers = [("planner", "search", 40), ("planner", "search", 3), ("other", "main", 1)];
+async fn fences_of_another_group_are_refused() {
+    let others = [("planner", "search", 40), ("planner", "search", 3), ("other", "main", 1)];
     let (learned, given) = (FenceGate::new(()), FenceGate::new(()).for_group("planner", "main"));
     learned.enter(fence(3)).await.expect("the first fence");
     for gate in [learned, given] {
-        for (cluster, group, term) in strangers {
-            let stranger = Fence::new(cluster, group, Term(term));
-            assert_eq!(refusal(gate.share(stranger).await), Some(FenceRefusal::WrongGroup));
+        for (cluster, group, term) in others {
+            let other = Fence::new(cluster, group, Term(term));
+            assert_eq!(refusal(gate.share(other).await), Some(FenceRefusal::WrongGroup));
         }
         gate.enter(fence(3)).await.expect("its group has no newer leader");
     }

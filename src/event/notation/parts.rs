@@ -24,34 +24,34 @@ impl fmt::Display for Ago {
     }
 }
 
-pub(super) struct Of(pub(super) Option<Term>);
+pub(super) struct OfTerm(pub(super) Option<Term>);
 
-impl fmt::Display for Of {
+impl fmt::Display for OfTerm {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.map_or(Ok(()), |term| write!(f, " of {term}"))
     }
 }
 
-pub(super) struct Under(pub(super) Option<Term>);
+pub(super) struct UnderTerm(pub(super) Option<Term>);
 
-impl fmt::Display for Under {
+impl fmt::Display for UnderTerm {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.map_or(Ok(()), |term| write!(f, " under {term}"))
     }
 }
 
-pub(super) struct Work(pub(super) bool);
+pub(super) struct WorkRunning(pub(super) bool);
 
-impl fmt::Display for Work {
+impl fmt::Display for WorkRunning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.0 { ", work still runs" } else { "" })
     }
 }
 
 /// What the user asked for is told by what follows.
-pub(super) struct Unasked(pub(super) Revocation);
+pub(super) struct InvoluntaryCause(pub(super) Revocation);
 
-impl fmt::Display for Unasked {
+impl fmt::Display for InvoluntaryCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             Revocation::Resigning | Revocation::Transferring | Revocation::ShuttingDown => Ok(()),
@@ -69,9 +69,9 @@ impl fmt::Display for Record {
     }
 }
 
-pub(super) struct Last(pub(super) Option<RecordId>);
+pub(super) struct LastRecord(pub(super) Option<RecordId>);
 
-impl fmt::Display for Last {
+impl fmt::Display for LastRecord {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             Some(record) => write!(f, ", last {}", Record(record)),
@@ -80,37 +80,37 @@ impl fmt::Display for Last {
     }
 }
 
-pub(super) struct Trace<'a>(pub(super) &'a TraceContext);
+pub(super) struct TraceId<'a>(pub(super) &'a TraceContext);
 
-impl fmt::Display for Trace<'_> {
+impl fmt::Display for TraceId<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.0.is_valid() { write!(f, " trace {:032x}", self.0.trace_id) } else { Ok(()) }
     }
 }
 
-pub(super) struct Names<'a>(pub(super) &'a [NodeId]);
+pub(super) struct NodeList<'a>(pub(super) &'a [NodeId]);
 
-impl fmt::Display for Names<'_> {
+impl fmt::Display for NodeList<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        listed(f, self.0, " ")
+        write_list(f, self.0, " ")
     }
 }
 
-pub(super) struct Causes<'a>(pub(super) &'a [PersistCause]);
+pub(super) struct CauseList<'a>(pub(super) &'a [PersistCause]);
 
-impl fmt::Display for Causes<'_> {
+impl fmt::Display for CauseList<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        listed(f, self.0, ", ")
+        write_list(f, self.0, ", ")
     }
 }
 
 /// Whose acknowledgements were missing, and since when.
-pub(super) struct Missing<'a> {
+pub(super) struct MissingAcks<'a> {
     pub(super) voters: &'a [LastContact],
     pub(super) now: Option<Time>,
 }
 
-impl fmt::Display for Missing<'_> {
+impl fmt::Display for MissingAcks<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, LastContact { voter, at: contact }) in self.voters.iter().enumerate() {
             write!(f, "{}{voter}", if at == 0 { ", not acknowledged by " } else { ", " })?;
@@ -125,14 +125,14 @@ impl fmt::Display for Missing<'_> {
     }
 }
 
-pub(super) fn listed<T: fmt::Display>(
+pub(super) fn write_list<T: fmt::Display>(
     f: &mut fmt::Formatter<'_>,
     items: &[T],
-    between: &str,
+    separator: &str,
 ) -> fmt::Result {
     for (at, item) in items.iter().enumerate() {
         if at > 0 {
-            f.write_str(between)?;
+            f.write_str(separator)?;
         }
         write!(f, "{item}")?;
     }

@@ -8,7 +8,7 @@
 use std::fmt::{self, Display, Formatter};
 use std::time::Duration;
 
-use super::parts::{OneLine, listed};
+use super::parts::{OneLine, write_list};
 use crate::event::{
     ElectionEvidence, Event, EventKind, LossOfLeader, LostLeader, Outcome, Role, Trigger, Vote,
     VoterAnswer,
@@ -24,16 +24,17 @@ impl Event {
         match &self.kind {
             EventKind::ElectionEnded { outcome, trigger, took, retry_in, evidence, .. } => {
                 let (outcome, trigger, took, retry_in) = (*outcome, *trigger, *took, *retry_in);
-                let election = Election { event: self, outcome, trigger, took, retry_in, evidence };
+                let election =
+                    EndedElection { event: self, outcome, trigger, took, retry_in, evidence };
                 Some(format!("{term}: {election}"))
             }
             EventKind::LeaderChanged { leader, leaderless_since, lost, .. } => {
                 let leaderless = Some(self.at.since(*leaderless_since));
-                Some(format!("{term}: {}", Gap { lost: lost.as_ref(), leader, leaderless }))
+                Some(format!("{term}: {}", Leaderless { lost: lost.as_ref(), leader, leaderless }))
             }
             EventKind::Established { leaderless, lost, .. } => {
                 let (leader, leaderless) = (&self.who.node, *leaderless);
-                Some(format!("{term}: {}", Gap { lost: lost.as_ref(), leader, leaderless }))
+                Some(format!("{term}: {}", Leaderless { lost: lost.as_ref(), leader, leaderless }))
             }
             EventKind::LeadershipEnded { .. } => {
                 Some(format!("{term}: {}'s {}", self.who.node, self.text()))
@@ -44,13 +45,13 @@ impl Event {
 }
 
 /// A time without a leader.
-struct Gap<'a> {
+struct Leaderless<'a> {
     lost: Option<&'a LostLeader>,
     leader: &'a NodeId,
     leaderless: Option<Duration>,
 }
 
-impl Display for Gap<'_> {
+impl Display for Leaderless<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self.lost {
             Some(LostLeader { leader, term, cause, .. }) => {
@@ -64,7 +65,7 @@ impl Display for Gap<'_> {
 }
 
 /// An election that has ended.
-struct Election<'a> {
+struct EndedElection<'a> {
     event: &'a Event,
     outcome: Outcome,
     trigger: Trigger,
@@ -73,14 +74,14 @@ struct Election<'a> {
     evidence: &'a ElectionEvidence,
 }
 
-impl Display for Election<'_> {
+impl Display for EndedElection<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let ElectionEvidence { lost, votes, .. } = self.evidence;
         match lost {
             Some(LostLeader { leader, term, .. }) if self.trigger == Trigger::Transfer => {
                 write!(f, "leader {leader} of {term} handed over")?;
             }
-            Some(lost) => Silence { lost, until: self.event.at.before(self.took) }.fmt(f)?,
+            Some(lost) => LeaderLoss { lost, until: self.event.at.before(self.took) }.fmt(f)?,
             None => f.write_str("no leader before")?,
         }
         write!(f, "; {} asked", self.event.who.node)?;
@@ -90,23 +91,23 @@ impl Display for Election<'_> {
         } else {
             "; "
         })?;
-        let answers: Vec<&Vote> = votes.iter().filter(|vote| self.counts(vote)).collect();
-        listed(f, &answers, ", ")?;
+        let answers: Vec<&Vote> = votes.iter().filter(|vote| self.is_relevant(vote)).collect();
+        write_list(f, &answers, ", ")?;
         f.write_str(if answers.is_empty() { "" } else { "; " })?;
-        self.result(f)?;
+        self.write_result(f)?;
         self.retry_in.map_or(Ok(()), |wait| write!(f, ", retry in {}", Millis(wait)))
     }
 }
 
-impl Election<'_> {
+impl EndedElection<'_> {
     /// Whether the answer tells something. Who wins waits for no further vote, and nobody is to
     /// blame for one that was still under way.
-    fn counts(&self, vote: &Vote) -> bool {
+    fn is_relevant(&self, vote: &Vote) -> bool {
         let was_won = matches!(self.outcome, Outcome::Won | Outcome::NotEstablished);
         !was_won || !matches!(vote.answer, VoterAnswer::Late | VoterAnswer::Missing)
     }
 
-    fn result(&self, f: &mut Formatter<'_>) -> fmt::Result {
+    fn write_result(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let ElectionEvidence { votes, lost_to, .. } = self.evidence;
         let granted = votes.iter().filter(|vote| vote.answer == VoterAnswer::Granted).count();
         // The candidate's own vote is not among them.
@@ -123,12 +124,12 @@ impl Election<'_> {
 }
 
 /// How a leader was lost, and for how long it had been silent when the election began.
-struct Silence<'a> {
+struct LeaderLoss<'a> {
     lost: &'a LostLeader,
     until: Time,
 }
 
-impl Display for Silence<'_> {
+impl Display for LeaderLoss<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let LostLeader { leader, term, last_contact, cause } = self.lost;
         let silence = Millis(self.until.since(*last_contact));

@@ -53,7 +53,7 @@ fn event(kind: EventKind) -> Event {
 }
 
 /// The text without the columns.
-fn shown(kind: EventKind) -> String {
+fn text(kind: EventKind) -> String {
     let event = event(kind);
     let line = Line { event: &event, origin: at(1000), width: 2 }.to_string();
     line.strip_prefix("       153ms n3  ").expect("the columns").to_owned()
@@ -73,7 +73,7 @@ fn the_columns_line_up() {
 }
 
 #[test]
-fn a_kind_alone_leaves_out_what_it_cannot_know() {
+fn a_kind_without_its_event_omits_the_role_and_ages() {
     assert_eq!(EventKind::RoleChanged { from: Role::Follower }.to_string(), "role was follower");
     let lost = EventKind::LeaderLost {
         leader: node("n1"),
@@ -85,9 +85,9 @@ fn a_kind_alone_leaves_out_what_it_cannot_know() {
 }
 
 #[test]
-fn start_and_membership() {
+fn start_and_stop_events_have_their_lines() {
     let started =
-        |amnesiac, quarantine, record| shown(EventKind::Started { amnesiac, quarantine, record });
+        |amnesiac, quarantine, record| text(EventKind::Started { amnesiac, quarantine, record });
     assert_eq!(
         started(false, ms(150), Some(record(3, 2))),
         "started (incarnation 2) on disk 000000000000000000000000000000d3, record 2 of T3, refuses votes for 150ms"
@@ -97,28 +97,28 @@ fn start_and_membership() {
         "started (incarnation 2) on disk 000000000000000000000000000000d3, no record, disk not admitted: may not vote yet"
     );
     assert_eq!(
-        shown(EventKind::MembersAwaited { missing: vec![node("n1"), node("n2")] }),
+        text(EventKind::MembersAwaited { missing: vec![node("n1"), node("n2")] }),
         "waiting for members n1 n2"
     );
     assert_eq!(
-        shown(EventKind::Bootstrapped { cluster_hash: ClusterHash(7), members: 3 }),
+        text(EventKind::Bootstrapped { cluster_hash: ClusterHash(7), members: 3 }),
         "cluster bootstrapped: 3 members, hash 7"
     );
     assert_eq!(
-        shown(EventKind::DiskAdmitted { votes_above: Term(3) }),
+        text(EventKind::DiskAdmitted { votes_above: Term(3) }),
         "disk admitted, may vote in terms after T3"
     );
     assert_eq!(
-        shown(EventKind::Stopped { disk: DiskId(0xd3), cause: crate::event::StopCause::Shutdown }),
+        text(EventKind::Stopped { disk: DiskId(0xd3), cause: crate::event::StopCause::Shutdown }),
         "stopped, disk 000000000000000000000000000000d3"
     );
 }
 
 #[test]
-fn terms_and_leaders() {
-    assert_eq!(shown(EventKind::TermAdvanced { from: Term(3) }), "term T3 => T4");
+fn term_and_leader_events_have_their_lines() {
+    assert_eq!(text(EventKind::TermAdvanced { from: Term(3) }), "term T3 => T4");
     let changed = |election| {
-        shown(EventKind::LeaderChanged {
+        text(EventKind::LeaderChanged {
             leader: node("n2"),
             election,
             leaderless_since: at(1141),
@@ -132,7 +132,7 @@ fn terms_and_leaders() {
     );
     let lost = |cause| {
         let (leader, leader_term, last_contact) = (node("n1"), Term(3), at(1000));
-        shown(EventKind::LeaderLost { leader, leader_term, last_contact, cause })
+        text(EventKind::LeaderLost { leader, leader_term, last_contact, cause })
     };
     assert_eq!(
         lost(LossOfLeader::ConnectionLost),
@@ -140,19 +140,19 @@ fn terms_and_leaders() {
     );
     assert_eq!(lost(LossOfLeader::SteppedDown), "leader n1 of T3 lost: stepped down");
     assert_eq!(
-        shown(EventKind::EvidenceFound { leader: node("n1"), refused: true }),
+        text(EventKind::EvidenceFound { leader: node("n1"), refused: true }),
         "connection to leader n1 closed, reconnect refused"
     );
     assert_eq!(
-        shown(EventKind::EvidenceFound { leader: node("n1"), refused: false }),
+        text(EventKind::EvidenceFound { leader: node("n1"), refused: false }),
         "connection to leader n1 closed, reconnect failed"
     );
 }
 
 #[test]
-fn campaigns_tell_why() {
+fn a_campaign_line_gives_its_trigger() {
     let campaign = |trigger, waited, previous, last_contact| {
-        shown(EventKind::ElectionStarted {
+        text(EventKind::ElectionStarted {
             attempt: 1,
             trigger,
             waited,
@@ -186,10 +186,10 @@ fn campaigns_tell_why() {
 }
 
 #[test]
-fn rounds_and_outcomes() {
+fn round_events_have_their_lines() {
     let round = |ballot, last| {
         let asked_term = Term(5);
-        shown(EventKind::RoundStarted { ballot, round: 1, asked_term, last, quorum: 2, voters: 3 })
+        text(EventKind::RoundStarted { ballot, round: 1, asked_term, last, quorum: 2, voters: 3 })
     };
     assert_eq!(
         round(Ballot::PreVote, Some(record(3, 2))),
@@ -197,12 +197,12 @@ fn rounds_and_outcomes() {
     );
     assert_eq!(round(Ballot::Vote, None), "vote for T5: 2 of 3 needed, no record");
     assert_eq!(
-        shown(EventKind::QuorumReached { ballot: Ballot::PreVote, granted: 2, quorum: 2 }),
+        text(EventKind::QuorumReached { ballot: Ballot::PreVote, granted: 2, quorum: 2 }),
         "pre-vote quorum: 2 granted, 2 needed"
     );
     let ended = |outcome, unanswered| {
         let (ballot, granted, denied) = (Ballot::Vote, 2, 1);
-        shown(EventKind::RoundEnded { ballot, round: 1, outcome, granted, denied, unanswered })
+        text(EventKind::RoundEnded { ballot, round: 1, outcome, granted, denied, unanswered })
     };
     assert_eq!(ended(RoundOutcome::Won, vec![]), "vote round won: 2 granted, 1 refused");
     assert_eq!(
@@ -228,7 +228,7 @@ fn election(outcome: Outcome, votes: &[(&str, VoterAnswer)], lost_to: Option<&st
 }
 
 #[test]
-fn an_election_is_one_sentence_that_names_the_culprit() {
+fn an_election_summary_lists_the_answers_of_the_voters() {
     use VoterAnswer::{Failed, Granted, Late, Missing, Refused};
     let summary = |outcome, votes: &[(&str, VoterAnswer)], lost_to| {
         let summary = event(election(outcome, votes, lost_to)).summary().expect("it has ended");
@@ -260,7 +260,7 @@ fn an_election_is_one_sentence_that_names_the_culprit() {
 fn the_line_of_an_election_and_of_a_leadership_is_its_summary() {
     let ended = election(Outcome::Won, &[], None);
     let summary = event(ended.clone()).summary().expect("it has ended");
-    assert_eq!(shown(ended), format!("election ended, {summary}"));
+    assert_eq!(text(ended), format!("election ended, {summary}"));
     assert_eq!(event(EventKind::WorkStarted).summary(), None);
     let (leader, term, cause) = (node("n1"), Term(3), LossOfLeader::Timeout);
     let changed = EventKind::LeaderChanged {
@@ -276,16 +276,16 @@ fn the_line_of_an_election_and_of_a_leadership_is_its_summary() {
 }
 
 #[test]
-fn messages_with_their_verdicts() {
+fn message_events_show_their_verdicts() {
     let (id, kind) = (RequestId(7), RequestKind::PreVote);
     assert_eq!(
-        shown(EventKind::RequestSent { id, to: node("n2"), kind, asked_term: Term(4) }),
+        text(EventKind::RequestSent { id, to: node("n2"), kind, asked_term: Term(4) }),
         "-> n2  PreVote T4 #7"
     );
     let reply = |verdict, remainder, counted| {
         let (reply_term, processing_time) = (Term(3), Duration::from_micros(600));
         let from = node("n2");
-        shown(EventKind::ReplyReceived {
+        text(EventKind::ReplyReceived {
             id,
             from,
             kind,
@@ -309,7 +309,7 @@ fn messages_with_their_verdicts() {
         reply(Verdict::Refused(Reason::LeaderAlive), ms(42), Counted::Yes),
         "<- n2  PreVote #7 refused: leader alive, for another 42ms (T3, processed in 0.6ms)"
     );
-    let failed = |error| shown(EventKind::CallFailed { id, to: node("n1"), kind, error });
+    let failed = |error| text(EventKind::CallFailed { id, to: node("n1"), kind, error });
     assert_eq!(failed(CallError::Refused), "-> n1  PreVote #7 failed: connection refused");
     assert_eq!(failed(CallError::Tls("a\nb".into())), "-> n1  PreVote #7 failed: tls: a\\nb");
     let instance = Instance {
@@ -319,7 +319,7 @@ fn messages_with_their_verdicts() {
         start_id: StartId(0),
     };
     assert_eq!(
-        shown(EventKind::RequestReceived {
+        text(EventKind::RequestReceived {
             call: CallId(1),
             id,
             from: instance,
@@ -332,7 +332,7 @@ fn messages_with_their_verdicts() {
     );
     let answered = |verdict, remainder, durable| {
         let (call, to, asked_term) = (CallId(1), node("n2"), Term(4));
-        shown(EventKind::RequestAnswered {
+        text(EventKind::RequestAnswered {
             call,
             id,
             to,
@@ -355,36 +355,36 @@ fn messages_with_their_verdicts() {
 }
 
 #[test]
-fn records() {
+fn record_events_have_their_lines() {
     let (id, parent) = (record(4, 3), record(3, 2));
     assert_eq!(
-        shown(EventKind::RecordAppended { id, parent, cause: RecordCause::NoOp }),
+        text(EventKind::RecordAppended { id, parent, cause: RecordCause::NoOp }),
         "record 3 of T4 appended after record 2 of T3 (no-op)"
     );
     assert_eq!(
-        shown(EventKind::RecordAccepted { id, parent, from: node("n2") }),
+        text(EventKind::RecordAccepted { id, parent, from: node("n2") }),
         "record 3 of T4 accepted from n2, replaces record 2 of T3"
     );
     assert_eq!(
-        shown(EventKind::RecordAdopted { id, from: node("n2") }),
+        text(EventKind::RecordAdopted { id, from: node("n2") }),
         "record 3 of T4 adopted from n2"
     );
-    assert_eq!(shown(EventKind::Committed { id }), "record 3 of T4 committed");
+    assert_eq!(text(EventKind::Committed { id }), "record 3 of T4 committed");
 }
 
 #[test]
-fn leadership() {
+fn leadership_events_have_their_lines() {
     assert_eq!(
-        shown(EventKind::Elected { barrier: Duration::ZERO }),
+        text(EventKind::Elected { barrier: Duration::ZERO }),
         "elected leader of T4, no former lease in force"
     );
     assert_eq!(
-        shown(EventKind::Elected { barrier: ms(42) }),
+        text(EventKind::Elected { barrier: ms(42) }),
         "elected leader of T4, former leases end in 42ms"
     );
     let established = |leaderless| {
         let (time_to_election, time_to_leadership) = (ms(3), Duration::from_micros(2200));
-        shown(EventKind::Established {
+        text(EventKind::Established {
             time_to_election,
             time_to_leadership,
             leaderless,
@@ -399,10 +399,10 @@ fn leadership() {
         established(Some(Duration::from_micros(12_300))),
         "leadership established (election took 3ms, first append accepted 2.2ms after the vote request, leaderless 12.3ms)"
     );
-    assert_eq!(shown(EventKind::BecameExclusive { after: ms(42) }), "exclusive after 42ms");
+    assert_eq!(text(EventKind::BecameExclusive { after: ms(42) }), "exclusive after 42ms");
     let ended = |missing, work_running| {
         let (cause, since) = (LeadershipEnd::LeaseLapsed, at(153));
-        shown(EventKind::LeadershipEnded { cause, since, work_running, missing })
+        text(EventKind::LeadershipEnded { cause, since, work_running, missing })
     };
     assert_eq!(
         ended(vec![], true),
@@ -415,7 +415,7 @@ fn leadership() {
         "leadership ended: lease lapsed, led for 1000ms, \
          not acknowledged by n1 (last heard 153ms ago), n2 (never heard)"
     );
-    let revoked = |cause, work_running| shown(EventKind::GuardRevoked { cause, work_running });
+    let revoked = |cause, work_running| text(EventKind::GuardRevoked { cause, work_running });
     assert_eq!(revoked(Revocation::Resigning, true), "guard revoked, work still runs");
     assert_eq!(
         revoked(Revocation::LeaseLapsed, true),
@@ -425,49 +425,49 @@ fn leadership() {
         revoked(Revocation::WorkStalled, true),
         "guard revoked: the work stalled, work still runs"
     );
-    assert_eq!(shown(EventKind::Resigned { resigned_term: Term(4) }), "resigned T4");
+    assert_eq!(text(EventKind::Resigned { resigned_term: Term(4) }), "resigned T4");
     assert_eq!(
-        shown(EventKind::LeaderResigned { leader: node("n1"), resigned_term: Term(3) }),
+        text(EventKind::LeaderResigned { leader: node("n1"), resigned_term: Term(3) }),
         "leader n1 resigned T3"
     );
-    assert_eq!(shown(EventKind::WorkStarted), "work started under T4");
-    assert_eq!(shown(EventKind::WorkEnded { work_term: Term(4) }), "work ended under T4");
+    assert_eq!(text(EventKind::WorkStarted), "work started under T4");
+    assert_eq!(text(EventKind::WorkEnded { work_term: Term(4) }), "work ended under T4");
     assert_eq!(
-        shown(EventKind::TransferStarted { to: node("n1"), cause: TransferCause::Api }),
+        text(EventKind::TransferStarted { to: node("n1"), cause: TransferCause::Api }),
         "transfer to n1 (on request)"
     );
     assert_eq!(
-        shown(EventKind::TransferEnded { to: node("n1"), outcome: TransferOutcome::CalledOff }),
+        text(EventKind::TransferEnded { to: node("n1"), outcome: TransferOutcome::CalledOff }),
         "transfer to n1 cancelled"
     );
 }
 
 #[test]
-fn disk_pauses_and_alarms() {
+fn storage_pause_and_alarm_events_have_their_lines() {
     let write = WriteId(3);
     let causes = vec![PersistCause::Term, PersistCause::Vote { call: CallId(1) }];
-    assert_eq!(shown(EventKind::PersistStarted { write, causes }), "write 3 (term, vote)");
+    assert_eq!(text(EventKind::PersistStarted { write, causes }), "write 3 (term, vote)");
     let took = ms(2);
-    assert_eq!(shown(EventKind::PersistEnded { write, took }), "write 3 durable after 2ms");
+    assert_eq!(text(EventKind::PersistEnded { write, took }), "write 3 durable after 2ms");
     assert_eq!(
-        shown(EventKind::PersistFailed { write, took, error: "disk\tfull\r\n".into() }),
+        text(EventKind::PersistFailed { write, took, error: "disk\tfull\r\n".into() }),
         "write 3 FAILED after 2ms: disk\\tfull\\r\\n"
     );
     let healed = EventKind::StorageHealed { failed_for: ms(150), attempts: 2 };
-    assert_eq!(shown(healed), "storage recovered after 150ms, attempt 2");
-    assert_eq!(shown(EventKind::Paused { duration: ms(1200) }), "paused for 1200ms");
+    assert_eq!(text(healed), "storage recovered after 150ms, attempt 2");
+    assert_eq!(text(EventKind::Paused { duration: ms(1200) }), "paused for 1200ms");
     assert_eq!(
-        shown(EventKind::Alarmed { alarm: Alarm::UnknownNode, about: Some(node("n9")) }),
+        text(EventKind::Alarmed { alarm: Alarm::UnknownNode, about: Some(node("n9")) }),
         "ALARM unknown node: n9"
     );
     assert_eq!(
-        shown(EventKind::Alarmed { alarm: Alarm::TermExhausted, about: None }),
+        text(EventKind::Alarmed { alarm: Alarm::TermExhausted, about: None }),
         "ALARM term numbers exhausted"
     );
 }
 
 #[test]
-fn a_brief_story_keeps_verdicts_and_failures() {
+fn votes_refusals_and_failures_are_not_routine() {
     let reply = |kind, verdict| EventKind::ReplyReceived {
         id: RequestId(1),
         from: node("n2"),

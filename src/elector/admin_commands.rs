@@ -13,13 +13,13 @@ use crate::types::{GroupId, NodeId};
 
 /// How long a new leader may take to become exclusive, beyond one promise, before a change of
 /// members is refused.
-const EXCLUSIVE_WITHIN: Duration = Duration::from_secs(10);
+const EXCLUSIVE_WAIT: Duration = Duration::from_secs(10);
 /// How often it is looked whether it is.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Carries an order out in the group of `elector`. `is_named`: the operator has named that group.
 /// `all`: every group that this member runs.
-pub(super) async fn carry_out(
+pub(super) async fn execute(
     elector: &Elector,
     is_named: bool,
     all: &[Elector],
@@ -33,17 +33,17 @@ pub(super) async fn carry_out(
             elector.resign().await.map_err(|error| error.to_string())?;
             Ok(format!("{me} has resigned"))
         }
-        Order::Campaign if elector.is_witness() => Err(on_standby(me, Standby::Witness)),
-        Order::Campaign if elector.is_drained() => Err(on_standby(me, Standby::Drained)),
+        Order::Campaign if elector.is_witness() => Err(standby_message(me, Standby::Witness)),
+        Order::Campaign if elector.is_drained() => Err(standby_message(me, Standby::Drained)),
         Order::Campaign => {
             elector.campaign_now().map_err(|error| error.to_string())?;
             Ok(format!("{me} campaigns"))
         }
         Order::AddMember { node, address } => {
-            change_members(elector, is_named, all, Wish { node, address: Some(address) }).await
+            change_members(elector, is_named, all, Change { node, address: Some(address) }).await
         }
         Order::RemoveMember { node } => {
-            change_members(elector, is_named, all, Wish { node, address: None }).await
+            change_members(elector, is_named, all, Change { node, address: None }).await
         }
         Order::Drain { member: Some(member), .. } | Order::Undrain { member: Some(member) }
             if member != me =>
@@ -53,7 +53,7 @@ pub(super) async fn carry_out(
             ))
         }
         Order::Drain { force, .. } => match elector.drain_with(*force).await {
-            Ok(done) => Ok(drained(me, &done)),
+            Ok(done) => Ok(drain_message(me, &done)),
             Err(error @ DrainError::LastMember { .. }) => Err(format!("{error} (--force)")),
             Err(error) => Err(error.to_string()),
         },
@@ -78,9 +78,10 @@ async fn transfer(
     };
     let state = elector.collective_state().await;
     let members = state.iter().flat_map(|state| &state.members);
-    let asked = members.filter(|member| to.is_none_or(|to| *to == member.node));
-    let reasons: Vec<String> =
-        asked.filter_map(|member| Some(on_standby(&member.node, Standby::of(member)?))).collect();
+    let targets = members.filter(|member| to.is_none_or(|to| *to == member.node));
+    let reasons: Vec<String> = targets
+        .filter_map(|member| Some(standby_message(&member.node, Standby::of(member)?)))
+        .collect();
     Err(match (&error, to) {
         (TransferError::NoSuccessor, None) if !reasons.is_empty() => {
             format!("no member can take over: {}", reasons.join("; "))
@@ -91,7 +92,7 @@ async fn transfer(
     })
 }
 
-fn on_standby(node: &NodeId, standby: Standby) -> String {
+fn standby_message(node: &NodeId, standby: Standby) -> String {
     match standby {
         Standby::Drained => format!("{node} is drained, and runs no work until `hustings undrain`"),
         Standby::Witness => format!("{node} is a witness, and never runs work"),
@@ -99,23 +100,24 @@ fn on_standby(node: &NodeId, standby: Standby) -> String {
 }
 
 /// `a is drained; b leads`, and what else the operator must know.
-fn drained(me: &NodeId, done: &DrainDone) -> String {
+fn drain_message(me: &NodeId, done: &DrainDone) -> String {
     let mut by_leader: BTreeMap<Option<&NodeId>, Vec<&str>> = BTreeMap::new();
     for (group, leader) in &done.leaders {
         by_leader.entry(leader.as_ref()).or_default().push(group.as_str());
     }
-    let of = |groups: &[&str]| match done.leaders.len() {
+    let in_groups = |groups: &[&str]| match done.leaders.len() {
         1 => String::new(),
         _ => format!(" in {}", groups.join(", ")),
     };
     let mut parts = vec![format!("{me} is drained")];
     parts.extend(by_leader.iter().map(|(leader, groups)| match leader {
-        Some(leader) => format!("{leader} leads{}", of(groups)),
-        None => format!("no leader is known{}", of(groups)),
+        Some(leader) => format!("{leader} leads{}", in_groups(groups)),
+        None => format!("no leader is known{}", in_groups(groups)),
     }));
     if !done.without_work.is_empty() {
         let groups: Vec<&str> = done.without_work.iter().map(GroupId::as_str).collect();
-        parts.push(format!("no other member that can run work is in contact{}", of(&groups)));
+        parts
+            .push(format!("no other member that can run work is in contact{}", in_groups(&groups)));
     }
     if !done.is_durable {
         parts.push(
@@ -127,7 +129,7 @@ fn drained(me: &NodeId, done: &DrainDone) -> String {
 
 /// That a node be a member at this address, or without one, that it be none.
 #[derive(Clone, Copy)]
-struct Wish<'a> {
+struct Change<'a> {
     node: &'a NodeId,
     address: Option<&'a str>,
 }
@@ -136,24 +138,24 @@ async fn change_members(
     elector: &Elector,
     is_named: bool,
     all: &[Elector],
-    wish: Wish<'_>,
+    change: Change<'_>,
 ) -> Result<String, String> {
     if all.len() > 1 && !is_named {
-        return change_all(all, wish).await;
+        return apply_to_all(all, change).await;
     }
-    let done = change(elector, wish).await.map_err(|error| error.to_string())?;
-    let others = names(all.iter().filter(|other| other.group() != elector.group()));
+    let done = apply(elector, change).await.map_err(|error| error.to_string())?;
+    let others = group_names(all.iter().filter(|other| other.group() != elector.group()));
     Ok(match done {
-        Done::Members(done) if !others.is_empty() => format!(
+        Applied::Members(done) if !others.is_empty() => format!(
             "changed: {} ({done}); not changed: {others}. --all-groups changes every group",
             elector.group()
         ),
-        Done::Members(done) | Done::Address(done) => done,
+        Applied::Members(done) | Applied::Address(done) => done,
     })
 }
 
 /// What a change has done, as a sentence.
-enum Done {
+enum Applied {
     Members(String),
     /// It holds for all groups.
     Address(String),
@@ -161,17 +163,17 @@ enum Done {
 
 /// Changes every group, or refuses at once: a retired host that stays a member of some groups costs
 /// them their quorum later.
-async fn change_all(all: &[Elector], wish: Wish<'_>) -> Result<String, String> {
-    let elsewhere = names(all.iter().filter(|one| one.view().role != Role::Leader));
-    if !elsewhere.is_empty() {
+async fn apply_to_all(all: &[Elector], change: Change<'_>) -> Result<String, String> {
+    let not_led = group_names(all.iter().filter(|one| one.view().role != Role::Leader));
+    if !not_led.is_empty() {
         return Err(format!(
-            "no group was named, and this member does not lead {elsewhere}. Nothing was changed: name a group, or use `hustings` with --all-groups"
+            "no group was named, and this member does not lead {not_led}. Nothing was changed: name a group, or use `hustings` with --all-groups"
         ));
     }
     let (mut changed, mut unchanged, mut outcome) = (Vec::new(), Vec::new(), None);
     for (at, elector) in all.iter().enumerate() {
-        match change(elector, wish).await {
-            Ok(Done::Members(done) | Done::Address(done)) => {
+        match apply(elector, change).await {
+            Ok(Applied::Members(done) | Applied::Address(done)) => {
                 changed.push(elector);
                 outcome = Some(Ok(done));
             }
@@ -190,16 +192,17 @@ async fn change_all(all: &[Elector], wish: Wish<'_>) -> Result<String, String> {
     }
     let lists = [("changed", changed), ("not changed", unchanged)];
     let lists = lists.into_iter().filter(|(_, groups)| !groups.is_empty());
-    let told: String = lists.map(|(what, groups)| format!("; {what}: {}", names(groups))).collect();
-    outcome.unwrap_or(Ok(String::new())).map(|done| done + &told).map_err(|error| error + &told)
+    let suffix: String =
+        lists.map(|(what, groups)| format!("; {what}: {}", group_names(groups))).collect();
+    outcome.unwrap_or(Ok(String::new())).map(|done| done + &suffix).map_err(|error| error + &suffix)
 }
 
 /// Adds, moves or removes a member. A leader that was just elected is given time to become exclusive.
-async fn change(elector: &Elector, wish: Wish<'_>) -> Result<Done, MembershipError> {
+async fn apply(elector: &Elector, change: Change<'_>) -> Result<Applied, MembershipError> {
     let clock = &elector.shared.clock;
-    let until = clock.now() + EXCLUSIVE_WITHIN;
+    let until = clock.now() + EXCLUSIVE_WAIT;
     loop {
-        let done = change_now(elector, wish).await;
+        let done = try_apply(elector, change).await;
         let is_early = matches!(
             done,
             Err(MembershipError::NotLeader { .. }
@@ -214,25 +217,25 @@ async fn change(elector: &Elector, wish: Wish<'_>) -> Result<Done, MembershipErr
                 return done;
             }
         }
-        clock.sleep(LOOK).await;
+        clock.sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn change_now(elector: &Elector, wish: Wish<'_>) -> Result<Done, MembershipError> {
-    let node = wish.node;
-    let Some(address) = wish.address else {
+async fn try_apply(elector: &Elector, change: Change<'_>) -> Result<Applied, MembershipError> {
+    let node = change.node;
+    let Some(address) = change.address else {
         elector.remove_member(node.clone()).await?;
-        return Ok(Done::Members(format!("{node} is no longer a member")));
+        return Ok(Applied::Members(format!("{node} is no longer a member")));
     };
-    let votes = elector.members().iter().any(|member| member.node == *node && member.voter);
+    let is_voter = elector.members().iter().any(|member| member.node == *node && member.voter);
     elector.add_member(node.clone(), address).await?;
-    Ok(match votes {
-        true => Done::Address(format!("the address of {node} is now {}", address.trim())),
-        false => Done::Members(format!("{node} votes")),
+    Ok(match is_voter {
+        true => Applied::Address(format!("the address of {node} is now {}", address.trim())),
+        false => Applied::Members(format!("{node} votes")),
     })
 }
 
-fn names<'a>(electors: impl IntoIterator<Item = &'a Elector>) -> String {
+fn group_names<'a>(electors: impl IntoIterator<Item = &'a Elector>) -> String {
     let names: Vec<&str> = electors.into_iter().map(|elector| elector.group().as_str()).collect();
     names.join(", ")
 }
