@@ -1,12 +1,10 @@
-//! Stable names for programs: what traces, the journal and scripts call a cause, a reason or an
-//! error.
+//! The `codes!` macro, which gives enum variants stable names for traces, journals and scripts.
 
 /// Gives an enum its `code()`.
 ///
-/// `codes! { Name { Variant "code", } }` defines a closed set of plain names, with `Name::ALL`.
-/// `codes! { impl Name { Variant => "code", Nested(inner) => inner.code(), } }` names the variants
-/// of an enum that is defined beside it, whatever fields they have; one without a code does not
-/// compile.
+/// `codes! { Name { Variant "code", } }` defines a fieldless enum, with `Name::ALL`. `codes! { impl
+/// Name { Variant => "code", Nested(inner) => inner.code(), } }` adds `code()` to an existing enum,
+/// whose variants may have fields.
 macro_rules! codes {
     (impl $name:ident { $($variant:ident $(($inner:ident))? => $code:expr,)* }) => {
         impl $name {
@@ -24,7 +22,7 @@ macro_rules! codes {
         pub enum $name { $($(#[$vdoc])* $variant,)* }
 
         impl $name {
-            /// Every one of them.
+            /// Every variant.
             pub const ALL: &[$name] = &[$($name::$variant,)*];
 
             /// The stable name, as in traces and the journal.

@@ -1,4 +1,4 @@
-//! A member's protocol parameters, set in code; `settings` reads files, environment and flags.
+//! The Raft core's parameters, set in code; `settings` reads files, the environment and flags.
 
 mod error;
 mod timing;
@@ -30,11 +30,11 @@ pub const FENCE_FLOOR_MAX: u64 = 1 << 31;
 /// The configuration of one member of one group. Every entry point of the library validates it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Config {
-    /// The cluster.
+    /// The cluster's name.
     pub cluster: ClusterId,
-    /// The group; default `main`.
+    /// The group's name; default `main`.
     pub group: GroupId,
-    /// This member.
+    /// This member's name.
     pub node: NodeId,
     /// The members that bootstrap the cluster, including this one. A node that joins later lists
     /// the current members and itself. After that the stored record decides, and this list is
@@ -46,24 +46,24 @@ pub struct Config {
     /// first. A low priority delays a campaign and never forbids it. Default 100.
     pub priority: u8,
     /// The shortest heartbeat interval that this member adapts to as leader, while the machine and
-    /// the network are fast and steady. Default none: always [`Timing::heartbeat`].
+    /// the network are fast and steady. Default `None`: always [`Timing::heartbeat`].
     pub fastest_heartbeat: Option<Duration>,
     /// Whether the leader resends an unanswered heartbeat within the interval, up to three times
-    /// (V12). Default yes.
+    /// (V12). Default `true`.
     pub repeat_heartbeats: bool,
-    /// Whether the storage forgets everything at a restart. All members must agree. Default no.
+    /// Whether the storage loses its state at a restart. All members must agree. Default `false`.
     pub volatile: bool,
     /// Whether this node only joins an existing cluster. It never bootstraps one, and waits until
     /// the leader has added it or admitted its new disk. Ignored once the node holds a record.
-    /// Default no.
+    /// Default `false`.
     ///
     /// Set it on every node once the members have changed. Otherwise a node that lost its disk, and
     /// still lists the members of the first start, might form a second cluster with them.
     pub join_existing: bool,
     /// Whether a refused connection proves that the leader's process is dead, so that its followers
-    /// are free from their promises at once. Default no: a proxy or sidecar that has stopped, a
-    /// firewall's REJECT and a service without ready endpoints refuse connections as well, and then
-    /// two leaders are exclusive at once.
+    /// are released from their promises (lease grants) at once. Default `false`: a proxy or sidecar
+    /// that has stopped, a firewall's REJECT and a service without ready endpoints refuse
+    /// connections as well, and then two leaders are exclusive at once.
     pub trust_connection_refused: bool,
     /// The time after which a write counts as stalled. The node then does not campaign, and as
     /// leader hands over to a member with a healthy disk. Members may differ. Default 1 s: a
@@ -150,8 +150,7 @@ mod tests {
         }
     }
 
-    /// Neither leaves the guard's margins room: the one lost 1,747 leaderships in 3 s, the other 34 in
-    /// 5 s.
+    /// The lease must also cover the guard's two margins, or it lapses without any fault.
     #[test]
     fn a_lease_without_room_for_its_margins_is_refused() {
         let tight = Timing {
@@ -178,8 +177,7 @@ mod tests {
         }
     }
 
-    /// E10: a configuration in which the lease would lapse without a fault is refused, with numbers
-    /// that work.
+    /// E10: a configuration in which the lease would lapse without a fault is refused.
     #[test]
     fn a_short_lease_is_refused_with_a_valid_suggestion() {
         let mut config = config();
@@ -217,7 +215,6 @@ mod tests {
         assert_eq!(refused(|c| c.members.retain(|m| m.as_str() != "a")), "not_a_member");
     }
 
-    /// What is just allowed is allowed, and a nanosecond more is not.
     #[test]
     fn values_at_a_bound_are_valid_and_beyond_it_invalid() {
         let valid = |change: fn(&mut Timing)| {
@@ -246,8 +243,7 @@ mod tests {
             timing: Timing { drift_ppm: 0, promise, ..Timing::default() },
             ..config()
         };
-        // 80 ms less two margins of 2.5 ms each are the 75 ms of a heartbeat, a round trip and the
-        // lateness.
+        // 80 ms less two margins of 2.5 ms leave 75 ms: heartbeat, round trip and lateness.
         let spent = Duration::from_millis(80);
         assert!(with(spent).validate().is_err() && with(spent + STEP * 2).validate().is_ok());
     }
@@ -264,7 +260,6 @@ mod tests {
         assert_eq!(of(MEMBERS_MAX + 1).expect_err("one too many").code(), "too_many_members");
     }
 
-    /// Members compare fingerprints: each time that both sides must agree on is in it.
     #[test]
     fn each_shared_timing_value_changes_the_fingerprint() {
         let changes: [fn(&mut Timing); 7] = [
@@ -285,7 +280,7 @@ mod tests {
         assert_eq!(all.len(), changes.len());
     }
 
-    /// Found by fuzzing: the sums and products of the check itself overflowed.
+    /// Regression test: the sums and products in the validation must not overflow.
     #[test]
     fn maximal_values_are_refused_without_overflow() {
         let changes: [fn(&mut Timing); 7] = [

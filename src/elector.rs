@@ -122,21 +122,21 @@ struct Shared {
     handle: Handle,
     group: GroupId,
     recent: Recent,
-    /// What the status says of the telemetry, unless a `Spans` reports.
+    /// The telemetry status to report, unless a `Spans` observer provides one.
     telemetry: crate::status::TelemetryStatus,
     start_when: StartWhen,
-    /// How long work may go without a sign of life, and what happens then.
+    /// The work's stall timeout, and the action on a stall.
     work_timeout: Option<(Duration, OnStall)>,
     clock: Clock,
-    /// This member was asked to leave.
+    /// Whether `shutdown` was called.
     is_leaving: AtomicBool,
-    /// Whether anybody may speak for a member.
+    /// Whether `handle` accepts unauthenticated requests.
     insecure: bool,
     /// Every group of this member, this one included.
     all_groups: Arc<[Handle]>,
     is_witness: bool,
     drain_limit: Duration,
-    /// The work that began last.
+    /// The session of the most recently started work.
     session: Mutex<Weak<Session>>,
 }
 
@@ -153,7 +153,6 @@ pub struct Leader {
 }
 
 impl Shared {
-    /// Whether this member was asked to leave.
     fn is_leaving(&self) -> bool {
         self.is_leaving.load(Ordering::Relaxed)
     }
@@ -186,7 +185,7 @@ impl Elector {
         ElectorBuilder::new()
     }
 
-    /// The group in which this member votes.
+    /// Returns the name of this elector's group.
     #[must_use]
     pub fn group(&self) -> &GroupId {
         &self.shared.group
@@ -201,8 +200,7 @@ impl Elector {
     /// Returns the known leader and its advertised value, for example to redirect clients.
     /// `None` while none is known.
     ///
-    /// After a pause of the process this can be a former leader, this node included, until the first
-    /// messages are handled.
+    /// After a process pause this may be a former leader, even this node, until messages arrive.
     #[must_use]
     pub fn leader(&self) -> Option<Leader> {
         let view = self.view();
@@ -214,7 +212,7 @@ impl Elector {
     /// handlers. `None` if no work runs here, and once the work is asked to stop: a handler in
     /// progress keeps its value, and checks [`Leadership::holds_lease`] before it commits.
     ///
-    /// Like the handle that the work has, it does not keep the leadership alive.
+    /// The returned handle does not keep the leadership alive.
     #[must_use]
     pub fn leadership(&self) -> Option<Leadership> {
         let session = self.shared.session.lock().unwrap_or_else(PoisonError::into_inner).upgrade();
@@ -222,7 +220,7 @@ impl Elector {
         leadership.is_valid().then_some(leadership)
     }
 
-    /// The state of this member's work: see [the lifecycle](crate::guide::work).
+    /// Returns the state of this member's work: see [the lifecycle](crate::guide::work).
     #[must_use]
     pub fn work_state(&self) -> WorkState {
         self.shared.handle.gauges.running_work().summary().state
@@ -242,7 +240,7 @@ impl Elector {
         Events::from_weak(&self.shared.handle.events)
     }
 
-    /// Leaves the cluster: asks the work to end, waits for it while heartbeats go on, hands
+    /// Stops this member: asks the work to end, waits for it while heartbeats go on, hands
     /// leadership over, stops listening, and releases the storage. Returns when all that is done.
     ///
     /// The work must still be polled meanwhile; otherwise this waits until the drain limit, and a
@@ -292,7 +290,7 @@ impl Elector {
     }
 }
 
-/// The trace context of the caller, if there is one.
+/// Returns the trace context of the caller's current span, if any.
 fn caller_context() -> TraceContext {
     #[cfg(feature = "telemetry")]
     return crate::telemetry::caller();
@@ -300,7 +298,7 @@ fn caller_context() -> TraceContext {
     TraceContext::NONE
 }
 
-/// The baggage of the caller, as a header's value; empty if there is none.
+/// Returns the caller's OpenTelemetry baggage as a header value; empty if there is none.
 fn caller_baggage() -> String {
     #[cfg(feature = "telemetry")]
     return crate::telemetry::caller_baggage();

@@ -4,8 +4,8 @@
 //! also record member reports (`observer::MemberReport`), which are not events.
 //!
 //! Every event carries the complete state *after* the change. An event that announces a message is
-//! emitted before the message is sent; one that reports a promise is emitted after the promise is
-//! durable.
+//! emitted before the message is sent; one that reports a granted vote or another commitment is
+//! emitted once that is durable.
 
 mod evidence;
 pub mod notation;
@@ -40,11 +40,11 @@ pub struct Event {
     pub sequence: u64,
     /// The node that reports it.
     pub who: Arc<Identity>,
-    /// The term after it.
+    /// The node's term after the event.
     pub term: Term,
-    /// The role after it.
+    /// The node's role after the event.
     pub role: Role,
-    /// The leader that the node knows after it.
+    /// The leader that the node knows after the event.
     pub leader: Option<NodeId>,
     /// The node's vote in `term`, as decided in memory.
     pub voted_for: Option<NodeId>,
@@ -79,7 +79,7 @@ pub struct TimeoutWait {
     pub elapsed: Duration,
 }
 
-/// The kinds of events, with their details. Variants are named by past participles.
+/// The kinds of events, with their details.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum EventKind {
@@ -101,12 +101,12 @@ pub enum EventKind {
     Bootstrapped {
         /// Its hash.
         cluster_hash: ClusterHash,
-        /// How many members it has.
+        /// The number of its members.
         members: usize,
     },
     /// The record lists this disk, so that it may vote (D2).
     DiskAdmitted {
-        /// It votes in terms above this one only.
+        /// The disk may vote only in terms above this one.
         votes_above: Term,
     },
     /// The role changed.
@@ -142,7 +142,7 @@ pub enum EventKind {
         /// The reason why it was lost.
         cause: LossOfLeader,
     },
-    /// The outbound connection to the leader closed and an immediate reconnect failed.
+    /// The leader may have crashed: the connection to it closed, and an immediate reconnect failed.
     EvidenceFound {
         /// The leader.
         leader: NodeId,
@@ -176,9 +176,9 @@ pub enum EventKind {
         asked_term: Term,
         /// The newest record held.
         last: Option<RecordId>,
-        /// How many votes are needed.
+        /// The number of votes needed.
         quorum: usize,
-        /// How many members vote.
+        /// The number of voters.
         voters: usize,
     },
     /// A request is about to be sent.
@@ -226,9 +226,9 @@ pub enum EventKind {
     QuorumReached {
         /// Pre-vote or vote.
         ballot: Ballot,
-        /// How many granted, this node included.
+        /// The number of votes granted, this node's included.
         granted: usize,
-        /// How many were needed.
+        /// The number of votes needed.
         quorum: usize,
     },
     /// A round was decided.
@@ -239,9 +239,9 @@ pub enum EventKind {
         round: u64,
         /// The result of the round.
         outcome: RoundOutcome,
-        /// How many granted, this node included.
+        /// The number of votes granted, this node's included.
         granted: usize,
-        /// How many refused.
+        /// The number of refusals.
         denied: usize,
         /// The voters that did not answer.
         unanswered: Vec<NodeId>,
@@ -254,7 +254,7 @@ pub enum EventKind {
         trigger: Trigger,
         /// The time since the decision to campaign.
         took: Duration,
-        /// How many rounds it took.
+        /// The number of rounds.
         rounds: u64,
         /// The delay until the node retries, if it will.
         retry_in: Option<Duration>,
@@ -264,14 +264,14 @@ pub enum EventKind {
     },
     /// The node leads, and appends its no-op.
     Elected {
-        /// How long its voters are still bound by promises to former leaders.
+        /// The time until its voters' promises (lease grants) to former leaders have expired.
         barrier: Duration,
     },
     /// The leader created a record.
     RecordAppended {
         /// The record.
         id: RecordId,
-        /// The one that it replaces.
+        /// The record that it replaces.
         parent: RecordId,
         /// The reason for the new record.
         cause: RecordCause,
@@ -280,7 +280,7 @@ pub enum EventKind {
     RecordAccepted {
         /// The record.
         id: RecordId,
-        /// The one that it replaced.
+        /// The record that it replaced.
         parent: RecordId,
         /// The sender.
         from: NodeId,
@@ -326,8 +326,8 @@ pub enum EventKind {
         #[serde(default)]
         missing: Vec<LastContact>,
     },
-    /// The leader's guard was revoked ahead of a hand-over or a resignation; heartbeats go on while
-    /// work drains.
+    /// The leader's guard, its work's permission to act, was revoked before a handover or a
+    /// resignation. Heartbeats continue while the work drains.
     GuardRevoked {
         /// The reason for the revocation. The later [`EventKind::LeadershipEnded`] cannot report
         /// it.
@@ -351,7 +351,7 @@ pub enum EventKind {
     WorkStarted,
     /// The user's work ended.
     WorkEnded {
-        /// The term it began under.
+        /// The term in which the work began.
         work_term: Term,
     },
     /// A membership change began.

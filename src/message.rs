@@ -81,7 +81,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// What a node of that configuration says of itself with that state.
+    /// Returns the identity of a node with this configuration and hard state.
     pub(crate) fn of(config: &Config, state: &HardState, start_id: StartId) -> Identity {
         Identity {
             version: PROTOCOL_VERSION,
@@ -253,7 +253,7 @@ impl Request {
 }
 
 impl RequestBody {
-    /// A heartbeat that asks for this promise, and tells nothing else.
+    /// Returns a heartbeat that requests `promise`, with no optional fields.
     pub(crate) fn heartbeat(promise: Duration) -> RequestBody {
         RequestBody::AppendEntries {
             promise,
@@ -283,15 +283,15 @@ impl RequestBody {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RequestKind {
-    /// [`RequestBody::PreVote`]
+    /// A pre-vote request: [`RequestBody::PreVote`].
     PreVote,
-    /// [`RequestBody::RequestVote`]
+    /// A vote request: [`RequestBody::RequestVote`].
     RequestVote,
-    /// [`RequestBody::AppendEntries`]
+    /// A heartbeat or a record: [`RequestBody::AppendEntries`].
     AppendEntries,
-    /// [`RequestBody::TimeoutNow`]
+    /// A leadership transfer: [`RequestBody::TimeoutNow`].
     TimeoutNow,
-    /// [`RequestBody::Resign`]
+    /// A resignation: [`RequestBody::Resign`].
     Resign,
 }
 
@@ -397,11 +397,11 @@ described_codes! {
     StorageStalled "storage_stalled" "unable to lead, storage stalled",
     /// Willing, but its work failed in the last ten minutes: other willing members come first.
     WorkFailed "work_failed" "available to lead after the others, its work failed recently",
-    /// It has just restarted, and refuses leadership until its restart quarantine is over.
+    /// The member has just restarted, and refuses leadership until its restart quarantine ends.
     Quarantined "quarantined" "unable to lead until its restart quarantine ends",
-    /// It is drained, and runs no work.
+    /// The member is drained, and runs no work.
     Drained "drained" "drained, runs no work",
-    /// It is a witness, and never runs work.
+    /// The member is a witness, and never runs work.
     Witness "witness" "a witness, runs no work",
 }
 
@@ -418,7 +418,7 @@ fn serialize_for_any_release<S: serde::Serializer>(
 }
 
 impl Willingness {
-    /// Whether a call waits for leadership or works under it, and the application is fit.
+    /// Whether the application is fit, and is waiting for leadership or running its work.
     pub(crate) fn is_willing(self) -> bool {
         matches!(self, Willingness::Willing | Willingness::WorkFailed)
     }

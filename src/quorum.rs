@@ -1,6 +1,6 @@
 //! Majority arithmetic.
 
-/// How many of `voters` are a quorum: a strict majority.
+/// Returns the size of a quorum among `voters`: a strict majority.
 #[must_use]
 pub fn quorum(voters: usize) -> usize {
     voters / 2 + 1
@@ -11,9 +11,9 @@ pub fn quorum(voters: usize) -> usize {
 pub enum Tally {
     /// A quorum granted.
     Won,
-    /// So many refused that no quorum can be reached any more.
+    /// Too many voters refused for a quorum to be reached.
     Lost,
-    /// Neither yet.
+    /// The round is undecided.
     Open,
 }
 
@@ -32,10 +32,9 @@ impl Tally {
     }
 }
 
-/// The value that at least a quorum of `values` reaches: the q-th largest. Sorts `values` in place.
+/// Returns the largest value that a quorum of `values` reaches or exceeds. Sorts `values` in place.
 ///
-/// With as many values as voters this is check-quorum that *slides*: no window, only the q-th
-/// newest contact.
+/// Given each voter's last contact, this is the time for a sliding-window check-quorum.
 #[must_use]
 pub fn reached<T: Ord + Copy>(values: &mut [T]) -> Option<T> {
     let needed = quorum(values.len());
@@ -43,8 +42,7 @@ pub fn reached<T: Ord + Copy>(values: &mut [T]) -> Option<T> {
     values.get(needed - 1).copied()
 }
 
-/// The value that `needed` of `values` are at or below: the `needed`-th smallest. Sorts `values` in
-/// place.
+/// Returns the `needed`-th smallest of `values`, counted from 1. Sorts `values` in place.
 #[must_use]
 pub fn within<T: Ord + Copy>(values: &mut [T], needed: usize) -> Option<T> {
     values.sort_unstable();

@@ -15,7 +15,7 @@ pub const PROCLAIMED_LEN_MAX: usize = 64 * 1024;
 /// The largest number of members.
 pub const MEMBERS_MAX: usize = 64;
 
-/// Half of the numbers. No honest index ever comes there, so that a successor always exists.
+/// The largest valid index. No correct leader reaches it, so the next index never overflows.
 const INDEX_MAX: u64 = u64::MAX / 2;
 
 /// The term and index of a record: the paper's `(lastLogTerm, lastLogIndex)`, in the order in which

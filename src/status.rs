@@ -26,9 +26,9 @@ use crate::types::{ClusterId, GroupId, NodeId};
 pub struct Status {
     /// The release of this library.
     pub version: String,
-    /// The cluster.
+    /// The cluster's name.
     pub cluster: ClusterId,
-    /// The group.
+    /// The group's name.
     pub group: GroupId,
     /// The member's groups. [`Elector::status`](crate::Elector::status) lists only its own; the
     /// member's port lists all. `GET /status?group=NAME` selects a group other than the first.
@@ -51,8 +51,8 @@ pub struct Status {
     /// [`ElectorBuilder::advertise`](crate::ElectorBuilder::advertise).
     pub advertised: Option<String>,
     /// The interval between heartbeats that is in force, in milliseconds:
-    /// [`ElectorBuilder::fastest_heartbeat`](crate::ElectorBuilder::fastest_heartbeat). `None` if its
-    /// driver does not answer.
+    /// [`ElectorBuilder::fastest_heartbeat`](crate::ElectorBuilder::fastest_heartbeat). `None` if
+    /// its driver does not answer.
     pub heartbeat_ms: Option<u64>,
     /// The current promise (lease grant), in milliseconds: the longest that work waits after the
     /// leader crashes.
@@ -68,7 +68,7 @@ pub struct Status {
     /// The state of its work; `None` from older releases.
     #[serde(default)]
     pub work: Option<WorkStatus>,
-    /// How many log lines its process has dropped, because the log was blocked or closed.
+    /// The number of log lines that its process dropped because the log was blocked or closed.
     #[serde(default)]
     pub log_lines_dropped: u64,
     /// Whether it is drained: [`Elector::drain`](crate::Elector::drain).
@@ -131,7 +131,7 @@ pub struct WorkStatus {
     pub failures: u64,
     /// The newest failure.
     pub last_failure: Option<FailureStatus>,
-    /// How many milliseconds ago work was last killed at the drain limit or the end of its lease.
+    /// The milliseconds since work was last killed at the drain limit or the end of its lease.
     pub killed_ago_ms: Option<u64>,
 }
 
@@ -149,7 +149,7 @@ pub struct FailureStatus {
     pub signal: Option<i32>,
     /// The term under which the work ran.
     pub term: u64,
-    /// How many milliseconds ago it failed.
+    /// The time since the failure, in milliseconds.
     pub ago_ms: u64,
 }
 
@@ -161,7 +161,7 @@ pub struct TelemetryStatus {
     pub exported: Option<bool>,
     /// `exported`, `unknown`, or why not: `off`, `no_provider`, `not_sampled`, `exporter`.
     pub state: String,
-    /// The same as a sentence, with the remedy.
+    /// The state as a sentence, with the remedy.
     pub message: String,
 }
 
@@ -187,7 +187,7 @@ pub struct ElectionStatus {
     pub candidate: NodeId,
     /// The term.
     pub term: u64,
-    /// How many milliseconds ago it began.
+    /// The time since the election began, in milliseconds.
     pub ago_ms: u64,
     /// A one-sentence summary of the outcome, followed by each request and each reply with its
     /// reason.
@@ -204,7 +204,7 @@ impl Status {
     /// Serializes the status as one line of JSON.
     #[must_use]
     pub fn to_json(&self) -> String {
-        // Names, numbers and texts: nothing in it can fail to be JSON.
+        // Serializing strings and numbers cannot fail.
         serde_json::to_string(self).unwrap_or_default()
     }
 }
@@ -262,12 +262,12 @@ pub enum Order {
         #[serde(default)]
         force: bool,
     },
-    /// End the drain of the member that receives this: [`Elector::undrain`](crate::Elector::undrain).
+    /// End the receiving member's drain: [`Elector::undrain`](crate::Elector::undrain).
     Undrain {
         /// The name that the receiving member must have.
         member: Option<NodeId>,
     },
-    /// Like a transfer to the best successor, and recorded as the first step of the leader's removal.
+    /// Transfer to the best successor, recorded as the first step of the leader's removal.
     HandOverForRemoval,
 }
 

@@ -17,10 +17,10 @@ pub const NAME_LEN_MAX: usize = 253;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NameError {
-    /// The name is empty. Nothing was created.
+    /// The name is empty.
     #[error("a name must not be empty")]
     Empty,
-    /// The name is too long. Nothing was created.
+    /// The name is too long.
     #[error("the name of {len} bytes is longer than {NAME_LEN_MAX}: {start}...")]
     TooLong {
         /// The name's length, in bytes.
@@ -28,7 +28,7 @@ pub enum NameError {
         /// Its first characters.
         start: String,
     },
-    /// The name holds white space, a control character or one of `/ \ = ,`. Nothing was created.
+    /// The name holds white space, a control character or one of `/ \ = ,`.
     #[error("the name {name:?} contains {character:?}: use only letters, digits and - _ . : @")]
     Character {
         /// The name.

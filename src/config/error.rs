@@ -21,7 +21,7 @@ pub enum ConfigError {
         /// A value of the smaller one that works.
         suggestion: Millis,
     },
-    /// The lease would lapse without any fault.
+    /// The lease is too short to be renewed in time, and would lapse without any fault.
     #[error(
         "promise {promise} is too small: after clock drift and margins the lease lasts {usable}, and it must \
          outlast heartbeat {heartbeat} + round_trip_max {round_trip_max} + {} of scheduling delay, or it \
@@ -31,7 +31,7 @@ pub enum ConfigError {
         Millis(heartbeat.0.max(LATENESS_MAX))
     )]
     ShortLease {
-        /// The promise that was given.
+        /// The configured promise (lease grant).
         promise: Millis,
         /// The usable length of its lease, after clock drift and margins.
         usable: Millis,
@@ -67,7 +67,7 @@ pub enum ConfigError {
         /// The given value.
         drift_ppm: u32,
     },
-    /// Too many members.
+    /// The member list is longer than [`MEMBERS_MAX`].
     #[error("{members} members are more than the maximum of {MEMBERS_MAX}: use 3 or 5")]
     TooManyMembers {
         /// The number of members given.
@@ -88,7 +88,7 @@ pub enum ConfigError {
     NotAMember {
         /// This node.
         node: NodeId,
-        /// The list.
+        /// The configured member list.
         members: Vec<NodeId>,
     },
     /// `fence_floor` is above `FENCE_FLOOR_MAX`.
@@ -151,7 +151,7 @@ codes! {
     }
 }
 
-/// The remedy for a tolerance beside a timing that bears only `borne`.
+/// Returns the advice for a tolerance above `borne`, the longest pause that the timing tolerates.
 fn remedy(borne: Millis) -> String {
     let remove = "remove the timing, so that the tolerance determines it";
     match borne.0 >= TOLERANCE_MIN {

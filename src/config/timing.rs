@@ -51,7 +51,7 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// The defaults, scaled to another heartbeat interval: timeouts 3 to 6 intervals, promise 3.
+    /// Returns the defaults, scaled to a heartbeat interval: timeouts 3 to 6 intervals, promise 3.
     #[must_use]
     pub fn of(heartbeat: Duration) -> Timing {
         Timing {
@@ -66,8 +66,8 @@ impl Timing {
         }
     }
 
-    /// The same with heartbeats at another interval, and whatever follows from it in proportion. How
-    /// long votes and writes take does not.
+    /// Returns this timing with another heartbeat interval. The election timeouts, the promise and
+    /// the round trip scale with it; `promise_max` and `succession_slot` do not.
     #[must_use]
     pub(crate) fn paced(&self, heartbeat: Duration) -> Timing {
         let (to, from) = (nanos(heartbeat), nanos(self.heartbeat));
@@ -81,14 +81,15 @@ impl Timing {
         }
     }
 
-    /// How quick heartbeats become where the user has not said it: a fifth of the wait after a crash,
-    /// for some four times the CPU. `None` where they are quick already, or no lease would outlast that.
+    /// Returns the default fastest heartbeat: a fifth of the interval, and at least 10 ms. It cuts
+    /// the wait after a crash to a fifth, for about four times the CPU. `None` if that interval is
+    /// no faster, or its timing is invalid.
     pub(crate) fn default_fastest(&self) -> Option<Duration> {
         let fastest = (self.heartbeat / 5).max(LATENESS_MAX * 2);
         (fastest < self.heartbeat && self.paced(fastest).validate().is_ok()).then_some(fastest)
     }
 
-    /// Returns the lease that a promise gives the leader, on the leader's clock.
+    /// Returns the lease that a promise (lease grant) gives the leader, on the leader's clock.
     ///
     /// It is `promise x (1-rho)/(1+rho)` for the drift `rho`, because the follower's clock may run
     /// fast and the leader's slow.
@@ -107,26 +108,24 @@ impl Timing {
     }
 
     /// Returns how long before the lease expires the user's work must have ended: 1/32 of the
-    /// lease, between 1 ms and 50 ms. The work is told to stop two margins before the lease
-    /// expires.
+    /// lease, between 1 ms and 50 ms. The work is asked to stop one margin earlier.
     #[must_use]
     pub fn margin(&self) -> Duration {
         margin_of(self.lease_of(self.promise))
     }
 
-    /// How long a lease lasts until it is renewed at the latest: a heartbeat comes late, and takes
-    /// a round trip.
+    /// Returns the longest time between two lease renewals: a late heartbeat and its round trip.
     pub(super) fn renewal_time(&self) -> Duration {
         self.heartbeat.saturating_add(self.round_trip_max).saturating_add(LATENESS_MAX)
     }
 
-    /// The longest round trip with which a leader can renew its lease before its guard says no.
+    /// Returns the longest round trip with which a lease is renewed before its guard is revoked.
     pub(crate) fn round_trip_limit(&self) -> Duration {
         let reserved = self.margin() * 2 + self.heartbeat + LATENESS_MAX;
         self.lease_of(self.promise).saturating_sub(reserved)
     }
 
-    /// The heartbeat interval with which [`Timing::of`] allows for such a round trip.
+    /// Returns the heartbeat interval for which [`Timing::of`] allows `round_trip`, in 10 ms steps.
     pub(crate) fn heartbeat_for(round_trip: Duration) -> Duration {
         const STEP: u64 = 10;
         let needed = round_trip.saturating_mul(5) / 2;
@@ -134,7 +133,7 @@ impl Timing {
         Duration::from_millis(steps.saturating_mul(STEP))
     }
 
-    /// A promise whose lease outlasts its renewal by half a heartbeat.
+    /// Returns a promise whose usable lease exceeds the renewal time by half a heartbeat.
     fn sufficient_promise(&self) -> Duration {
         let renewal = self.renewal_time();
         let margins = (renewal / 15).clamp(MARGIN_MIN * 2, MARGIN_MAX * 2);
@@ -156,7 +155,7 @@ impl Timing {
         crc32fast::hash(&bytes)
     }
 
-    /// Checks that heartbeats may speed up to this interval.
+    /// Checks that the timing stays valid when heartbeats speed up to `fastest`.
     pub(crate) fn check_fastest(&self, fastest: Duration) -> Result<(), ConfigError> {
         if fastest > self.heartbeat {
             return Err(ConfigError::Clash {
@@ -187,8 +186,7 @@ impl Timing {
                 election_timeout_max: Millis(self.election_timeout_max),
             });
         }
-        // The other times are bounded by these checks and the next. These two are bounded by
-        // nothing else, and sums with them must not overflow.
+        // The other checks bound every duration but these two, whose sums must not overflow.
         for (what, given) in
             [("promise_max", self.promise_max), ("succession_slot", self.succession_slot)]
         {
@@ -243,7 +241,7 @@ const MARGIN_MAX: Duration = Duration::from_millis(50);
 pub(super) const MILLION: u64 = 1_000_000;
 pub(super) const HOUR: Duration = Duration::from_secs(3600);
 
-/// [`Timing::margin`] of a lease of that length.
+/// Returns the [`Timing::margin`] for a lease of this length.
 pub(crate) fn margin_of(lease: Duration) -> Duration {
     (lease / 32).clamp(MARGIN_MIN, MARGIN_MAX)
 }

@@ -1,4 +1,4 @@
-//! The longest pause that a timing bears, and the timing that bears a given pause.
+//! Derives a timing from a pause tolerance, and the tolerated pause from a timing.
 
 use std::time::Duration;
 
@@ -6,13 +6,13 @@ use super::timing::{MILLION, Timing, margin_of, scaled};
 use super::{ConfigError, LATENESS_MAX, TOLERANCE_MAX, TOLERANCE_MIN};
 use crate::types::{Millis, nanos, whole_millis};
 
-/// Slower heartbeats would save little CPU, and lengthen the lease.
+/// The longest derived heartbeat interval: a longer one saves little CPU, and lengthens the lease.
 const HEARTBEAT_MAX: Duration = Duration::from_millis(250);
 /// [`Timing::round_timeout`] of the default timing.
 const ROUND_TIMEOUT_MIN: Duration = Duration::from_millis(150);
-/// The longest pause between two attempts to connect, at the default timing.
+/// The longest reconnect backoff at the default timing.
 pub(crate) const RECONNECT_BACKOFF: Duration = Duration::from_millis(60);
-/// The round trips of a new connection: TCP, TLS and the greeting.
+/// The round trips of a new connection: TCP, TLS and the transport's handshake.
 const HANDSHAKE_ROUND_TRIPS: u32 = 3;
 
 impl Timing {
@@ -42,7 +42,7 @@ impl Timing {
         Ok(Timing::for_pause(pause, heartbeat, heartbeat / 4))
     }
 
-    /// The timing that bears `pause`, if an unanswered heartbeat is sent again within `resend`.
+    /// Returns a timing that tolerates `pause`, if a lost heartbeat is resent within `resend`.
     pub(crate) fn for_pause(pause: Duration, heartbeat: Duration, resend: Duration) -> Timing {
         let base = Timing { heartbeat, ..Timing::default() };
         let reconnect = RECONNECT_BACKOFF + base.round_trip_max * HANDSHAKE_ROUND_TRIPS;
@@ -60,24 +60,23 @@ impl Timing {
         }
     }
 
-    /// The longest pause through which the lease lasts, if the pause begins just before a heartbeat
-    /// and the leader's clock runs fast.
+    /// Returns the longest pause that the lease survives, if the pause begins just before a
+    /// heartbeat and the leader's clock runs fast.
     pub(crate) fn tolerated_pause(&self) -> Duration {
         let usable = self.lease_of(self.promise).saturating_sub(self.margin() * 2);
         let usable = scaled(usable, MILLION, MILLION + u64::from(self.drift_ppm), false);
         whole_millis(usable.saturating_sub(self.renewal_time()))
     }
 
-    /// What the retries of an election and of a connection are fractions of. With [`Timing::of`] it
-    /// is the shortest election timeout. It follows the time that votes take, and not a timeout that
-    /// is long only to bear pauses.
+    /// Returns the time that a vote may take, the base for election retries and reconnect backoff.
+    /// With [`Timing::of`] it is the shortest election timeout; a tolerance does not raise it.
     pub(crate) fn round_timeout(&self) -> Duration {
         let votes = self.succession_slot.saturating_mul(10);
         let travel = self.round_trip_max.saturating_mul(15) / 2;
         votes.max(travel).max(ROUND_TIMEOUT_MIN).min(self.election_timeout_min)
     }
 
-    /// Checks that this timing bears `pause`, also at its fastest heartbeat.
+    /// Checks that this timing tolerates `pause`, also at its fastest heartbeat.
     pub(crate) fn check_tolerance(
         &self,
         pause: Duration,
@@ -101,7 +100,7 @@ impl Timing {
     }
 }
 
-/// A tolerance that bears a pause of that length: the next tenth of a second.
+/// Returns a tolerance that covers `pause`, in 100 ms steps; `None` above [`TOLERANCE_MAX`].
 pub(crate) fn tolerance_for(pause: Duration) -> Option<Duration> {
     const STEP: Duration = Duration::from_millis(100);
     let steps = u32::try_from(nanos(pause.saturating_add(LATENESS_MAX)).div_ceil(nanos(STEP)));

@@ -13,11 +13,10 @@ use crate::status::Order;
 use crate::transport::{Boxed, Reception};
 use crate::types::{GroupId, NodeId, Term, Time};
 
-/// For how long an answer is given again: whoever asks without a pause costs the driver this much and
-/// no more.
+/// The lifetime of a cached status. It bounds the load that polling puts on the driver.
 const STATUS_CACHE_TTL: Duration = Duration::from_millis(50);
 
-/// Answers outsiders for the electors of a member, which it does not keep alive.
+/// Serves the status and admin requests of a member's groups, without keeping its electors alive.
 pub(super) struct AdminHandler {
     groups: Vec<ServedGroup>,
     journal: Option<journal::Source>,
@@ -29,7 +28,7 @@ struct ServedGroup {
     cache: Mutex<Option<CachedStatus>>,
 }
 
-/// An answer, and of when.
+/// A status as JSON. It is stale after `STATUS_CACHE_TTL`, or when the leader or term changes.
 struct CachedStatus {
     at: Time,
     leader: Option<NodeId>,
@@ -47,6 +46,7 @@ impl AdminHandler {
         AdminHandler { groups: electors.iter().map(served).collect(), journal }
     }
 
+    /// Returns the named group; by default the first that runs, or else the first.
     fn find_group(&self, group: Option<&str>) -> Option<&ServedGroup> {
         match group {
             Some(name) => self.groups.iter().find(|served| served.group.as_str() == name),
@@ -56,7 +56,6 @@ impl AdminHandler {
         }
     }
 
-    /// The groups that have not left.
     fn running(&self) -> Vec<Elector> {
         self.groups.iter().filter_map(ServedGroup::running).collect()
     }
@@ -105,7 +104,7 @@ impl Reception for AdminHandler {
     fn status(&self, group: Option<String>) -> Boxed<'_, Option<Arc<str>>> {
         Box::pin(async move {
             let served = self.find_group(group.as_deref())?;
-            // Held while the answer is made: those who ask meanwhile get the same.
+            // Held while the status is built, so that concurrent requests share the result.
             let mut cache = served.cache.lock().await;
             let elector = served.elector()?;
             let (view, now) = (elector.view(), elector.shared.clock.now());
@@ -141,7 +140,7 @@ impl Reception for AdminHandler {
             let elector = self.find_group(group.as_deref())?.elector()?;
             let done =
                 admin_commands::execute(&elector, group.is_some(), &self.running(), order).await;
-            // The next status shows what the command has changed.
+            // Clear the caches, so that the next status shows the command's effect.
             for served in &self.groups {
                 *served.cache.lock().await = None;
             }

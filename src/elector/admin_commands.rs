@@ -1,4 +1,4 @@
-//! Admin commands: carries them out, and says in a sentence what was done and in which groups.
+//! Executes admin commands (`Order`), and describes the result in a sentence for the operator.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,14 +11,12 @@ use crate::observer::HandoverReason;
 use crate::status::Order;
 use crate::types::{GroupId, NodeId};
 
-/// How long a new leader may take to become exclusive, beyond one promise, before a change of
-/// members is refused.
+/// The time, beyond one promise, that a membership change waits for a new leader to be exclusive.
 const EXCLUSIVE_WAIT: Duration = Duration::from_secs(10);
-/// How often it is looked whether it is.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Carries an order out in the group of `elector`. `is_named`: the operator has named that group.
-/// `all`: every group that this member runs.
+/// Executes `order` in the group of `elector`. `is_named` is whether the operator named that group,
+/// and `all` holds every group that this member runs.
 pub(super) async fn execute(
     elector: &Elector,
     is_named: bool,
@@ -99,7 +97,7 @@ fn standby_message(node: &NodeId, standby: Standby) -> String {
     }
 }
 
-/// `a is drained; b leads`, and what else the operator must know.
+/// Describes a completed drain: `a is drained; b leads`, followed by any caveats.
 fn drain_message(me: &NodeId, done: &DrainDone) -> String {
     let mut by_leader: BTreeMap<Option<&NodeId>, Vec<&str>> = BTreeMap::new();
     for (group, leader) in &done.leaders {
@@ -127,7 +125,7 @@ fn drain_message(me: &NodeId, done: &DrainDone) -> String {
     parts.join("; ")
 }
 
-/// That a node be a member at this address, or without one, that it be none.
+/// A membership change: adds `node` at `address`, or removes it if there is no address.
 #[derive(Clone, Copy)]
 struct Change<'a> {
     node: &'a NodeId,
@@ -154,15 +152,15 @@ async fn change_members(
     })
 }
 
-/// What a change has done, as a sentence.
+/// The description of an applied change.
 enum Applied {
     Members(String),
-    /// It holds for all groups.
+    /// An address change, which applies to all groups.
     Address(String),
 }
 
-/// Changes every group, or refuses at once: a retired host that stays a member of some groups costs
-/// them their quorum later.
+/// Applies a change to every group, and refuses unless this member leads them all: a retired host
+/// that stays a member of some groups costs them their quorum later.
 async fn apply_to_all(all: &[Elector], change: Change<'_>) -> Result<String, String> {
     let not_led = group_names(all.iter().filter(|one| one.view().role != Role::Leader));
     if !not_led.is_empty() {
@@ -197,7 +195,7 @@ async fn apply_to_all(all: &[Elector], change: Change<'_>) -> Result<String, Str
     outcome.unwrap_or(Ok(String::new())).map(|done| done + &suffix).map_err(|error| error + &suffix)
 }
 
-/// Adds, moves or removes a member. A leader that was just elected is given time to become exclusive.
+/// Applies a change to one group, and retries while a new leader is not yet exclusive.
 async fn apply(elector: &Elector, change: Change<'_>) -> Result<Applied, MembershipError> {
     let clock = &elector.shared.clock;
     let until = clock.now() + EXCLUSIVE_WAIT;

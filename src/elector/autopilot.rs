@@ -1,8 +1,8 @@
-//! Members come and go by themselves: a leader adds nodes that ask to join, and removes members that
-//! have been silent for too long. Consul calls this autopilot.
+//! Automatic membership changes (Consul's autopilot): the leader adds nodes that ask to join, and
+//! removes members that have been unreachable for too long.
 //!
-//! It is a policy, and no rule of safety. The core carries out each change, one at a time, and none
-//! that would cost the quorum (L6).
+//! This is policy, and safety does not depend on it. The core makes one change at a time, and
+//! refuses any that would cost the quorum (L6).
 
 use std::time::Duration;
 
@@ -18,24 +18,22 @@ use crate::types::{NodeId, Time};
 /// The default of [`ElectorBuilder::remove_after`](super::ElectorBuilder::remove_after): longer
 /// than it takes to replace a Kubernetes node, or to fix an image that does not start.
 pub const REMOVE_AFTER: Duration = Duration::from_secs(600);
-/// The least that can be set.
 pub(super) const REMOVE_AFTER_MIN: Duration = Duration::from_secs(1);
-/// How often somebody looks whether there is something to do.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a node waits after a change that has failed, so that the next one gets its turn.
+/// The delay before a node's failed change is retried, so that it does not block other changes.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// Who comes and goes.
+/// The rules for adding and removing members automatically.
 #[derive(Debug)]
 pub(super) struct Policy {
-    /// Where those nodes are reached. Nodes that it does not know are neither added nor removed.
+    /// The addresses of the managed nodes. Other nodes are neither added nor removed.
     pub(super) addresses: AddressRule,
-    /// The highest number leaves first, as in a `StatefulSet`: whoever is silent below a member that
-    /// is there will be back.
+    /// Whether to remove only pods above the highest live ordinal. A `StatefulSet` scales down from
+    /// the top, so a silent pod below a live one will return.
     pub(super) highest_first: bool,
-    /// How long a member is silent until it counts as gone.
+    /// The time without contact after which a member is removed.
     pub(super) remove_after: Duration,
-    /// Whether a node may join whose name nothing proves.
+    /// Whether a node may join without a certificate for its name.
     pub(super) admits_unauthenticated: bool,
 }
 
@@ -45,22 +43,22 @@ struct MemberView {
     node: NodeId,
     voter: bool,
     in_contact: bool,
-    /// For how long this leader has not heard it.
+    /// The time since this leader last heard from the member.
     silence: Duration,
-    /// The policy may remove it.
+    /// Whether the policy may add and remove the member.
     is_managed: bool,
 }
 
-/// What is remembered of one group from one look to the next.
+/// The autopilot's state for one group.
 struct ManagedGroup {
     group: Handle,
-    /// Who was refused at the last look, and why.
+    /// The applicants refused in the last pass, and why, so that each refusal is logged once.
     refused: Vec<(NodeId, &'static str)>,
-    /// Whose change has failed, and until when it waits.
+    /// The nodes whose change failed, and when each may be retried.
     retry_at: Vec<(NodeId, Time)>,
 }
 
-/// Looks after the members of these groups until the last one has left.
+/// Manages the members of `groups` until all of these groups have stopped.
 pub(super) async fn run(policy: Policy, groups: Vec<Handle>, clock: Clock) {
     let managed = |group| ManagedGroup { group, refused: Vec::new(), retry_at: Vec::new() };
     let mut groups: Vec<ManagedGroup> = groups.into_iter().map(managed).collect();
@@ -75,11 +73,11 @@ pub(super) async fn run(policy: Policy, groups: Vec<Handle>, clock: Clock) {
 }
 
 impl ManagedGroup {
-    /// Does at most one thing: the next look sees what has come of it.
+    /// Makes at most one membership change; the next pass sees its result.
     async fn reconcile(&mut self, policy: &Policy) {
         let view = self.group.view.borrow().clone();
         if view.leader.is_none() {
-            // Perhaps it was removed while it was away. Members have no use for the question.
+            // This node may have been removed while it was down. For a member, asking is harmless.
             self.group.send(Command::AskToJoin);
         }
         let (Role::Leader, Some(since)) = (view.role, view.leader_since) else { return };
@@ -104,7 +102,7 @@ impl ManagedGroup {
         self.retry_at.iter().any(|(other, _)| other == node)
     }
 
-    /// Who may join now, and where it is. The log says who may not, once.
+    /// Returns the next node to add, with its address, and logs new refusals.
     fn next_to_add(
         &mut self,
         policy: &Policy,
@@ -174,7 +172,7 @@ impl ManagedGroup {
     }
 }
 
-/// Whether the leader only has to be asked again, or another one.
+/// Whether a retry, on this leader or the next, may succeed.
 fn is_transient(error: &MembershipError) -> bool {
     matches!(
         error,
@@ -186,8 +184,8 @@ fn is_transient(error: &MembershipError) -> bool {
 }
 
 impl Policy {
-    /// The members as a leader sees them that has led since then. What others heard before does not
-    /// count: it is this leader that must have listened for so long.
+    /// Returns the members as seen by a leader elected at `since`. Silence counts from then at the
+    /// earliest, so that this leader has observed all of it.
     fn member_views(&self, state: &CollectiveState, since: Time) -> Vec<MemberView> {
         let led_for = state.at.since(since);
         let members = state.members.iter().map(|member| MemberView {
@@ -200,7 +198,7 @@ impl Policy {
         members.collect()
     }
 
-    /// Where an applicant is reached, if it may join.
+    /// Returns the applicant's address if it may join, or else the reason why not.
     fn admit(&self, members: &[MemberView], applicant: &Applicant) -> Result<String, &'static str> {
         let Some(address) = self.addresses.address_of(&applicant.node) else {
             return Err(
@@ -210,8 +208,8 @@ impl Policy {
         if !applicant.is_authenticated && !self.admits_unauthenticated {
             return Err("its name is not authenticated by a certificate");
         }
-        // A founder whose disk is empty may found a second cluster with the others, if theirs are
-        // empty, too. The rest must not be able to go on without all of them.
+        // Bootstrap members that have all lost their disks may bootstrap a second cluster. So the
+        // automatically added voters must never form a quorum without one of them.
         let voters = || members.iter().filter(|member| member.voter);
         let managed_voters = voters().filter(|member| member.is_managed).count();
         if managed_voters + 1 >= quorum(voters().count() + 1) {
@@ -222,7 +220,7 @@ impl Policy {
         Ok(address)
     }
 
-    /// A member in contact that was to get a vote when its leader was lost.
+    /// Returns a managed non-voter in contact, whose promotion a leader change interrupted.
     fn unpromoted_member(&self, members: &[MemberView]) -> Option<(NodeId, String)> {
         let non_voter = members
             .iter()
@@ -230,8 +228,8 @@ impl Policy {
         Some((non_voter.node.clone(), self.addresses.address_of(&non_voter.node)?))
     }
 
-    /// The member that is gone for good, if the others are a quorum without it, and without all that
-    /// are gone, and one more may still fail then.
+    /// Returns the highest member that has timed out. A voter is removed only if the voters in
+    /// contact exceed the quorum of those that remain, so that one more may fail.
     fn next_to_remove<'a>(&self, members: &'a [MemberView]) -> Option<&'a MemberView> {
         let is_gone = |member: &&MemberView| {
             member.is_managed && !member.in_contact && member.silence >= self.remove_after
@@ -250,7 +248,7 @@ impl Policy {
     }
 }
 
-/// Orders the pods of a set by their numbers: `app-9` before `app-10`.
+/// Returns a key that sorts pods by ordinal: `app-9` before `app-10`.
 fn ordinal_key(member: &MemberView) -> (usize, &NodeId) {
     (member.node.as_str().len(), &member.node)
 }
@@ -265,7 +263,7 @@ mod tests {
         NodeId::new(name).expect("a name")
     }
 
-    /// Pods above `founders` come and go.
+    /// Returns a policy that manages the pods from the ordinal `bootstrap_members` upwards.
     fn policy(bootstrap_members: u32) -> Policy {
         let rule = move |node: &NodeId| {
             let number: u32 = node.as_str().strip_prefix("p-")?.parse().ok()?;
@@ -279,8 +277,8 @@ mod tests {
         }
     }
 
-    /// One character for each pod: `+` is there, `-` is gone for good, `.` is away for a moment, and
-    /// `o` is there without a vote.
+    /// Builds one member per character: `+` in contact, `-` timed out, `.` briefly unreachable, `o`
+    /// a non-voter in contact.
     fn members(policy: &Policy, pods: &str) -> Vec<MemberView> {
         let view = |(number, state): (usize, char)| {
             let node = name(&format!("p-{number}"));

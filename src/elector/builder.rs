@@ -1,4 +1,4 @@
-//! Setting up an elector. Settings that are dangerous to forget have no default: they are required.
+//! The builder of an elector. Settings that are dangerous to forget are required.
 
 mod maintenance;
 mod members;
@@ -50,7 +50,7 @@ pub struct ElectorBuilder {
     first_ordinal: u32,
     expected_members: Option<usize>,
     maintenance: maintenance::Options,
-    /// Who may join, and where it is, if the user says so.
+    /// The rule given to `admit`.
     admit_rule: Option<AddressRule>,
     remove_after: Duration,
     timing: Option<Timing>,
@@ -72,7 +72,7 @@ pub struct ElectorBuilder {
     has_default_telemetry: bool,
     journal: Option<PathBuf>,
     journal_bytes_max: u64,
-    /// Where the default journal of `hustings run` is kept.
+    /// The disk space of the default journal of `hustings run`.
     journal_space: Option<Arc<journal::Space>>,
     served_journal: Option<journal::Source>,
     explain_capacity: usize,
@@ -88,7 +88,7 @@ pub struct ElectorBuilder {
     sample_every: u32,
 }
 
-/// Where the hard state is kept.
+/// The configured storage for the hard state.
 enum StorageKind {
     Directory(PathBuf),
     Volatile,
@@ -175,8 +175,9 @@ impl ElectorBuilder {
     }
 
     /// Sets a value that this member publishes while it leads, such as its address for clients; at
-    /// most [`ADVERTISED_LEN_MAX`](crate::message::ADVERTISED_LEN_MAX) bytes. Each member receives it with the leader's first
-    /// heartbeat, and returns it from [`Elector::leader`]. The next leader advertises its own.
+    /// most [`ADVERTISED_LEN_MAX`](crate::message::ADVERTISED_LEN_MAX) bytes. Each member receives
+    /// it with the leader's first heartbeat, and returns it from [`Elector::leader`]. The next
+    /// leader advertises its own.
     pub fn advertise(mut self, text: impl Into<String>) -> Self {
         self.advertised = Some(text.into());
         self
@@ -190,15 +191,15 @@ impl ElectorBuilder {
         self
     }
 
-    /// How long work may take to end once leadership is being given up. Then `while_leader` drops
-    /// it. Default 10 s: set it above your longest job, and the platform's grace period above that.
+    /// Limits how long work may take to end once it is asked to stop; then `while_leader` drops it.
+    /// Default 10 s: set it above your longest job, and the platform's grace period above that.
     pub fn drain_limit(mut self, limit: Duration) -> Self {
         self.drain_limit = limit;
         self
     }
 
-    /// When [`Elector::campaign`] and [`Elector::while_leader`] start work. Default
-    /// [`StartWhen::Exclusive`].
+    /// Sets the condition on which [`Elector::campaign`] and [`Elector::while_leader`] start work.
+    /// Default [`StartWhen::Exclusive`].
     pub fn start_when(mut self, when: StartWhen) -> Self {
         self.start_when = when;
         self
@@ -207,7 +208,7 @@ impl ElectorBuilder {
     /// Sets the stall timeout. Work that does not call
     /// [`Leadership::alive`](super::Leadership::alive) within `limit` is stalled: that is logged at
     /// `WARN` repeatedly, [`Elector::readiness`] has `"working":"stalled"`, and `then` decides
-    /// about its leadership.
+    /// whether the leader hands over.
     ///
     /// By default there is no timeout, since only you know how long an operation may take. Choose
     /// several times the longest: a false alarm may cost a change of leader. The minimum is 10 ms.

@@ -58,8 +58,8 @@ impl Elector {
 
     /// Sets whether the application is healthy enough to lead. An unfit member votes, campaigns
     /// last, and hands leadership to a fit member that is willing, even while work runs, once both
-    /// have been stable for the shortest election timeout. If there is no such member, it leads and
-    /// works all the same. `why` is a short reason (`warming up`), at most [`STATUS_LEN_MAX`]
+    /// have been stable for the shortest election timeout. If there is no such member, it still
+    /// leads and runs work. `why` is a short reason (`warming up`), at most [`STATUS_LEN_MAX`]
     /// bytes, for the log and the trace.
     ///
     /// A member is fit until you set otherwise. To keep work off a member even then, use
@@ -76,13 +76,12 @@ impl Elector {
         self.shared.handle.send(command).then_some(()).ok_or(StatusError::Stopped)
     }
 
-    /// The guard of a leadership that lasts. A drop of this future leaves it to the next one who
-    /// waits.
+    /// Waits for a guard whose lease is still valid. If this future is dropped, the guard goes to
+    /// the next waiting call.
     pub(super) async fn await_valid_guard(&self, when: StartWhen) -> Result<Arc<Guard>, LeadError> {
         loop {
             let guard = self.await_guard(when).await?;
-            // Where the runtime was blocked, leadership may have been lost on its way here: the
-            // next one is waited for.
+            // If the runtime was blocked, the lease may have ended before the guard arrived.
             if guard.lease.holds(guard.lease.now()) {
                 return Ok(guard);
             }
@@ -92,8 +91,7 @@ impl Elector {
     async fn await_guard(&self, when: StartWhen) -> Result<Arc<Guard>, LeadError> {
         let (caller, delivery) = Caller::new();
         self.shared.handle.send(Command::Lead { when, caller });
-        // A call that is dropped while it waits makes this member willing no longer: the driver has
-        // to know.
+        // If this future is dropped, the driver must learn that the call no longer waits.
         let mut pending = PendingCampaign { handle: &self.shared.handle, delivery: Some(delivery) };
         let delivered = match &mut pending.delivery {
             Some(delivery) => delivery.await,
@@ -106,7 +104,7 @@ impl Elector {
     }
 }
 
-/// A call that waits for leadership.
+/// A call that waits for leadership. Dropping it early notifies the driver.
 struct PendingCampaign<'a> {
     handle: &'a Handle,
     delivery: Option<oneshot::Receiver<Delivery>>,
@@ -114,7 +112,7 @@ struct PendingCampaign<'a> {
 
 impl Drop for PendingCampaign<'_> {
     fn drop(&mut self) {
-        // Closed first, so that the driver finds the call gone.
+        // Close the channel first, so that the driver sees which call is gone.
         if self.delivery.take().is_some() {
             self.handle.send(Command::WaiterGone);
         }

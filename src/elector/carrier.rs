@@ -1,5 +1,4 @@
-//! Leadership on its way to others: a fence, and the election behind it, as pairs of text that fit
-//! any message.
+//! Propagates a fence, and its election's trace context, in the W3C `baggage` header of a message.
 
 pub(crate) mod baggage;
 
@@ -12,15 +11,13 @@ use super::{Fence, Leadership};
 use crate::codes::codes;
 use crate::types::{ClusterId, GroupId, Term, TraceContext};
 
-/// The longest `baggage` that is read, in bytes, all headers of that name together: what W3C
-/// Baggage asks of everybody.
+/// The W3C limit on the total length of all `baggage` headers, in bytes.
 const BAGGAGE_LEN_MAX: usize = 8192;
-/// The names of the pairs.
 const TRACEPARENT: &str = "traceparent";
 const TRACESTATE: &str = "tracestate";
 const BAGGAGE: &str = "baggage";
-/// How the members of the baggage begin; the names of cluster and group follow, so that leaderships
-/// of several groups travel side by side, and a map that merges two messages keeps both.
+/// The prefixes of our baggage members. The cluster and group names follow, so that one message can
+/// carry the fences of several groups.
 const FENCE: &str = "raft.fence.";
 const ELECTION: &str = "raft.election.";
 
@@ -126,13 +123,13 @@ impl Carrier for serde_json::Map<String, serde_json::Value> {
 #[cfg(any(feature = "grpc", feature = "agent"))]
 impl Carrier for http::HeaderMap {
     fn get(&self, name: &str) -> Option<String> {
-        // One byte that is not ASCII must not cost the other members of its line.
+        // Decode lossily, so that one invalid byte does not discard the rest of the header.
         let lines = self.get_all(name).iter();
         joined(lines.map(|line| String::from_utf8_lossy(line.as_bytes())))
     }
     fn set(&mut self, name: &str, value: String) {
         use http::{HeaderName, HeaderValue};
-        // Both are written here, and ASCII: neither can fail.
+        // This module writes only ASCII names and values, so neither conversion fails.
         if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value)) {
             self.insert(name, value);
         }
@@ -156,13 +153,13 @@ impl Leadership {
     ///
     /// `baggage` holds the caller's own baggage (OpenTelemetry's, with the feature `telemetry`),
     /// the fence as `raft.fence.<cluster>.<group>` ([`Fence::from_carrier`] reads it back) and, if
-    /// the election is traced, its `traceparent` as `raft.election.<cluster>.<group>`: that is how
-    /// an operation without a span of its own still leads back to the election.
+    /// the election is traced, its `traceparent` as `raft.election.<cluster>.<group>`: so even an
+    /// operation without a span can be traced to the election.
     ///
     /// `traceparent` and `tracestate` are those of the caller's current span, which
-    /// [`Leadership::link`] joins to the
-    /// election; without such a span they are absent. They are never the election's, or every
-    /// operation of a leadership that lasts for months would end up in one trace.
+    /// [`Leadership::link`] links to the election; without such a span they are absent. They are
+    /// never the election's, or every operation of a leadership that lasts for months would end up
+    /// in one trace.
     #[must_use]
     pub fn carrier(&self) -> Vec<(&'static str, String)> {
         let baggage = merged(&super::caller_baggage(), &self.baggage_members());
@@ -186,8 +183,7 @@ impl Leadership {
     /// ```
     pub fn inject(&self, into: &mut impl Carrier) {
         let existing = into.get(BAGGAGE).unwrap_or_default();
-        // The caller's own baggage may have been injected before, by a propagator: a member is
-        // there once.
+        // A propagator may have injected the caller's baggage already: skip duplicates.
         let own = super::caller_baggage();
         let is_new =
             |member: &&str| !existing.split(',').any(|other| replaces(key(other), key(member)));
@@ -198,6 +194,7 @@ impl Leadership {
         }
     }
 
+    /// Returns the baggage members for this leadership's fence and election.
     fn baggage_members(&self) -> Cow<'_, [(String, String)]> {
         let carried = &self.session.carried;
         if let Some(known) = carried.get() {
@@ -205,7 +202,7 @@ impl Leadership {
         }
         let (who, election) = (&self.session.who, self.election_context());
         let members = baggage_members(&who.cluster, &who.group, self.fence(), election);
-        // Observers may tell of the election a little later.
+        // The observers may supply the election's context later, so cache only a valid one.
         match election.is_valid() {
             true => Cow::Borrowed(carried.get_or_init(|| members)),
             false => Cow::Owned(members),
@@ -260,7 +257,7 @@ impl Fence {
     }
 }
 
-/// The election behind a fence of a message's baggage, if that names one.
+/// Returns the trace context of the election that `baggage` carries for this group, if any.
 #[cfg(feature = "agent")]
 pub(crate) fn election(cluster: &str, group: &str, baggage: &str) -> Option<TraceContext> {
     let name = member_name(ELECTION, cluster, group);
@@ -280,8 +277,8 @@ fn baggage_members(
     [(name(FENCE), fence.to_string())].into_iter().chain(election).collect()
 }
 
-/// This leadership first, so that it survives a limit on the length, then the other members. The
-/// election of a fence that is replaced goes with it.
+/// Returns a header with `ours` first, so that it survives a length limit, and then the existing
+/// members. Replacing a fence also removes its election.
 fn merged(existing: &str, ours: &[(String, String)]) -> String {
     let own: Vec<String> = ours.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let stays = |member: &&str| !ours.iter().any(|(name, _)| replaces(name, key(member)));
@@ -308,8 +305,8 @@ pub(crate) fn add_baggage(into: &mut impl Carrier, inherited: &str) {
     }
 }
 
-/// Sets `traceparent` and its `tracestate`, if the context is valid. The state of another trace is
-/// emptied: a carrier cannot remove a pair.
+/// Sets `traceparent` and its `tracestate`, if the context is valid. Another trace's state is set
+/// to empty, because a carrier cannot remove a header.
 pub(crate) fn set_parent(into: &mut impl Carrier, parent: TraceContext, state: &str) {
     let Some(header) = parent.to_traceparent() else { return };
     let former = into.get(TRACEPARENT).and_then(|text| TraceContext::from_traceparent(&text));
@@ -327,12 +324,12 @@ fn caller_tracestate() -> String {
     String::new()
 }
 
+/// Whether the baggage member `name` replaces `other`: it has the same name, or is its fence.
 fn replaces(name: &str, other: &str) -> bool {
     let fenced = name.strip_prefix(FENCE);
     name == other || fenced.is_some_and(|group| other.strip_prefix(ELECTION) == Some(group))
 }
 
-/// The name of a member of a baggage.
 fn key(member: &str) -> &str {
     member.split('=').next().unwrap_or_default().trim()
 }
@@ -345,19 +342,18 @@ fn member_name(kind: &str, cluster: &str, group: &str) -> String {
     name
 }
 
-/// What has been found of the fence.
+/// The state of a search for one group's fence in a message's baggage headers.
 struct FenceReader<'a> {
     fence_name: String,
     cluster: &'a str,
     group: &'a str,
     fence: Option<u64>,
-    /// The first fence of another leadership.
+    /// The cluster and group of the first other fence, for the error message.
     first_other: Option<(String, String)>,
 }
 
 impl FenceReader<'_> {
-    /// Takes the member that is wanted. Whatever else an application puts into its baggage is not
-    /// looked at.
+    /// Reads the fence from one header. Other baggage members are not validated.
     fn read_baggage(&mut self, baggage: &str) -> Result<(), CarrierError> {
         for member in baggage.split(',') {
             let Some((name, value)) = member.split_once('=') else { continue };
@@ -366,7 +362,7 @@ impl FenceReader<'_> {
                 self.first_other = self.first_other.take().or_else(|| parse_fence_name(name));
                 continue;
             }
-            // What follows a semicolon are properties of the member: none is known.
+            // Ignore the member's properties, which follow a semicolon.
             let value = value.split(';').next().unwrap_or_default().trim();
             let malformed = || CarrierError::Malformed { name: self.fence_name.clone() };
             let second = decode(value).as_deref().and_then(parse_fence).ok_or_else(malformed)?;
@@ -401,22 +397,21 @@ impl FenceReader<'_> {
     }
 }
 
-/// The cluster and the group that a member of the baggage names, if it is a fence.
+/// Returns the cluster and group in a baggage member's name, if the member is a fence.
 fn parse_fence_name(name: &str) -> Option<(String, String)> {
     let (cluster, group) = name.strip_prefix(FENCE)?.split_once('.')?;
     Some((unescape(cluster, b'~')?, unescape(group, b'~')?))
 }
 
-/// A term in which somebody can lead: digits only, and not zero.
+/// Parses a fence: decimal digits only, and not zero.
 fn parse_fence(text: &str) -> Option<u64> {
     let digits =
         !text.is_empty() && text.len() <= 20 && text.bytes().all(|byte| byte.is_ascii_digit());
     text.parse().ok().filter(|number| digits && *number > 0)
 }
 
-/// Writes a name so that it fits the name of a baggage member, which is a token (RFC 9110), and
-/// holds no dot. A tilde and two digits stand for what does not fit: propagators take percent signs
-/// back on their way, and a dot ends the name.
+/// Escapes `text` as `~XX` into a token (RFC 9110) without dots, which separate the names. The
+/// escape is `~` because propagators decode `%`.
 pub(crate) fn encode(text: &str, into: &mut String) {
     for byte in text.bytes() {
         match byte {
@@ -427,8 +422,7 @@ pub(crate) fn encode(text: &str, into: &mut String) {
     }
 }
 
-/// Takes the percent-encoding of a value back, which a proxy may have added. `None` where it is
-/// broken, or gives no text.
+/// Undoes the percent-encoding that a proxy may have added. `None` if it is invalid or not UTF-8.
 fn decode(text: &str) -> Option<String> {
     unescape(text, b'%')
 }
@@ -486,8 +480,7 @@ mod tests {
         }
     }
 
-    /// An agent that leads one group acts for the leader of another; and a retry adds what is there
-    /// already.
+    /// The leader of one group may act for that of another, and a retry injects a fence again.
     #[test]
     fn baggage_holds_the_fences_of_two_groups_once_each() {
         let both = baggage_of("worker", "main", 3, &baggage_of("planner", "main", 7, "user=alice"));
@@ -609,7 +602,6 @@ mod tests {
         );
     }
 
-    /// Whatever comes: an answer, and no panic.
     #[test]
     fn random_baggage_gives_an_error_and_no_panic() {
         let pieces =

@@ -1,5 +1,4 @@
-//! Detects calls from inside of work: such a call must not wait for the end of that work, which
-//! would wait for the call.
+//! Detects calls from inside the work. Such a call would deadlock if it waited for the work to end.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -13,7 +12,7 @@ thread_local! {
     static POLLED_SESSIONS: RefCell<Vec<Arc<Session>>> = const { RefCell::new(Vec::new()) };
 }
 
-/// This thread polls the work of a session until this is dropped.
+/// Marks this thread as polling a session's work, until dropped.
 pub(super) struct PolledWork(());
 
 impl PolledWork {
@@ -29,12 +28,12 @@ impl Drop for PolledWork {
     }
 }
 
-/// The work of this elector that the caller is part of. Tasks that it has spawned are not.
+/// Returns the session if the caller runs inside this elector's work. Spawned tasks do not count.
 pub(super) fn of(handle: &Handle) -> Option<Arc<Session>> {
     find_session(|work| work.is_of(handle))
 }
 
-/// The work that the caller is part of, if it is under the same leadership.
+/// Returns the caller's session if it runs under the same lease as `session`.
 pub(super) fn of_lease(session: &Session) -> Option<Arc<Session>> {
     find_session(|work| Arc::ptr_eq(&work.lease, &session.lease))
 }
@@ -46,7 +45,7 @@ pub(crate) fn fail_if_dropped(span: &tracing::Span) {
         .with_borrow(|sessions| sessions.iter().for_each(|work| work.open_spans.add(span)));
 }
 
-/// The outcome of a transfer, unless the caller is the work that it waits for.
+/// Waits for the outcome of a transfer. Inside the work, returns `AfterThisWork` instead.
 pub(super) async fn await_transfer(
     current_work: Option<Arc<Session>>,
     outcome: oneshot::Receiver<Result<TransferDone, TransferError>>,
@@ -57,14 +56,14 @@ pub(super) async fn await_transfer(
     }
 }
 
-/// The answer to a command that waits for work to end. `None` if the caller is that work: it stops
-/// waiting once leadership is being given up.
+/// Waits for the reply to a command that needs the work to end. If the caller is that work, this
+/// returns `None` as soon as the work is asked to stop.
 pub(super) async fn await_reply<T>(
     current_work: Option<Arc<Session>>,
     outcome: oneshot::Receiver<T>,
 ) -> Option<Result<T, oneshot::error::RecvError>> {
     let Some(work) = current_work else { return Some(outcome.await) };
-    // The order stays in force if this future is dropped.
+    // If this future is dropped, the command stays pending, and the work must assume it succeeds.
     work.lease.note_order();
     let answer = tokio::select! {
         biased;

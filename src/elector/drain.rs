@@ -1,4 +1,4 @@
-//! Draining a member: the check before it, and the wait after it.
+//! Drains a member: checks that another can run the work, then waits for the handover.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -8,9 +8,8 @@ use crate::codes::codes;
 use crate::driver::{Command, DrainChange, Handle, Standby};
 use crate::types::{GroupId, NodeId, Time};
 
-/// How often the state of a group is read while a drain waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// How long a drain waits for other members at least. With a slow timing it is two promises.
+/// The shortest timeout for each wait of a drain. With a slow timing, two promises apply instead.
 const WAIT_MIN: Duration = Duration::from_secs(2);
 
 /// The outcome of a drain: no work runs on this member.
@@ -69,10 +68,10 @@ codes! {
 
 impl Elector {
     /// Keeps work off this member, in all of its groups, until [`Elector::undrain`]. It votes and
-    /// stays ready. Where it leads, it asks the work to end and hands over; this returns after that.
+    /// stays ready. Where it leads, it asks the work to end and hands over before this returns.
     ///
-    /// With a data directory the drain survives restarts. Draining a drained member changes nothing.
-    /// Once the drain is being stored, it takes effect even if this future is dropped.
+    /// With a data directory the drain survives restarts. A repeated drain changes nothing. Once
+    /// the drain is being stored, it takes effect even if this future is dropped.
     ///
     /// # Errors
     /// [`DrainError::LastMember`] if the work would stop; see [`Elector::force_drain`]. The other
@@ -148,8 +147,8 @@ impl Elector {
         saved.map_err(DrainError::Storage)
     }
 
-    /// Waits until `holds` in every group, and returns the states of those in which it never did.
-    /// `holds` is also given the time of this call.
+    /// Polls each group until `condition` holds, and returns the states of the groups that timed
+    /// out. `condition` also receives the start time of this call.
     async fn wait_in_each_group(
         &self,
         condition: impl Fn(&CollectiveState, Time) -> bool,
@@ -190,14 +189,14 @@ fn runs_work(state: &CollectiveState) -> bool {
     })
 }
 
-/// Whether another member leads, and has been answered since then.
+/// Whether another member leads, and has been in contact after `since`.
 fn is_following(state: &CollectiveState, since: Time) -> bool {
     let leader = state.leader.as_ref().and_then(|leader| state.member(leader));
     !is_leader(state) && leader.is_some_and(|leader| heard_since(state, leader, since))
 }
 
-/// Whether this member leads, and another voter has said since then that it can take the work. If
-/// no work waits here either, any that is not on standby will do.
+/// Whether this member leads, and another voter has reported after `since` that it can run the
+/// work. If this member is idle too, any voter that is neither drained nor a witness counts.
 fn has_successor(state: &CollectiveState, since: Time) -> bool {
     let me = &state.who.node;
     let needs_worker =
@@ -214,7 +213,8 @@ fn has_successor(state: &CollectiveState, since: Time) -> bool {
         })
 }
 
-/// A message that arrives within a heartbeat interval may have been sent before `since`.
+/// Whether `member` was heard from after `since`. The first heartbeat interval does not count,
+/// because a message that arrives then may have been sent earlier.
 fn heard_since(state: &CollectiveState, member: &MemberState, since: Time) -> bool {
     member.contact_age.is_some_and(|age| age + state.heartbeat < state.at.since(since))
 }

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use crate::types::Term;
 
-/// How long a new leader waits for an unfinished write of an older one, by default.
+/// The default limit on a new leader's wait for an unfinished write of an older leader.
 pub const FENCE_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// How far a fence may be above the newest that a resource has seen (0 at a new resource).
+/// The largest accepted gap between a fence and the newest that a resource has seen (at first 0).
 ///
 /// A fence floor or a disk recovery raises the term by at most 2^31, so this allows for more than a
 /// hundred of them between two writes. A larger fence is a mistake, such as a timestamp in
@@ -23,8 +23,8 @@ pub const FENCE_JUMP_MAX: u64 = 1 << 38;
 ///
 /// Send it with every write. A resource that stores the highest token it has seen, and refuses
 /// smaller ones, accepts no write of an old leader after one of a newer, however long the old one's
-/// process was suspended. Make one such write before the work's first read, because until then an old
-/// leader can still change what you read.
+/// process was suspended. Make one such write before the work's first read: until then an old
+/// leader can change the data.
 ///
 /// `==`, `<` and `Hash` use the number alone. The order of fences from different groups means
 /// nothing: [`Fence::group_key`] tells them apart.
@@ -39,7 +39,7 @@ impl Fence {
         Fence { term, group_key: group_key(cluster, group) }
     }
 
-    /// The number to send.
+    /// Returns the token as a number, to send with a write.
     #[must_use]
     pub fn get(self) -> u64 {
         self.term.0
@@ -59,7 +59,8 @@ impl Fence {
     }
 }
 
-/// FNV-1a. Databases store the result, so it must never change. No name contains the byte 0xff.
+/// Hashes the names with FNV-1a; no name contains the separator 0xff. Databases store the result,
+/// so it must never change.
 pub(super) fn group_key(cluster: &str, group: &str) -> i64 {
     let bytes = cluster.bytes().chain([0xff]).chain(group.bytes());
     let mix = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);

@@ -1,4 +1,4 @@
-//! A resource in memory that no outdated leader changes.
+//! A lock for an in-memory resource that refuses outdated fencing tokens.
 
 pub(crate) mod admission;
 mod refusal;
@@ -31,8 +31,8 @@ pub use refusal::{FenceRefusal, OutdatedFence};
 /// As soon as a newer leader arrives, older ones are refused, including those that are waiting. The
 /// gate cannot take back a guard that it has handed out. The newer leader waits for such guards for
 /// [`wait_max`](FenceGate::wait_max), and then gets a [retryable](OutdatedFence::is_retryable)
-/// error. So receive all input from the leader before you enter. In a tokio runtime, this wait needs
-/// the runtime's timers enabled.
+/// error. So receive all input from the leader before you enter. In a tokio runtime, this wait
+/// needs the runtime's timers enabled.
 ///
 /// For a resource that outlives the process, keep the token beside it, in the transaction of the
 /// write: see [`Fence::ENTER_SQL`].
@@ -82,7 +82,7 @@ impl<T> FenceGate<T> {
         FenceGate { group_key: Some(fence::group_key(cluster, group)), ..self }
     }
 
-    /// How long a leader waits for the guards of an older one. Default [`FENCE_WAIT_MAX`], 2 s. A
+    /// Limits a leader's wait for the guards of an older one. Default [`FENCE_WAIT_MAX`], 2 s. A
     /// leader waits for its own guards without a limit.
     #[must_use]
     pub fn wait_max(self, wait_max: Duration) -> FenceGate<T> {
@@ -115,8 +115,8 @@ impl<T> FenceGate<T> {
     }
 
     /// Replaces the newest token, after a wrong one has locked the real leader out. Stop whatever
-    /// sent it first, and pass the current leader's fence: a lower number lets former leaders in again.
-    /// A gate without [`for_group`](FenceGate::for_group) also forgets its group.
+    /// sent it first, and pass the current leader's fence: a lower number lets former leaders in
+    /// again. A gate without [`for_group`](FenceGate::for_group) also forgets its group.
     pub fn reset(&self, newest: u64) {
         self.admission.reset(newest);
     }

@@ -1,4 +1,4 @@
-//! Several groups in one member: who leads how many of them.
+//! Members with several groups: scales the timing with their number, and balances their leaders.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,21 +7,21 @@ use super::Elector;
 use crate::config::{Config, ConfigError, Timing};
 use crate::types::NodeId;
 
-/// The heartbeats of so many groups at the default interval cost three members a seventh of a slow core.
+/// The most groups at the default heartbeat. They cost three members a seventh of a slow core.
 const GROUPS_AT_DEFAULT_HEARTBEAT: usize = 200;
-/// With all their repeats, so many send as much.
+/// The most groups that resend heartbeats. Resending can quadruple the traffic.
 const REPEATING_GROUPS_MAX: usize = GROUPS_AT_DEFAULT_HEARTBEAT / 4;
-/// What the election of one group adds to those of the others, on a slow core.
+/// The time that each group adds to simultaneous elections, on a slow core.
 const ELECTION_COST: Duration = Duration::from_micros(200);
 
-/// The default heartbeat interval, stretched so that more groups send no more heartbeats together.
+/// Returns the default heartbeat interval, scaled so that the total heartbeat rate stays bounded.
 pub(super) fn default_heartbeat(groups: usize) -> Duration {
     let factor = u32::try_from(groups.div_ceil(GROUPS_AT_DEFAULT_HEARTBEAT)).unwrap_or(u32::MAX);
     Timing::default().heartbeat * factor
 }
 
-/// [`Timing::tolerating`] for so many groups. Without repeats, the first heartbeat after a pause may
-/// be a whole interval away.
+/// Returns [`Timing::tolerating`] for this many groups. Without resends, the first heartbeat after
+/// a pause may be a whole interval away.
 pub(super) fn tolerant_timing(pause: Duration, groups: usize) -> Result<Timing, ConfigError> {
     let timing = Timing::tolerating(pause)?;
     if groups <= REPEATING_GROUPS_MAX {
@@ -31,8 +31,8 @@ pub(super) fn tolerant_timing(pause: Duration, groups: usize) -> Result<Timing, 
     Ok(Timing::for_pause(pause, heartbeat, heartbeat))
 }
 
-/// Has many groups repeat no heartbeats. Theirs are late rather than lost, and repeats would make them
-/// later still: leases would lapse, and elections keep the members too busy to recover.
+/// Turns heartbeat resends off for many groups. Their heartbeats are late rather than lost, and
+/// resends add load: leases would lapse, and elections keep the members too busy to recover.
 pub(super) fn limit_repeats(configs: &mut [Config]) {
     let are_few = configs.len() <= REPEATING_GROUPS_MAX;
     for config in configs {
@@ -40,7 +40,7 @@ pub(super) fn limit_repeats(configs: &mut [Config]) {
     }
 }
 
-/// Gives the first successor the time for the elections of all groups, before the second begins.
+/// Gives the first successor time for the elections of all groups before the second campaigns.
 pub(super) fn widen_succession_slots(configs: &mut [Config]) {
     let all = ELECTION_COST * u32::try_from(configs.len()).unwrap_or(u32::MAX);
     for config in configs {
@@ -48,7 +48,7 @@ pub(super) fn widen_succession_slots(configs: &mut [Config]) {
     }
 }
 
-/// Has another member campaign first in each group. Every member finds the same order.
+/// Rotates the priorities, identically on all members, so that the groups prefer different leaders.
 pub(super) fn spread_priorities(configs: &mut [Config]) {
     let mut groups: Vec<_> = configs.iter().map(|config| config.group.clone()).collect();
     groups.sort();
@@ -64,14 +64,14 @@ pub(super) fn spread_priorities(configs: &mut [Config]) {
     }
 }
 
-/// Hands over the groups that this member leads beyond its share, one at a time, and returns how
-/// many it has handed over. `electors` are those of one member, from
+/// Balances leadership: hands over the groups that this member leads beyond its share, one at a
+/// time, and returns their number. `electors` are those of one member, from
 /// [`start_groups`](super::ElectorBuilder::start_groups).
 ///
-/// Each hand-over interrupts the work of its group like [`Elector::transfer_to`]. Call it when that
-/// suits you, on every member: after a rolling restart, say, which leaves most groups with the member
-/// that restarted first. It ends when no other member leads at least two groups fewer than this one,
-/// or when those that do cannot take over.
+/// Each hand-over interrupts the work of its group like [`Elector::transfer_to`]. Call it on every
+/// member, for example after a rolling restart, which leaves most groups with the member that
+/// restarted first. It ends when no other member leads at least two groups fewer than this one, or
+/// when those that do cannot take over.
 pub async fn balance(electors: &[Elector]) -> usize {
     let mut handed_over = 0;
     let mut failed_targets: Vec<NodeId> = Vec::new();

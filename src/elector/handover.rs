@@ -62,9 +62,9 @@ impl Elector {
     }
 }
 
-/// Waits until the other members have heard of a resignation, if one is on its way: if the process
-/// ended before, its successor would have to wait for the whole promise. `ending` is a term whose
-/// leadership is about to end.
+/// Waits until a pending resignation has reached the other members, for at most `FAREWELL_MAX`. If
+/// the process exited earlier, the successor would wait for the whole lease. With `ending_term`,
+/// this first waits until the node no longer leads that term.
 pub(super) async fn await_resignation(elector: &Elector, ending_term: Option<Term>) {
     let notified = async {
         let mut view = elector.shared.handle.view.clone();

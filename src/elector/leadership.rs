@@ -1,4 +1,4 @@
-//! The permission to act as leader, for as long as it is provable.
+//! The `Leadership` handle, with which work checks its lease and gets its fencing token.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -41,12 +41,12 @@ impl CancelToken {
 ///
 /// [`Elector::campaign`](super::Elector::campaign) returns an owner: dropping the last clone ends
 /// the leadership. Clones that are still held at the drain limit, after leadership was given up,
-/// become void, and a log line counts them.
+/// become invalid, and a log line counts them.
 ///
 /// # Asked to stop, or lease lost
 /// A shutdown, a resignation, a transfer and `OnStall::HandOver` *ask the work to stop*. The leader
 /// then keeps renewing its lease until the work has ended, for at most the
-/// [`drain_limit`](super::ElectorBuilder::drain_limit), so that the job in hand can finish.
+/// [`drain_limit`](super::ElectorBuilder::drain_limit), so that the current job can finish.
 ///
 /// | | leading | asked to stop | lease lost |
 /// |---|---|---|---|
@@ -85,18 +85,16 @@ impl CancelToken {
 #[derive(Debug, Clone)]
 pub struct Leadership {
     pub(super) session: Arc<Session>,
-    /// The owner, unless this is a view.
+    /// Keeps the leadership alive; `None` in a non-owning handle.
     _owner: Option<Arc<OwnedSession>>,
     when: StartWhen,
 }
 
 impl Leadership {
-    /// A view of a session that another value owns.
     pub(super) fn non_owning(session: Arc<Session>, when: StartWhen) -> Leadership {
         Leadership { session, _owner: None, when }
     }
 
-    /// An owner of the session.
     pub(super) fn owning(owner: Arc<OwnedSession>, when: StartWhen) -> Leadership {
         Leadership { session: owner.session().clone(), _owner: Some(owner), when }
     }
@@ -117,7 +115,7 @@ impl Leadership {
     /// Whether this node leads right now, by its own clock and its lease. Sends no messages, and
     /// costs a few nanoseconds.
     ///
-    /// It is `false` once the work is asked to stop, so that no new job starts; the job in hand
+    /// It is `false` once the work is asked to stop, so that no new job starts; the current job
     /// checks [`Leadership::holds_lease`].
     ///
     /// The first `false` is final. Work that began at [`StartWhen::Elected`] may get `true` while a
@@ -127,7 +125,7 @@ impl Leadership {
         self.session.holds(self.session.lease.now())
     }
 
-    /// Whether this node still holds its lease, even if the work was asked to stop: the job in hand
+    /// Whether this node still holds its lease, even if the work was asked to stop: the current job
     /// may commit. Sends no messages.
     ///
     /// While it is `true`, no successor is exclusive. It becomes `false` when the lease lapses, the
@@ -150,15 +148,15 @@ impl Leadership {
         self.session.lease.has_begun(now) && self.session.holds(now)
     }
 
-    /// The condition under which this leadership was handed out.
+    /// Returns the start condition that this leadership waited for.
     #[must_use]
     pub fn started_when(&self) -> StartWhen {
         self.when
     }
 
     /// Reports progress for [`ElectorBuilder::work_timeout`](super::ElectorBuilder::work_timeout),
-    /// for example once for each operation. Costs a few nanoseconds, and never waits. Each call of
-    /// `while_leader` and `campaign` needs its own.
+    /// for example once for each operation. Costs a few nanoseconds, and never waits. Each
+    /// `while_leader` or `campaign` call is timed separately.
     pub fn alive(&self) {
         self.session.show();
     }
@@ -230,7 +228,7 @@ impl Leadership {
     pub(super) async fn sleep_until(&self, at: Time) -> Result<(), LossCause> {
         self.check()?;
         if at <= self.now() {
-            // A loop that never waits must still let its task see a signal, or drop the work.
+            // Yield, so that the task of a loop that never waits can see a signal or drop the work.
             tokio::task::yield_now().await;
         } else {
             tokio::select! {
@@ -251,7 +249,7 @@ impl Leadership {
         if self.is_valid() { Ok(()) } else { Err(self.loss_cause()) }
     }
 
-    /// A token that is cancelled when leadership is lost or being given up: work should end soon.
+    /// Returns a token that is cancelled when leadership is lost or the work is asked to stop.
     #[must_use]
     pub fn token(&self) -> CancelToken {
         CancelToken(self.session.token().clone())
@@ -302,7 +300,7 @@ impl Leadership {
         &self.session.lease.takeover
     }
 
-    /// Why a leadership that is not valid has ended.
+    /// Returns why the leadership ended. Meaningful only once it is invalid.
     pub(crate) fn loss_cause(&self) -> LossCause {
         self.session.cause().unwrap_or(LossCause::LeaseLapsed)
     }
@@ -319,14 +317,14 @@ impl Leadership {
     /// Reports that the work has failed, and drops this handle. Use it with
     /// [`Elector::campaign`](super::Elector::campaign); under `while_leader`, return the error.
     ///
-    /// Once the last clone is dropped, the [failure](crate::guide::work#failures) is recorded and the
-    /// next willing member takes over. The error's text appears in the log, the journal, spans and
-    /// the member's status.
+    /// Once the last clone is dropped, the [failure](crate::guide::work#failures) is recorded and
+    /// the next willing member takes over. The error's text appears in the log, the journal, spans
+    /// and the member's status.
     pub fn fail(self, error: impl std::fmt::Display) {
         self.end(WorkEnd::Failed(WorkFailure::of_error(error)));
     }
 
-    /// Reports how the work has ended, and drops this handle. For `hustings run`; not part of the API.
+    /// Reports how the work ended, and drops this handle. For `hustings run`; not part of the API.
     #[doc(hidden)]
     pub fn end(self, end: WorkEnd) {
         match end {
@@ -340,7 +338,7 @@ impl Leadership {
     #[doc(hidden)]
     #[must_use]
     pub fn lease_end(&self) -> Option<Time> {
-        // In this order, the end cannot be that of a renewal that came after the loss.
+        // Read the end first, so that it cannot come from a renewal after the loss.
         let end = self.session.lease.end();
         self.holds_lease().then_some(end)
     }
@@ -354,7 +352,8 @@ impl Leadership {
     /// [`Elector::campaign`](super::Elector::campaign) returned, would wait for itself until the
     /// drain limit.
     ///
-    /// Work that returns `Ok` afterwards has not finished, unless it has awaited a refusal.
+    /// Work that returns `Ok` afterwards has not finished, unless it awaited this and the transfer
+    /// was refused.
     ///
     /// # Errors
     /// [`TransferError`]; each variant documents whether this node still leads.

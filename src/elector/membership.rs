@@ -13,15 +13,15 @@ impl Elector {
     /// ignores it). Returns once it is a voter, and a quorum of the new voters has that on disk.
     ///
     /// Call this on the leader, for a node that runs or will soon run with
-    /// [`join_existing`](super::ElectorBuilder::join_existing). The leader contacts it, makes it a member without a vote,
-    /// and a voter once it has caught up. Only one change runs at a time (dissertation §4). It
-    /// changes this group only.
+    /// [`join_existing`](super::ElectorBuilder::join_existing). The leader contacts it, makes it a
+    /// member without a vote, and a voter once it has caught up. Only one change runs at a time
+    /// (dissertation §4). It changes this group only.
     ///
-    /// For a node that is a member already, this changes its address, in all groups. The member must
-    /// answer at the new address; otherwise nothing is changed.
+    /// For an existing member, this changes its address, in all groups. The member must answer at
+    /// the new address; otherwise nothing is changed.
     ///
-    /// The gRPC transport passes the address on to all members. Each stores it, and prefers it to an
-    /// older address among its [`peers`](super::ElectorBuilder::peers).
+    /// The gRPC transport passes the address on to all members. Each stores it, and prefers it to
+    /// an older address among its [`peers`](super::ElectorBuilder::peers).
     ///
     /// # Errors
     /// [`MembershipError`]; each variant documents what was changed.
@@ -36,8 +36,8 @@ impl Elector {
     /// Removes a member. To remove the leader, call [`Elector::transfer_to`] first. Returns once a
     /// quorum of the remaining members has the change on disk. It changes this group only.
     ///
-    /// A quorum of the remaining voters must first answer heartbeats that were sent after this call.
-    /// If they do not within the longest election timeout, the removal is refused.
+    /// A quorum of the remaining voters must first answer heartbeats that were sent after this
+    /// call. If they do not within the longest election timeout, the removal is refused.
     ///
     /// The removed node reports that it is no member, and no longer campaigns; stop its process
     /// yourself. It may keep its disk, and be added again later.

@@ -21,9 +21,9 @@ use crate::types::{GroupId, NodeId};
 /// takes. A rollout that waits for each member to be ready before it restarts the next one never
 /// loses the majority, whether disks are kept or emptied.
 ///
-/// Do not use this as a liveness probe: a restart cures nothing that readiness waits for. Use
-/// [`Health::is_alive`] of [`Elector::health`] instead. To route requests
-/// to the leader, read `leads`.
+/// Do not use this as a liveness probe: a restart does not make a member ready sooner. Use
+/// [`Health::is_alive`] of [`Elector::health`] instead. To route requests to the leader, read
+/// `leads`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Readiness {
@@ -37,13 +37,13 @@ pub struct Readiness {
     pub reason: Option<Unready>,
     /// The reason as a sentence.
     pub message: Option<&'static str>,
-    /// The member.
+    /// The member's name.
     pub node: NodeId,
-    /// The group.
+    /// The group's name.
     pub group: GroupId,
     /// The role: `follower`, `pre_candidate`, `candidate`, `leader`, `stopped`.
     pub role: &'static str,
-    /// The term.
+    /// The member's current term.
     pub term: u64,
     /// The leader, as far as this member knows.
     pub leader: Option<NodeId>,
@@ -52,7 +52,7 @@ pub struct Readiness {
     /// Whether work runs under its leadership: `no`, `yes`, or `stalled` if the work has reported
     /// no progress for too long
     /// ([`ElectorBuilder::work_timeout`](super::ElectorBuilder::work_timeout)). That does not
-    /// affect `ready`: the member votes all the same.
+    /// affect `ready`: the member still votes.
     pub working: &'static str,
     /// The milliseconds since the work began or last called
     /// [`Leadership::alive`](super::Leadership::alive). `None` while no work runs.
@@ -119,7 +119,7 @@ impl Readiness {
         self.health
     }
 
-    /// 200 while it is ready, and 503 otherwise.
+    /// Returns the HTTP status code: 200 if the member is ready, and 503 otherwise.
     #[must_use]
     pub fn http_status(&self) -> u16 {
         if self.is_ready() { 200 } else { 503 }
@@ -129,7 +129,7 @@ impl Readiness {
     /// `{"status":"serving","ready":true,"reason":null,"message":null,"node":"b","group":"main","role":"follower","term":3,"leader":"a","leads":false,"working":"no","work_age_ms":null}`.
     #[must_use]
     pub fn to_json(&self) -> String {
-        // Names and numbers: nothing in it can fail to be JSON.
+        // Serializing strings and numbers cannot fail.
         serde_json::to_string(self).unwrap_or_default()
     }
 }

@@ -1,5 +1,4 @@
-//! The pods of a Kubernetes `StatefulSet`: their names say who founds the cluster, who joins it, and
-//! where each is.
+//! Derives the members and their addresses from the pod names of a Kubernetes `StatefulSet`.
 
 use crate::record::MEMBERS_MAX;
 use crate::transport::AddressRule;
@@ -7,12 +6,12 @@ use crate::transport::AddressRule;
 /// A `StatefulSet` behind its headless service.
 #[derive(Debug, Clone)]
 pub(super) struct StatefulSet {
-    /// Its own name, with which those of its pods begin.
+    /// The set's name: the prefix of its pods' names.
     name: String,
     service: String,
-    /// How many pods found the cluster: those with the lowest numbers.
+    /// The number of pods that bootstrap the cluster: those with the lowest ordinals.
     bootstrap_pods: u32,
-    /// The lowest number: `ordinals.start`.
+    /// The lowest ordinal: `ordinals.start`.
     first: u32,
     pub(super) port: u16,
 }
@@ -34,16 +33,16 @@ impl StatefulSet {
         self.first = first;
     }
 
-    /// Whether this pod joins a cluster that others found.
+    /// Whether `pod` belongs to the set, and joins the cluster instead of bootstrapping it.
     pub(super) fn is_joining_pod(&self, pod: &str) -> bool {
         self.bootstrap_pods > 0 && self.index(pod).is_some_and(|index| index >= self.bootstrap_pods)
     }
 
-    /// The list of this pod. A newcomer lists everybody who may lead when it comes; who is there of
-    /// them beside the founders, it finds out.
+    /// Returns the peer list of the pod `me`. A joining pod also lists the other joining pods,
+    /// which may lead by then, but without addresses, because they may not exist.
     pub(super) fn peers(&self, me: &str) -> Vec<(String, Option<String>)> {
         let pods = (0..self.bootstrap_pods).map(|index| self.pod(index));
-        // One more than is possible is refused, with the reason.
+        // Keep one more than the maximum, so that validation reports too many members.
         let pods = pods.take(MEMBERS_MAX + 1);
         let mut peers: Vec<_> = pods.map(|pod| (pod.clone(), Some(self.address(&pod)))).collect();
         if self.is_joining_pod(me) {
@@ -55,13 +54,13 @@ impl StatefulSet {
         peers
     }
 
-    /// The pods that may join by themselves: as many as there are founders.
+    /// Returns the pods that may join automatically: as many as there are bootstrap pods.
     pub(super) fn joining_pods(&self) -> impl Iterator<Item = String> {
         let indexes = self.bootstrap_pods..self.bootstrap_pods.saturating_mul(2);
         indexes.take(MEMBERS_MAX).map(|index| self.pod(index))
     }
 
-    /// Where the pods are that are no founders.
+    /// Returns a rule that gives the addresses of joining pods only.
     pub(super) fn address_rule(&self) -> AddressRule {
         let set = self.clone();
         AddressRule::new(move |node| {
@@ -81,7 +80,7 @@ impl StatefulSet {
     /// The position of a pod of this set: 0 for the first.
     fn index(&self, pod: &str) -> Option<u32> {
         let index = ordinal(pod)?.checked_sub(self.first)?;
-        // Only one way to write it is a pod's.
+        // Rejects other sets, and other spellings of the ordinal such as `app-03`.
         (self.pod(index) == pod).then_some(index)
     }
 }

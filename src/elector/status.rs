@@ -1,4 +1,4 @@
-//! What this member tells whoever asks.
+//! The member's status: its report for operators, and the application's status text.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::status::{
 };
 use crate::types::Time;
 
-/// How long the driver may take to tell what it knows of the others.
+/// The longest wait for the driver to return the state of the members.
 const STATE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Elector {
@@ -69,16 +69,16 @@ impl Elector {
         self.shared.handle.ask(|caller| Command::CollectiveState { caller }).await
     }
 
-    /// Sets a short status text of the application (`warming up`), at most [`STATUS_LEN_MAX`](super::STATUS_LEN_MAX)
-    /// bytes. An empty text removes it.
+    /// Sets a short status text of the application (`warming up`), at most
+    /// [`STATUS_LEN_MAX`](super::STATUS_LEN_MAX) bytes. An empty text removes it.
     ///
-    /// It appears in this node's entry of [`Elector::collective_state`], here and within about a
-    /// second on the leader, and when it changes in the event `raft.collective_state` of this node's
-    /// trace, at most once a second. A drained member puts `[drained]` before it, and a witness
+    /// The text appears in this node's entry of [`Elector::collective_state`], here and within
+    /// about a second on the leader. A change emits the trace event `raft.collective_state`, at
+    /// most once a second. A drained member prefixes it with `[drained]`, and a witness with
     /// `[witness]`.
     ///
     /// A status that is set inside the work of [`while_leader`](Elector::while_leader) ends with
-    /// that work, and the one from before returns. In a task that the work has spawned, use
+    /// that work, and the previous status is restored. In a task that the work has spawned, use
     /// [`Leadership::set_status`](super::Leadership::set_status) for that.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! Ticks for periodic work, which end with the leadership.
+//! A ticker for periodic work, which ends with the leadership.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ pub struct Ticker {
 }
 
 impl Leadership {
-    /// A ticker for periodic work. Its first tick is at once. A period below 1 ms counts as 1 ms.
+    /// Returns a ticker whose first tick is immediate. A period below 1 ms counts as 1 ms.
     #[must_use]
     pub fn ticker(&self, period: Duration) -> Ticker {
         let lead = Leadership::non_owning(self.session.clone(), self.started_when());

@@ -17,11 +17,11 @@ use crate::observer::WorkFailure;
 use crate::quorum::quorum;
 use crate::types::{Millis, Term};
 
-/// How the work of one term ended.
+/// The way in which the work of one term ended.
 enum Outcome {
-    /// By itself.
+    /// The work returned this result.
     Returned(Result<(), BoxError>),
-    /// It was dropped, since the lease was lost or the drain limit had passed.
+    /// The work was dropped, because the lease was lost or the drain limit passed.
     Dropped(LossCause),
 }
 
@@ -34,20 +34,21 @@ impl Elector {
     /// is dropped. Then the node steps down, and the call waits again. The work of one term always
     /// ends before that of the next begins. Dropping this future, or a panic in the work, drops the
     /// work first and then resigns. After a panic the member is not ready
-    /// ([`Unready::WorkPanicked`](super::Unready::WorkPanicked)) until a call waits for leadership again.
+    /// ([`Unready::WorkPanicked`](super::Unready::WorkPanicked)) until a call waits for leadership
+    /// again.
     ///
-    /// Dropped work is logged at `WARN` and recorded for `hustings why`. Its open spans get an error
-    /// status: those given to `Leadership::link`, and those of `hustings::agent` that the work's own
-    /// task made. [`Leadership`] shows how a job finishes and commits during a shutdown.
+    /// Dropped work is logged at `WARN` and recorded for `hustings why`. Its open spans get an
+    /// error status: those given to `Leadership::link`, and those of `hustings::agent` that the
+    /// work's own task made. [`Leadership`] shows how a job finishes and commits during a shutdown.
     ///
     /// A future that blocks its thread cannot be dropped. In that case [`Leadership::is_valid`] is
     /// `false`, the fence protects what the work writes, and the overrun is logged.
     ///
     /// If the work returns `Ok` while this node leads, it has finished: the node resigns, and this
-    /// returns once the others have heard of that, or after [`FAREWELL_MAX`](super::FAREWELL_MAX). Work that has
-    /// resigned or ordered a transfer has not finished. An error after leadership was lost is only
-    /// logged, and the call waits again, unless it is [`GiveUp`]. An error while this node leads is
-    /// a [failure](crate::guide::work#failures): the next willing member takes over.
+    /// returns once the others are notified, or after [`FAREWELL_MAX`](super::FAREWELL_MAX). Work
+    /// that has resigned or requested a transfer has not finished. An error after leadership was
+    /// lost is only logged, and the call waits again, unless it is [`GiveUp`]. An error while this
+    /// node leads is a [failure](crate::guide::work#failures): the next willing member takes over.
     ///
     /// **After this has returned, the member is not willing to lead:** it votes, campaigns last,
     /// and hands leadership to any member that is willing. Call this again, or shut down.
@@ -67,8 +68,8 @@ impl Elector {
     {
         let when = self.shared.start_when;
         loop {
-            // Outlives the work in every way out, a panic and a drop of this future included: first the
-            // work ends, then its leadership is invalid, then the node resigns.
+            // `owner` outlives the work even on a panic or cancellation: first the work ends, then
+            // its leadership becomes invalid, then the node resigns.
             let guard = self.await_valid_guard(when).await?;
             let owner = OwnedSession::of_work(&self.shared.handle, guard, self.shared.work_timeout);
             let session = owner.session();
@@ -92,7 +93,7 @@ impl Elector {
                     session.set_work_end(WorkEnd::Failed(WorkFailure::of_error(&error)));
                     Err(LeadError::Work(error))
                 }
-                // `lead.sleep(..).await?` and the like.
+                // A propagated `LossCause`, as from `lead.sleep(..).await?`, is no failure.
                 Outcome::Returned(Err(error)) if is_caused_by::<LossCause>(&error) => continue,
                 Outcome::Returned(Err(error)) if resigned => {
                     session.set_work_end(WorkEnd::Failed(WorkFailure::of_error(&error)));
@@ -113,8 +114,8 @@ impl Elector {
     }
 
     /// Runs `work` whenever this node leads, until `signal` completes: the main loop of a service.
-    /// **When it returns, this member has left**, as after [`Elector::shutdown`], and the program
-    /// may end.
+    /// **When it returns, this member has stopped**, as after [`Elector::shutdown`], and the
+    /// program may end.
     ///
     /// ```no_run
     /// # #[cfg(unix)]
@@ -142,15 +143,15 @@ impl Elector {
     ///
     /// The work runs as under [`Elector::while_leader`]. If it fails while this node leads, the
     /// error is logged at `WARN`, and the work starts again on the next willing member, with a
-    /// backoff from [`RETRY_MIN`](super::RETRY_MIN) to [`RETRY_MAX`](super::RETRY_MAX) while failures repeat.
-    /// Work that should not begin again returns [`GiveUp`];
-    /// work that returns `Ok` has finished. In both cases this member leaves and stops voting. It
-    /// also leaves before a panic of the work continues in the caller.
+    /// backoff from [`RETRY_MIN`](super::RETRY_MIN) to [`RETRY_MAX`](super::RETRY_MAX) while
+    /// failures repeat. Work that should not begin again returns [`GiveUp`]; work that returns `Ok`
+    /// has finished. In both cases this member leaves and stops voting. It also leaves before a
+    /// panic of the work continues in the caller.
     ///
     /// # Errors
     /// [`LeadError::Work`] with the error inside of [`GiveUp`]; [`LeadError::Stopped`] if the
     /// elector has stopped by itself, as it does when another process runs on a copy of its disk.
-    /// Either way this member has left.
+    /// Either way this member has stopped.
     pub async fn while_leader_until<S, F, Fut>(&self, signal: S, work: F) -> Result<(), LeadError>
     where
         S: Future,
@@ -205,8 +206,7 @@ async fn drive(
             has_seen_stop = true;
             session.hear();
         }
-        // The clock is read as well: on a busy machine this poll may come before the watchdog has
-        // run.
+        // Also read the clock: on a busy machine this poll may come before the watchdog runs.
         let expired = expired.as_mut().poll(context).is_ready() || session.lease.has_expired();
         if expired {
             return Poll::Ready(Outcome::Dropped(record_kill(session)));
@@ -243,7 +243,8 @@ pub(crate) async fn catch_panic<T>(future: impl Future<Output = T>) -> std::thre
     .await
 }
 
-/// Replicas run the same code, so that work which finishes by mistake ends one after the other.
+/// Warns that finished work stops this member. All replicas run the same code, so work that returns
+/// `Ok` by mistake stops them one after another.
 fn warn_of_leaving(elector: &Elector) {
     let voters = elector.members().iter().filter(|member| member.voter).count();
     let (left, needed) = (voters.saturating_sub(1), quorum(voters));
@@ -262,7 +263,7 @@ fn warn_of_leaving(elector: &Elector) {
     });
 }
 
-/// Runs work again and again, until it has finished or gives up, or the elector has stopped.
+/// Restarts failed work until it finishes or gives up, or the elector stops.
 async fn run_with_retries<F, Fut>(elector: &Elector, mut work: F) -> Result<(), LeadError>
 where
     F: FnMut(Leadership) -> Fut,

@@ -1,5 +1,4 @@
-//! What the verdicts on elections and leaderships follow from, so that whoever reads one sees who is
-//! to blame.
+//! The details in events that explain an election's outcome, or the end of a leadership.
 
 use serde::{Deserialize, Serialize};
 

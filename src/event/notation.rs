@@ -226,7 +226,7 @@ impl fmt::Display for Reason {
     }
 }
 
-/// `granted`, or `refused: leader alive`.
+/// Formats as `granted` or `refused: leader alive`.
 impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -236,7 +236,7 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// `153ms of 150..300`, and how long it really was if that differs.
+/// Formats as `153ms of 150..300`, followed by the elapsed time if that differs.
 impl fmt::Display for TimeoutWait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bare = |d: Duration| Millis(d).to_string().trim_end_matches("ms").to_owned();
@@ -271,7 +271,7 @@ impl fmt::Display for Answer<'_> {
     }
 }
 
-/// The text of an event, with the event around it where there is one.
+/// The description of an event. Without `event`, it omits the role, the term and relative times.
 struct Description<'a> {
     kind: &'a EventKind,
     event: Option<&'a Event>,
@@ -311,7 +311,7 @@ impl fmt::Display for Description<'_> {
             }
             E::LeaderLost { leader, leader_term, last_contact, cause } => {
                 write!(f, "leader {leader} of {leader_term} lost: {cause}")?;
-                // Who led itself was always in contact with the leader.
+                // A leader that stepped down has no last contact with itself to show.
                 let led = *cause == LossOfLeader::SteppedDown;
                 if led { Ok(()) } else { write!(f, ", {}", self.ago("last heard", *last_contact)) }
             }

@@ -1,5 +1,5 @@
-//! The one table of events: a row for each kind, from which the log, the spans, the registry of the
-//! trace and brief stories follow.
+//! The table of event kinds, from which log lines, span events, the telemetry registry and
+//! `is_routine` are generated.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -9,14 +9,14 @@ use crate::message::{Identity, RequestKind, Verdict};
 use crate::record::RecordId;
 use crate::types::{ClusterId, GroupId, NodeId, Term};
 
-/// What the table says of a kind of event.
+/// The metadata of one kind of event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Facts {
     /// The name in logs and traces.
     pub(crate) name: &'static str,
-    /// What happened, for the registry.
+    /// The description for the telemetry registry.
     pub(crate) when: &'static str,
-    /// Whether it can be an event of a span. The others always have a span of their own.
+    /// Whether it can be recorded as a span event. Other kinds always have a span of their own.
     pub(crate) in_spans: bool,
     /// The usual level of its log line.
     pub(crate) level: &'static str,
@@ -31,7 +31,7 @@ pub(crate) enum Value<'a> {
     Count(u64),
     /// A duration.
     Seconds(Duration),
-    /// Yes or no.
+    /// A boolean.
     Flag(bool),
     /// A text that is known at compile time.
     Code(&'static str),
@@ -41,16 +41,15 @@ pub(crate) enum Value<'a> {
 
 use Value::{Code, Count, Flag, Seconds};
 
-/// Calls a macro with the table.
+/// Passes the table of event kinds to the macro `$with`.
 ///
 /// A row has, in this order:
 /// - the kind, and the fields that its attributes need;
 /// - its name in logs and traces;
 /// - the level of its log line, and another level for a pattern;
-/// - whether a brief story tells it (`main`) or leaves it out (`routine`), and a pattern that is
-///   routine;
+/// - whether brief timelines show it (`main`) or omit it (`routine`), and a routine pattern;
 /// - whether it can be an `event` of a span, or always has a `span` of its own;
-/// - what happened;
+/// - its description;
 /// - its attributes.
 macro_rules! event_kinds {
     ($with:ident) => {
@@ -270,7 +269,7 @@ macro_rules! event_kinds {
             RequestAnswered {} "raft.request.answered", DEBUG (INFO for
                 EventKind::RequestAnswered {
                     kind: RequestKind::PreVote | RequestKind::RequestVote,
-                    // What strangers are told is a condition, and not a line for each.
+                    // Refusals of non-members are logged as a condition, not one line each.
                     verdict: Verdict::Granted | Verdict::Refused(
                         Reason::StaleTerm | Reason::AlreadyVoted | Reason::LeaderAlive
                         | Reason::RestartQuarantine | Reason::RecordBehind | Reason::NotAVoter
@@ -311,7 +310,7 @@ macro_rules! event_kinds {
 }
 pub(crate) use event_kinds;
 
-/// Writes what follows from the table here.
+/// Generates `FACTS`, `EventKind::name`, `EventKind::is_routine` and `Event::attributes`.
 macro_rules! define_from_table {
     ($event:ident $(
         $kind:ident { $($field:ident),* } $name:literal,
@@ -319,7 +318,7 @@ macro_rules! define_from_table {
         $importance:ident $((routine for $routine:pat))?,
         $place:ident, $when:literal [$($key:literal = $value:expr,)*]
     )*) => {
-        /// The table, in its order.
+        /// The metadata of every kind of event, in the table's order.
         pub(crate) const FACTS: &[Facts] = &[$(Facts {
             name: $name,
             when: $when,
@@ -347,7 +346,7 @@ macro_rules! define_from_table {
         }
 
         impl Event {
-            /// Calls `each` with every attribute, and allocates none.
+            /// Calls `each` with the name and value of every attribute, without collecting them.
             pub(crate) fn attributes(&self, mut each: impl FnMut(&'static str, Value<'_>)) {
                 let $event = self;
                 match &$event.kind {$(
@@ -382,7 +381,7 @@ macro_rules! is_routine {
 
 event_kinds!(define_from_table);
 
-/// What finds all traces of one term, those of rivals included.
+/// Returns the id shared by the traces of all candidates in one term.
 pub(crate) fn election_id(cluster: &ClusterId, group: &GroupId, term: Term) -> String {
     format!("{cluster}/{group}/{}", term.0)
 }

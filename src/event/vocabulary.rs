@@ -1,5 +1,4 @@
-//! The words that events use: roles, triggers, causes and outcomes, each with the code that traces,
-//! journals and metrics carry.
+//! The enums in events (roles, triggers, causes, outcomes), each with its stable code.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +15,7 @@ codes! {
         PreCandidate "pre_candidate",
         /// Asks for votes.
         Candidate "candidate",
-        /// Leads.
+        /// Sends heartbeats and replicates the record.
         Leader "leader",
         /// Has stopped permanently; a restart is a new incarnation.
         Stopped "stopped",
@@ -24,7 +23,7 @@ codes! {
 }
 
 codes! {
-    /// Why a leader's guard was revoked while it still led.
+    /// The reason why a leader's guard, its work's permission to act, was revoked while it led.
     Revocation {
         /// The user asked to resign.
         Resigning "resigning",
@@ -32,7 +31,7 @@ codes! {
         Transferring "transferring",
         /// The user asked to shut down.
         ShuttingDown "shutting_down",
-        /// No quorum acknowledged in time. The work was told so, and later acknowledgements cannot
+        /// No quorum acknowledged in time. The work was notified; later acknowledgements cannot
         /// undo that.
         LeaseLapsed "lease_lapsed",
         /// The work ended.
@@ -76,7 +75,7 @@ impl Ballot {
 }
 
 codes! {
-    /// How a round was decided.
+    /// The outcome of a round of pre-votes or votes.
     RoundOutcome {
         /// A quorum granted.
         Won "won",
@@ -86,7 +85,7 @@ codes! {
 }
 
 codes! {
-    /// Whether a reply counts.
+    /// Whether a reply was counted towards a quorum.
     Counted {
         /// The reply was counted.
         Yes "yes",
@@ -114,11 +113,11 @@ codes! {
 }
 
 codes! {
-    /// How an election ended, for the node that campaigned.
+    /// The outcome of an election, for the node that campaigned.
     Outcome {
-        /// It was elected, and its no-op was committed.
+        /// The node was elected, and its no-op was committed.
         Won "won",
-        /// It was elected, and its leadership ended before its no-op was committed.
+        /// The node was elected, and its leadership ended before its no-op was committed.
         NotEstablished "not_established",
         /// A quorum is no longer possible: another candidate has or may have one, or too many
         /// voters refused.
@@ -129,7 +128,7 @@ codes! {
         VotesLate "votes_late",
         /// A higher term was seen.
         HigherTerm "higher_term",
-        /// A quorum would not vote for it.
+        /// The pre-vote showed that no quorum would vote for the node.
         PreVoteRefused "pre_vote_refused",
         /// Too few voters answered.
         QuorumUnreachable "quorum_unreachable",
@@ -158,9 +157,9 @@ codes! {
         StorageStalled "storage_stalled",
         /// The process or its driver was paused until after the lease expired.
         Paused "paused",
-        /// It is no longer a member, or a later start of its disk is known.
+        /// The node is no longer a member, or a later start of its disk is known.
         Removed "removed",
-        /// It shut down.
+        /// The node shut down.
         Shutdown "shutdown",
     }
 }
@@ -217,7 +216,7 @@ impl Default for TransferCause {
 }
 
 codes! {
-    /// How a transfer ended.
+    /// The outcome of a leadership transfer.
     TransferOutcome {
         /// Another node leads.
         Completed "completed",

@@ -1,21 +1,21 @@
-//! The text of a name. Every message and every event copies and compares several, so that a short
-//! one is kept in place: no allocation, and no count that threads share.
+//! A small-string type for names. Every message and event copies and compares several names, so
+//! short ones are stored inline, without an allocation or a shared reference count.
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// What takes no more room than the pointer to a longer text does.
+/// The longest inline text, in bytes: the size of an `Arc<str>`.
 const SHORT_LEN_MAX: usize = 16;
 
-/// **Invariant:** a text that can be short is, and none holds a zero.
+/// **Invariant:** a text that fits inline is always `Short`, and no text contains a zero byte.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum Text {
     Short(Padded),
     Long(Arc<str>),
 }
 
-/// Filled up with zeros, and aligned so that it is copied in whole words.
+/// Zero-padded bytes, aligned so that they are copied in whole words.
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[repr(align(8))]
 pub(super) struct Padded([u8; SHORT_LEN_MAX]);
@@ -47,7 +47,7 @@ impl Text {
     }
 }
 
-/// As texts are ordered: records list their members so.
+/// Orders like `str`, because records sort their members by name.
 impl Ord for Text {
     #[inline]
     fn cmp(&self, other: &Text) -> Ordering {
@@ -70,7 +70,7 @@ impl PartialOrd for Text {
 impl Hash for Text {
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write(self.as_bytes());
-        // No text holds this byte, so that it tells where one ends.
+        // UTF-8 never contains this byte, so it marks the end.
         state.write_u8(0xff);
     }
 }

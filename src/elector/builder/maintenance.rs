@@ -1,4 +1,4 @@
-//! Witnesses and failback.
+//! The builder's settings for witnesses and failback.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::driver::Failback;
 pub(super) struct Options {
     pub(super) is_witness: bool,
     failback_after: Option<Duration>,
-    /// The priorities of the groups are spread over the members.
+    /// Whether `start_groups` has varied the priorities to spread the groups over the members.
     pub(super) is_spread: bool,
 }
 
@@ -20,9 +20,9 @@ impl Options {
 }
 
 impl ElectorBuilder {
-    /// Makes this member a witness: it votes and never runs work, for two replicas and a small third
-    /// machine. Calls of [`while_leader`](crate::Elector::while_leader) wait, so that all three can
-    /// run one program.
+    /// Makes this member a witness, which votes and never runs work: a small third machine beside
+    /// two replicas. Its [`while_leader`](crate::Elector::while_leader) calls wait, so that all
+    /// three can run one program.
     ///
     /// A witness needs a data directory like any voter. If it wins an election, as it must when it
     /// alone holds the newest record, it hands over as soon as another member has that record.
@@ -31,10 +31,9 @@ impl ElectorBuilder {
         self
     }
 
-    /// While this member leads, it hands over to the member with the highest
+    /// Enables failback: as leader, this member hands over to the member with the highest
     /// [`priority`](ElectorBuilder::priority) above its own, once that one has been in contact and
-    /// willing to lead for `stable` without a break. Set it on every member. By default there is no
-    /// failback: a leader stays.
+    /// willing to lead for `stable` without a break. Set it on every member. Off by default.
     ///
     /// The wait is at least the longest election timeout. If leadership comes straight back, it
     /// doubles each time, up to 32 times `stable`.

@@ -1,4 +1,4 @@
-//! Who the members are, and who comes and goes: what follows from the settings.
+//! The builder's membership settings: the peer list, `StatefulSet` discovery and automatic joins.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,11 +15,11 @@ use crate::elector::statefulset::{StatefulSet, ordinal, pod_of};
 use crate::transport::AddressRule;
 use crate::types::NodeId;
 
-/// All addresses of the pod. Only on Unix does `[::]` include those of IPv4.
+/// The wildcard listen address. Only on Unix does `[::]` include IPv4.
 const ANY_ADDRESS: &str = if cfg!(unix) { "[::]" } else { "0.0.0.0" };
 
 impl ElectorBuilder {
-    /// Every member, this one included, and its address. Required, here or by
+    /// Lists every member, this one included, with its address. Required, here or by
     /// [`ElectorBuilder::members`].
     ///
     /// The cluster is bootstrapped with these names at its first start. After that the stored
@@ -36,7 +36,7 @@ impl ElectorBuilder {
         self
     }
 
-    /// Every member, this one included, for a custom transport that knows the addresses.
+    /// Lists every member, this one included, for a custom transport that knows the addresses.
     pub fn members<N: Into<String>>(mut self, members: impl IntoIterator<Item = N>) -> Self {
         self.peers = members.into_iter().map(|node| (node.into(), None)).collect();
         self.statefulset = None;
@@ -49,10 +49,10 @@ impl ElectorBuilder {
     /// This member is the pod, whose name is in the variable `HOSTNAME`, and listens on that port,
     /// unless [`node`](ElectorBuilder::node) or [`listen`](ElectorBuilder::listen) say otherwise.
     ///
-    /// `founders` is the number of replicas at the first start. **Leave that number as it is** when
-    /// you change `replicas`: pods with higher ordinals never bootstrap a cluster, but join the
-    /// existing one. The leader adds each that asks, up to twice `founders` members in all, and
-    /// removes it once the set was scaled down and the pod has been silent for
+    /// `founders` is the number of bootstrap members: the replicas at the first start. **Leave that
+    /// number as it is** when you change `replicas`: pods with higher ordinals never bootstrap a
+    /// cluster, but join the existing one. The leader adds each that asks, up to twice `founders`
+    /// members in all, and removes it once the set was scaled down and the pod has been silent for
     /// [`remove_after`](ElectorBuilder::remove_after). With [`ElectorBuilder::tls`] its certificate
     /// must name it. `.admit(|_| None)` leaves all that to [`Elector::add_member`] and
     /// [`Elector::remove_member`].
@@ -62,9 +62,9 @@ impl ElectorBuilder {
         self
     }
 
-    /// The `ordinals.start` of the `StatefulSet`, for [`ElectorBuilder::peers_of_statefulset`]: with
-    /// 5 and three founders, these are `planner-5` to `planner-7`. Default 0. Never change it once
-    /// the cluster exists.
+    /// Sets the `ordinals.start` of the set for [`ElectorBuilder::peers_of_statefulset`]: with 5,
+    /// three bootstrap members are `planner-5` to `planner-7`. Default 0. Never change it once the
+    /// cluster exists.
     pub fn first_ordinal(mut self, ordinal: u32) -> Self {
         self.first_ordinal = ordinal;
         self
@@ -75,7 +75,7 @@ impl ElectorBuilder {
     /// Set it wherever the list is generated, for example from DNS. Otherwise three replicas that
     /// each see only themselves bootstrap three clusters, and each leads its own. A member that
     /// [joins](ElectorBuilder::join_existing) never bootstraps, and is not checked. For a
-    /// `StatefulSet` it is the number of founders.
+    /// `StatefulSet` it is the number of bootstrap members.
     ///
     /// `expect_members(1)` says that a single member is intended, and turns its warning off.
     pub fn expect_members(mut self, members: usize) -> Self {
@@ -90,8 +90,8 @@ impl ElectorBuilder {
     /// Required for the first start of a new member. Once the members of a cluster have changed,
     /// set it on every node: otherwise a node that lost its disk, and still has the list of the
     /// first start, could bootstrap a second cluster while every node that holds a record is
-    /// unreachable. It has no effect on a node that holds a record, nor on a new group beside groups
-    /// that do.
+    /// unreachable. It has no effect on a node that holds a record, nor on a new group beside
+    /// groups that do.
     pub fn join_existing(mut self) -> Self {
         self.join_existing = true;
         self
@@ -115,9 +115,10 @@ impl ElectorBuilder {
         self
     }
 
-    /// The time without contact after which the leader removes a member that joined automatically:
-    /// see [`ElectorBuilder::admit`]. It should outlast a restart. A member that returns joins
-    /// again. Default [`REMOVE_AFTER`](super::REMOVE_AFTER), at least 1 s; `Duration::MAX` removes nobody.
+    /// Sets the time without contact after which the leader removes a member that joined
+    /// automatically: see [`ElectorBuilder::admit`]. It should outlast a restart. A member that
+    /// returns joins again. Default [`REMOVE_AFTER`](super::REMOVE_AFTER), at least 1 s;
+    /// `Duration::MAX` removes nobody.
     pub fn remove_after(mut self, silence: Duration) -> Self {
         self.remove_after = silence.max(REMOVE_AFTER_MIN);
         self
@@ -141,7 +142,7 @@ impl ElectorBuilder {
         Ok(())
     }
 
-    /// Everything that the name of this pod says.
+    /// Derives the node name, the listen address and the peers from this pod's name.
     pub(super) fn apply_statefulset(&mut self) -> Result<(), StartError> {
         let first_ordinal = self.first_ordinal;
         let Some(set) = &mut self.statefulset else {
@@ -164,13 +165,13 @@ impl ElectorBuilder {
         Ok(())
     }
 
-    /// Whether this pod has not founded its cluster.
+    /// Whether this is a `StatefulSet` pod that joins the cluster instead of bootstrapping it.
     pub(super) fn is_joining_pod(&self) -> bool {
         let pod = self.node.as_deref().unwrap_or_default();
         self.statefulset.as_ref().is_some_and(|set| set.is_joining_pod(pod))
     }
 
-    /// Who comes and goes, if anybody does.
+    /// Returns the policy for automatic membership changes, if `admit` or a `StatefulSet` sets one.
     pub(super) fn autopilot_policy(&self) -> Option<Policy> {
         let statefulset_rule = self.statefulset.as_ref().map(StatefulSet::address_rule);
         #[cfg(feature = "tls-no-provider")]
@@ -186,12 +187,12 @@ impl ElectorBuilder {
         })
     }
 
-    /// Where nodes are that are on no list.
+    /// Returns the rule that gives the addresses of nodes that are not on the peer list.
     pub(super) fn address_rule(&self) -> Option<AddressRule> {
         self.statefulset.as_ref().map(StatefulSet::address_rule).or(self.admit_rule.clone())
     }
 
-    /// Where the members are that are known by now.
+    /// Returns the addresses known at start: of the listed peers, and of the pods that may join.
     pub(super) fn addresses(&self) -> BTreeMap<NodeId, Arc<str>> {
         let listed =
             self.peers.iter().filter_map(|(node, address)| Some((node.clone(), address.clone()?)));
@@ -204,7 +205,7 @@ impl ElectorBuilder {
     }
 }
 
-/// Looks after the members on a thread of its own: the rule may be the user's, and the log may block.
+/// Runs the autopilot on its own thread, because the user's rule and the log may block.
 pub(super) fn spawn_autopilot(policy: Policy, groups: &[Handle], clock: &Clock) {
     let task = autopilot::run(policy, groups.to_vec(), clock.clone());
     if let Err(error) = clock.thread("hustings-members", task) {

@@ -1,4 +1,4 @@
-//! Who observes an elector: the application's observers, the journal, the log and the telemetry.
+//! The builder's observers: the application's own, the journal, the log and the telemetry.
 
 use std::any::Any;
 use std::path::{Path, PathBuf};
@@ -31,8 +31,8 @@ impl ElectorBuilder {
 
     /// Appends every event to this file, as a line of JSON. Repeated failures are counted.
     ///
-    /// The member [serves it](crate::guide::http) to whoever may read its status, for `hustings why
-    /// HOST:PORT`. The same holds for a [`Journal`] that is added as an observer.
+    /// The member [serves it](crate::guide::http) to clients that may read its status, for
+    /// `hustings why HOST:PORT`. The same holds for a [`Journal`] that is added as an observer.
     pub fn journal(mut self, file: impl Into<PathBuf>) -> Self {
         self.journal = Some(file.into());
         self
@@ -51,7 +51,7 @@ impl ElectorBuilder {
         self.journal_bytes_max(bytes_max)
     }
 
-    /// How many elections [`Elector::explain`](crate::Elector::explain) remembers. Default 16.
+    /// Sets how many elections [`Elector::explain`](crate::Elector::explain) keeps. Default 16.
     pub fn explained(mut self, elections: usize) -> Self {
         self.explain_capacity = elections;
         self
@@ -59,10 +59,10 @@ impl ElectorBuilder {
 
     /// Replaces the default telemetry, which reports to the global OpenTelemetry providers, with an
     /// observer that also supplies the trace context of outgoing requests: usually a
-    /// `telemetry::Spans` with other settings. If several are given, the last one is the propagator.
+    /// `telemetry::Spans` with other settings. If several are given, the last one propagates.
     ///
-    /// The log lines of events are left to it, since only it knows the span of each. If yours writes
-    /// none, add [`Log`] as an [`observer`](ElectorBuilder::observer).
+    /// That observer must log the events, since only it knows their spans. If yours does not, add
+    /// [`Log`] as an [`observer`](ElectorBuilder::observer).
     pub fn telemetry(mut self, observer: impl Observer + Propagator + Clone) -> Self {
         self.writes_log = false;
         self.observers.push(Box::new(observer.clone()));
@@ -89,15 +89,15 @@ impl ElectorBuilder {
         self
     }
 
-    /// Sets a propagator that observes nothing.
+    /// Sets a trace context propagator that is not also an observer.
     #[cfg(feature = "sim")]
     pub(crate) fn propagator(mut self, propagator: impl Propagator) -> Self {
         self.propagator = Some(Box::new(propagator));
         self
     }
 
-    /// Completes the observers. Returns the memory of recent elections, and what the status says of
-    /// the telemetry unless a `Spans` knows better.
+    /// Adds the journal, the history for `explain`, the default telemetry and the log. Returns that
+    /// history, and the initial telemetry status.
     pub(super) fn add_builtin_observers(
         &mut self,
         uses_grpc: bool,

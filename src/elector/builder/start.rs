@@ -17,8 +17,8 @@ impl ElectorBuilder {
     /// when it listens, and never waits for peers.
     ///
     /// If an elector of this process was dropped a moment ago and is still leaving, this waits for
-    /// its data directory, for at most [`FORMER_LIFE_MAX`](super::FORMER_LIFE_MAX). Otherwise it takes as long as the disk
-    /// does.
+    /// its data directory, for at most [`FORMER_LIFE_MAX`](super::FORMER_LIFE_MAX). Otherwise it
+    /// takes as long as the disk does.
     ///
     /// # Errors
     /// [`StartError`]; nothing runs.
@@ -79,7 +79,7 @@ impl ElectorBuilder {
         self.run(configs).await
     }
 
-    /// Runs one driver for these groups of one member.
+    /// Starts one driver for all of the member's groups, and returns an elector for each.
     async fn run(mut self, mut configs: Vec<Config>) -> Result<Vec<Elector>, StartError> {
         configs.iter().try_for_each(Config::validate)?;
         self.check_member_count(&configs[0])?;

@@ -11,21 +11,20 @@ use crate::storage::file::FileStorage;
 use crate::storage::memory::VolatileStorage;
 use crate::storage::{Storage, StorageError};
 
-/// How long [`ElectorBuilder::start`] waits for an elector of the same process that is still
-/// leaving and holds the data directory.
+/// The longest time that [`ElectorBuilder::start`] waits for a previous elector of this process,
+/// which is still shutting down, to release the data directory.
 pub const FORMER_LIFE_MAX: Duration = Duration::from_secs(3);
-/// How long a program that this process has just begun may hold the lock: until it runs its own code,
-/// it has inherited everything.
+/// The wait for another process's lock: a child that this process has just forked holds the
+/// inherited lock until it calls `exec`.
 const FORK_LOCK_WAIT: Duration = Duration::from_millis(200);
-/// How often it looks.
 const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl ElectorBuilder {
     /// Keeps the hard state in this directory, which this node must not share. Required, unless
     /// [`ElectorBuilder::volatile`] or [`ElectorBuilder::storage`] is set.
     ///
-    /// It must be on a local disk, and where no cleanup deletes it; a path below `/tmp` is warned
-    /// of. If the directory is deleted while the member runs, that is noticed before the next save
+    /// Use a local disk, and a path that no cleanup deletes; a path below `/tmp` causes a warning.
+    /// If the directory is deleted while the member runs, that is noticed before the next save
     /// counts, or within ten seconds, and the state is written anew.
     pub fn data_dir(mut self, directory: impl Into<PathBuf>) -> Self {
         self.storage = Some(StorageKind::Directory(directory.into()));
@@ -75,7 +74,7 @@ impl ElectorBuilder {
         })
     }
 
-    /// Lets the storage of the data directory take the space of a default journal there.
+    /// Lets the storage delete the default journal's files when the disk is full.
     fn share_space_with_journal(
         &self,
         opened: Result<FileStorage, StorageError>,

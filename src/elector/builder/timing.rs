@@ -1,4 +1,4 @@
-//! Settles the timing from what the user gave: a timing, a tolerance for pauses, or neither.
+//! The builder's timing settings: an explicit timing, a pause tolerance, or the defaults.
 
 use std::time::Duration;
 
@@ -7,12 +7,12 @@ use crate::config::{Config, ConfigError, Timing};
 use crate::driver::OnStall;
 use crate::elector::groups;
 
-/// What a write may take on top of a pause until it counts as stalled.
+/// The time that a write may take, beyond a tolerated pause, before it counts as stalled.
 const WRITE_AFTER_PAUSE: Duration = Duration::from_millis(500);
 
 impl ElectorBuilder {
-    /// The protocol's timeouts, the same on every member. Default [`Timing::default`]; with more than
-    /// 200 [groups](ElectorBuilder::start_groups), [`Timing::of`] 50 ms per 200 groups, rounded up.
+    /// Sets the timeouts, the same on every member. Default [`Timing::default`]; with more than 200
+    /// [groups](ElectorBuilder::start_groups), [`Timing::of`] 50 ms per 200 groups, rounded up.
     ///
     /// A timing that you give is kept: heartbeats speed up only if you also set
     /// [`fastest_heartbeat`](ElectorBuilder::fastest_heartbeat). To survive pauses, use
@@ -43,25 +43,28 @@ impl ElectorBuilder {
     /// of followers, of all members, or of the network. Two seconds suit most services. Give all
     /// members the same value; a rolling restart changes it.
     ///
-    /// The timing becomes [`Timing::tolerating`], and heartbeats never speed up. Liveness, readiness
-    /// and the limits for a stalled disk tolerate the same pause. It is added to
-    /// [`work_timeout`](ElectorBuilder::work_timeout) and [`remove_after`](ElectorBuilder::remove_after).
+    /// The timing becomes [`Timing::tolerating`], and heartbeats never speed up. Liveness,
+    /// readiness and the limits for a stalled disk tolerate the same pause. It is added to
+    /// [`work_timeout`](ElectorBuilder::work_timeout) and
+    /// [`remove_after`](ElectorBuilder::remove_after).
     ///
-    /// A hand-over, and the election after a crashed process, take milliseconds as before. Exclusive
-    /// work then waits for the crashed leader's lease, which is longer than the tolerance: 2.6 s for
-    /// 2 s. Fenced work need not wait: see [`start_when`](ElectorBuilder::start_when). A lost host
-    /// looks like a pause, and is replaced after those 2.6 s.
+    /// A hand-over, and the election after a crashed process, take milliseconds as before.
+    /// Exclusive work then waits for the crashed leader's lease, which is longer than the
+    /// tolerance: 2.6 s for 2 s. Fenced work need not wait: see
+    /// [`start_when`](ElectorBuilder::start_when). A lost host looks like a pause, and is replaced
+    /// after those 2.6 s.
     ///
     /// The start fails if the tolerance is below [`TOLERANCE_MIN`](crate::config::TOLERANCE_MIN) or
     /// above [`TOLERANCE_MAX`](crate::config::TOLERANCE_MAX), or if a
-    /// [`timing`](ElectorBuilder::timing) or [`fastest_heartbeat`](ElectorBuilder::fastest_heartbeat)
-    /// is set that cannot tolerate the pause. A timing that can is kept.
+    /// [`timing`](ElectorBuilder::timing) or
+    /// [`fastest_heartbeat`](ElectorBuilder::fastest_heartbeat) is set that cannot tolerate the
+    /// pause. A timing that can is kept.
     pub fn tolerate_pauses(mut self, longest: Duration) -> Self {
         self.tolerance = Some(longest);
         self
     }
 
-    /// Gives the groups of this member their timing.
+    /// Sets the timing, the fastest heartbeat and the storage stall limit of each group.
     pub(super) fn apply_timing(&self, configs: &mut [Config]) -> Result<(), ConfigError> {
         let count = configs.len();
         let timing = match (&self.timing, self.tolerance) {
@@ -72,7 +75,7 @@ impl ElectorBuilder {
         if let Some(pause) = self.tolerance {
             timing.check_tolerance(pause, self.fastest_heartbeat)?;
         }
-        // Of several groups each would pay for faster heartbeats, and they share a thread.
+        // Several groups share a thread, and each would add the CPU cost of faster heartbeats.
         let adapts = self.timing.is_none() && self.tolerance.is_none() && count == 1;
         let fastest =
             self.fastest_heartbeat.or_else(|| timing.default_fastest().filter(|_| adapts));
@@ -85,18 +88,17 @@ impl ElectorBuilder {
         Ok(())
     }
 
-    /// Paused work gives no sign of life, however sound it is.
+    /// Returns the work timeout plus the pause tolerance: paused work cannot report progress.
     pub(super) fn tolerant_work_timeout(&self) -> Option<(Duration, OnStall)> {
         self.work_timeout.map(|(limit, then)| (self.plus_tolerance(limit), then))
     }
 
-    /// A limit on silence that a tolerated pause does not use up.
     pub(super) fn plus_tolerance(&self, limit: Duration) -> Duration {
         limit.saturating_add(self.tolerance.unwrap_or_default())
     }
 
-    /// The longest pause between two attempts to connect. It is below half an election timeout, so
-    /// that a peer that was away hears from the leader before it campaigns.
+    /// Returns the longest reconnect backoff. It is below half an election timeout, so that a
+    /// returning peer hears from the leader before it campaigns.
     #[cfg(feature = "grpc")]
     pub(super) fn backoff_max(&self, timing: &Timing) -> Duration {
         let backoff = timing.round_timeout() * 2 / 5;

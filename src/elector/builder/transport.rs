@@ -37,9 +37,9 @@ impl ElectorBuilder {
         self
     }
 
-    /// With [`insecure`](ElectorBuilder::insecure), accepts admin commands from callers at `127.0.0.1`
-    /// or `::1`, as a loopback member always does. A proxy or sidecar that connects from there extends
-    /// this to all of its clients. With TLS, only operators' certificates count.
+    /// With [`insecure`](ElectorBuilder::insecure), accepts admin commands from callers at
+    /// `127.0.0.1` or `::1`, as a loopback member always does. A proxy or sidecar that connects
+    /// from there extends this to all of its clients. With TLS, only operators' certificates count.
     #[cfg(feature = "grpc")]
     pub fn local_admin(mut self) -> Self {
         self.local_admin = true;
@@ -59,14 +59,14 @@ impl ElectorBuilder {
         self
     }
 
-    /// Uses the sockets of a simulation.
+    /// Uses simulated sockets.
     #[cfg(all(feature = "sim", feature = "grpc"))]
     pub(crate) fn net(mut self, net: super::Net) -> Self {
         self.net = net;
         self
     }
 
-    /// The built-in transport: gRPC on a port of its own.
+    /// Builds the default transport: gRPC on its own port.
     #[cfg(feature = "grpc")]
     pub(super) fn default_transport(
         &self,

@@ -1,4 +1,4 @@
-//! Warns at start of settings that weaken a guarantee.
+//! Logs warnings at start about settings that weaken a guarantee.
 
 use crate::config::Config;
 
@@ -27,7 +27,8 @@ pub(super) fn single_member(config: &Config) {
     );
 }
 
-/// Not an error: one DNS name with an address for each member works, after failed attempts.
+/// Warns if two peers have the same address. This is not an error: one DNS name that resolves to
+/// every member works, after some failed attempts.
 pub(super) fn shared_address(config: &Config, peers: &[(String, Option<String>)]) {
     let shared = peers.iter().enumerate().find_map(|(at, (second, address))| {
         let (first, _) = peers[..at].iter().find(|(_, other)| other == address)?;

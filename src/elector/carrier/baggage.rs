@@ -7,8 +7,8 @@ use super::{BAGGAGE_LEN_MAX, ELECTION, FENCE};
 /// The most members that the grammar allows.
 const MEMBERS_MAX: usize = 180;
 
-/// A valid header of these members. Fences and elections come first, in their order, so that they
-/// survive our limits and the receiver's. A member that is invalid or does not fit is left out whole.
+/// Builds a valid header. Fences and elections come first, so that they survive our limits and the
+/// receiver's. A member that is invalid or does not fit is omitted.
 pub(crate) fn header<'a>(members: impl Iterator<Item = &'a str> + Clone) -> String {
     let leaderships = members.clone().filter(|member| is_leadership(member));
     let others = members.filter(|member| !is_leadership(member));
@@ -56,7 +56,7 @@ fn write(member: &str, into: &mut String) -> bool {
     true
 }
 
-/// RFC 9110, 5.6.2.
+/// Whether `text` is an HTTP token (RFC 9110, 5.6.2).
 fn is_token(text: &str) -> bool {
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
     !text.is_empty() && text.bytes().all(allowed)

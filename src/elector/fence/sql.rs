@@ -18,15 +18,16 @@ macro_rules! group_table {
 }
 
 impl Fence {
-    /// Creates the table of [`ENTER_SQL`](Fence::ENTER_SQL). In PostgreSQL it can fail when several
-    /// sessions run it at once: use [`POSTGRES_TABLES_SQL`](Fence::POSTGRES_TABLES_SQL) there.
+    /// SQL that creates the table for [`ENTER_SQL`](Fence::ENTER_SQL). In PostgreSQL it can fail
+    /// when several sessions run it at once: use
+    /// [`POSTGRES_TABLES_SQL`](Fence::POSTGRES_TABLES_SQL) there.
     pub const TABLE_SQL: &str = fence_table!();
 
-    /// Creates the table of [`BIND_SQL`](Fence::BIND_SQL).
+    /// SQL that creates the table for [`BIND_SQL`](Fence::BIND_SQL).
     pub const GROUP_TABLE_SQL: &str = group_table!();
 
-    /// Creates both tables in PostgreSQL, and keeps those that exist. All members may run it at once.
-    /// If both exist, it needs no privilege to create tables.
+    /// SQL that creates both tables in PostgreSQL, if they are missing. All members may run it at
+    /// once. If both exist, it needs no privilege to create tables.
     pub const POSTGRES_TABLES_SQL: &str = concat!(
         "DO $$ BEGIN IF (SELECT count(*) FROM pg_tables WHERE schemaname = current_schema() \
          AND tablename IN ('raft_fence', 'raft_fence_group')) < 2 THEN ",
@@ -38,7 +39,7 @@ impl Fence {
         "; END IF; END $$"
     );
 
-    /// Binds a resource to the first group that writes to it. Run it just before
+    /// SQL that binds a resource to the first group that writes to it. Run it just before
     /// [`ENTER_SQL`](Fence::ENTER_SQL), with the same resource name and
     /// [`group_key`](Fence::group_key). If it changes no row, the resource belongs to another
     /// cluster or group: roll back.
@@ -46,21 +47,21 @@ impl Fence {
         ON CONFLICT (resource) DO UPDATE SET group_key = excluded.group_key \
         WHERE raft_fence_group.group_key = excluded.group_key";
 
-    /// Keeps outdated leaders out of SQLite or PostgreSQL. Run it in the transaction of each write,
-    /// before the write. Its parameters are a name for the resource, and [`as_i64`](Fence::as_i64).
+    /// SQL that checks and stores the fence, in SQLite or PostgreSQL. Run it before each write, in
+    /// the same transaction. Its parameters are a resource name and [`as_i64`](Fence::as_i64).
     ///
-    /// Also commit it once before the work's first read. Until then the former leader can still write,
-    /// and so complete a job that you have just read as open.
+    /// Also commit it once before the work's first read. Until then the former leader can still
+    /// write, and so complete a job that you have just read as open.
     ///
-    /// If it changes no row, roll back and stop the work: a newer leader has written, or the fence is
-    /// more than [`FENCE_JUMP_MAX`](crate::elector::FENCE_JUMP_MAX) above the stored one.
+    /// If it changes no row, roll back and stop the work: a newer leader has written, or the fence
+    /// is more than [`FENCE_JUMP_MAX`](crate::elector::FENCE_JUMP_MAX) above the stored one.
     ///
     /// It compares numbers only. Without [`BIND_SQL`](Fence::BIND_SQL), two groups that use one
-    /// resource name outdate each other. It also locks the resource until the transaction ends, so
+    /// resource name lock each other out. It also locks the resource until the transaction ends, so
     /// in PostgreSQL begin with [`postgres_limits_sql`](Fence::postgres_limits_sql) and
     /// [`postgres_lock_sql`](Fence::postgres_lock_sql), or a frozen leader blocks its successor
-    /// indefinitely. [The guide](crate::guide::guarantees) has the whole recipe, the errors to retry,
-    /// and how to reset a wrong fence.
+    /// indefinitely. [The guide](crate::guide::guarantees) has the whole recipe, the errors to
+    /// retry, and how to reset a wrong fence.
     ///
     /// ```ignore
     /// database.busy_timeout(FENCE_WAIT_MAX)?;
@@ -88,8 +89,8 @@ impl Fence {
     /// (25P03). Either rolls the transaction back, and it can be retried. The limits apply to a
     /// healthy leader too, so do slow work before the transaction.
     ///
-    /// Neither limit ends a session whose client froze in the middle of an exchange, such as a `COPY`
-    /// or asyncpg's preparation of a statement. So run
+    /// Neither limit ends a session whose client froze in the middle of an exchange, such as a
+    /// `COPY` or asyncpg's preparation of a statement. So run
     /// [`postgres_lock_sql`](Fence::postgres_lock_sql) next.
     ///
     /// ```
@@ -111,8 +112,8 @@ impl Fence {
         )
     }
 
-    /// The second statement of a fenced transaction in PostgreSQL. It locks the resource, and ends the
-    /// session of a former leader that holds it. Pass the same `wait_max` as to
+    /// The second statement of a fenced transaction in PostgreSQL. It locks the resource, and ends
+    /// the session of a former leader that holds it. Pass the same `wait_max` as to
     /// [`postgres_limits_sql`](Fence::postgres_limits_sql). The statement's parameters are the
     /// resource name, [`group_key`](Fence::group_key) and [`as_i64`](Fence::as_i64).
     ///
@@ -157,7 +158,7 @@ impl Fence {
     }
 }
 
-/// PostgreSQL takes 0 for "no limit", and refuses more than 31 bits.
+/// Clamps a timeout for PostgreSQL, which reads 0 as "no limit" and refuses more than 31 bits.
 fn timeout_ms(timeout: Duration) -> u128 {
     timeout.as_millis().clamp(2, (1 << 31) - 1)
 }

@@ -11,6 +11,7 @@ use crate::clock::Clock;
 use crate::driver;
 use crate::elector::{FENCE_JUMP_MAX, Fence};
 
+/// Tracks the newest fence of a resource, and the running writes of the admitted leader.
 #[derive(Debug)]
 pub(crate) struct Admission {
     state: Mutex<State>,
@@ -25,12 +26,12 @@ struct State {
     group_key: Option<i64>,
     /// Cancelled and replaced whenever `newest` changes.
     superseded: CancellationToken,
-    /// How many passes exist. All are of one leader, `holder`.
+    /// The number of live passes. All belong to `holder`, a group key and a fence.
     passes: usize,
     holder: (i64, u64),
 }
 
-/// While this exists, no other leader is admitted.
+/// A permit for one write. No other leader is admitted while it exists.
 #[derive(Debug)]
 pub(crate) struct Pass {
     admission: Arc<Admission>,
@@ -91,6 +92,7 @@ impl Admission {
 }
 
 impl State {
+    /// Makes `fence` the newest, unless it is outdated, implausible or of another group.
     fn advance(&mut self, fence: Fence) -> Result<(), OutdatedFence> {
         let (group_key, fence, newest) = (fence.group_key(), fence.get(), self.newest);
         if self.group_key.is_some_and(|bound| bound != group_key) {
@@ -134,7 +136,7 @@ impl Drop for Pass {
     }
 }
 
-/// A gate works under any executor, also under tokio without its timers.
+/// Sleeps under any executor, including a tokio runtime without timers.
 pub(crate) async fn sleep(duration: Duration) {
     let clock = Clock::ambient();
     driver::until(clock.now() + duration, &clock).await;

@@ -1,4 +1,4 @@
-//! Why a gate refuses a fence.
+//! The error of a `FenceGate` that refuses a fence.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -7,8 +7,8 @@ use crate::elector::FENCE_JUMP_MAX;
 
 /// A [`FenceGate`](super::FenceGate) refused a fence, and the caller has not touched the resource.
 ///
-/// Usually a newer leader has been there: stop the work. [`kind`](OutdatedFence::kind) tells the
-/// other reasons apart.
+/// Usually a newer leader has used the resource: stop the work. [`kind`](OutdatedFence::kind) tells
+/// the other reasons apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OutdatedFence {
     /// The token that was refused.
@@ -21,7 +21,7 @@ pub struct OutdatedFence {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum FenceRefusal {
-    /// A newer leader has been at the resource. Stop the work.
+    /// A newer leader has used the resource. Stop the work.
     Outdated,
     /// The fence is the newest, but a write of an older leader did not end in time. Retry.
     Busy,
@@ -32,7 +32,7 @@ pub enum FenceRefusal {
 }
 
 impl OutdatedFence {
-    /// Why the fence was refused.
+    /// Returns the reason for the refusal.
     #[must_use]
     pub fn kind(&self) -> FenceRefusal {
         match self.fence.cmp(&self.newest) {

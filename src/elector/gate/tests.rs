@@ -21,7 +21,7 @@ fn refusal<T>(result: Result<T, OutdatedFence>) -> Option<FenceRefusal> {
     result.err().map(|error| error.kind())
 }
 
-/// The first leader has checked that it leads, stands still, and wakes behind its successor.
+/// The first leader is paused after its lease check, and resumes after its successor has written.
 #[tokio::test]
 async fn an_outdated_leader_cannot_write() {
     let [first, second] = [1, 2].map(fence);
@@ -34,7 +34,6 @@ async fn an_outdated_leader_cannot_write() {
     assert_eq!(gate.newest().await, 2);
 }
 
-/// Between a check and a write, nobody else comes in.
 #[tokio::test]
 async fn a_newer_leader_waits_for_a_running_write_and_outdates_its_fence() {
     let gate = FenceGate::after(4, 0);
@@ -52,7 +51,6 @@ async fn a_newer_leader_waits_for_a_running_write_and_outdates_its_fence() {
     assert_eq!(*gate.enter(fence(6)).await.expect("still leads"), 2);
 }
 
-/// Requests of one leader are handled together; the first of the next one waits for them.
 #[tokio::test]
 async fn shared_guards_of_one_leader_block_the_next_leader() {
     let gate = FenceGate::new("ledger");
@@ -96,7 +94,7 @@ async fn behind_a_frozen_write_the_successor_gets_a_retryable_error_after_two_se
     assert_eq!(*gate.share(fence(2)).await.expect("it leads"), [1, 2]);
 }
 
-/// A task that is dropped stands for a leader that was killed or whose connection closed.
+/// A dropped task models a leader that was killed, or whose connection closed.
 #[tokio::test]
 async fn a_leader_that_stops_at_any_step_never_writes_after_its_successor() {
     for (steps, is_dropped) in (0..=3).flat_map(|steps| [(steps, true), (steps, false)]) {

@@ -1,4 +1,4 @@
-//! Parts of sentences.
+//! `Display` helpers for the fragments of an event's description.
 
 use std::fmt;
 
@@ -6,8 +6,7 @@ use crate::event::{LastContact, PersistCause, Revocation};
 use crate::record::RecordId;
 use crate::types::{Millis, NodeId, Term, Time, TraceContext};
 
-/// How long ago, or when if the present is unknown. `last heard` takes an *ago*, a duration does
-/// not.
+/// Displays `what` with the time since `then`, or with `then` itself if `now` is unknown.
 pub(super) struct Ago {
     pub(super) what: &'static str,
     pub(super) then: Time,
@@ -48,7 +47,7 @@ impl fmt::Display for WorkRunning {
     }
 }
 
-/// What the user asked for is told by what follows.
+/// Displays a revocation's cause, unless the user requested it: the following events show that.
 pub(super) struct InvoluntaryCause(pub(super) Revocation);
 
 impl fmt::Display for InvoluntaryCause {
@@ -60,7 +59,7 @@ impl fmt::Display for InvoluntaryCause {
     }
 }
 
-/// `record 2 of T3`: its index, and the term in which it was created.
+/// Displays a record's index and term: `record 2 of T3`.
 pub(super) struct Record(pub(super) RecordId);
 
 impl fmt::Display for Record {
@@ -104,7 +103,7 @@ impl fmt::Display for CauseList<'_> {
     }
 }
 
-/// Whose acknowledgements were missing, and since when.
+/// Displays the voters that did not acknowledge, each with its last contact.
 pub(super) struct MissingAcks<'a> {
     pub(super) voters: &'a [LastContact],
     pub(super) now: Option<Time>,
@@ -139,7 +138,7 @@ pub(super) fn write_list<T: fmt::Display>(
     Ok(())
 }
 
-/// Text of the outside, with line breaks and control characters escaped: an event stays one line.
+/// Displays untrusted text with control characters escaped, so that an event stays on one line.
 pub(super) struct OneLine<'a>(pub(super) &'a str);
 
 impl fmt::Display for OneLine<'_> {

@@ -1,5 +1,4 @@
-//! An election, a leadership, or a time without a leader in one sentence: what a person on call
-//! reads first.
+//! One-sentence summaries of an election, a leadership or a leaderless period.
 //!
 //! ```text
 //! T2: leader b of T1 silent for 50ms, connection closed; a asked; c granted, b unreachable (connection refused); won 2 of 3 in 13.4ms
@@ -44,7 +43,7 @@ impl Event {
     }
 }
 
-/// A time without a leader.
+/// The summary of a leaderless period.
 struct Leaderless<'a> {
     lost: Option<&'a LostLeader>,
     leader: &'a NodeId,
@@ -64,7 +63,7 @@ impl Display for Leaderless<'_> {
     }
 }
 
-/// An election that has ended.
+/// The summary of an election that has ended.
 struct EndedElection<'a> {
     event: &'a Event,
     outcome: Outcome,
@@ -85,7 +84,7 @@ impl Display for EndedElection<'_> {
             None => f.write_str("no leader before")?,
         }
         write!(f, "; {} asked", self.event.who.node)?;
-        // Its term was never entered.
+        // A pre-candidate never entered the term that it asked for.
         f.write_str(if self.event.role == Role::PreCandidate {
             " for a pre-vote; "
         } else {
@@ -100,8 +99,7 @@ impl Display for EndedElection<'_> {
 }
 
 impl EndedElection<'_> {
-    /// Whether the answer tells something. Who wins waits for no further vote, and nobody is to
-    /// blame for one that was still under way.
+    /// Whether to list this answer. A winner stops waiting, so outstanding votes are not faults.
     fn is_relevant(&self, vote: &Vote) -> bool {
         let was_won = matches!(self.outcome, Outcome::Won | Outcome::NotEstablished);
         !was_won || !matches!(vote.answer, VoterAnswer::Late | VoterAnswer::Missing)
@@ -110,7 +108,7 @@ impl EndedElection<'_> {
     fn write_result(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let ElectionEvidence { votes, lost_to, .. } = self.evidence;
         let granted = votes.iter().filter(|vote| vote.answer == VoterAnswer::Granted).count();
-        // The candidate's own vote is not among them.
+        // `votes` omits the candidate's own vote.
         let (granted, voters, took) = (granted + 1, votes.len() + 1, Millis(self.took));
         match (self.outcome, lost_to) {
             (Outcome::Won, _) => write!(f, "won {granted} of {voters} in {took}"),
@@ -123,7 +121,7 @@ impl EndedElection<'_> {
     }
 }
 
-/// How a leader was lost, and for how long it had been silent when the election began.
+/// Displays why a leader was lost, and how long it had been silent when the election began.
 struct LeaderLoss<'a> {
     lost: &'a LostLeader,
     until: Time,

@@ -1,4 +1,4 @@
-//! Every event's exact line.
+//! Checks the exact text of each event.
 
 use std::sync::Arc;
 
@@ -52,7 +52,7 @@ fn event(kind: EventKind) -> Event {
     }
 }
 
-/// The text without the columns.
+/// Returns the event's line without the time and node columns.
 fn text(kind: EventKind) -> String {
     let event = event(kind);
     let line = Line { event: &event, origin: at(1000), width: 2 }.to_string();
@@ -211,7 +211,7 @@ fn round_events_have_their_lines() {
     );
 }
 
-/// An election of n3 in T4, 13.4 ms long, which n1's silence of 50 ms led to.
+/// Returns the end of a 13.4 ms election of n3 in T4, after its leader n1 was silent for 50 ms.
 fn election(outcome: Outcome, votes: &[(&str, VoterAnswer)], lost_to: Option<&str>) -> EventKind {
     let took = Duration::from_micros(13_400);
     let last_contact = at(1153).before(took + ms(50));
