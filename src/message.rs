@@ -14,6 +14,34 @@ use crate::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
 };
 
+/// Defines an enum from rows of `Variant "code" "description"`, with `ALL`, `code` and `words`.
+macro_rules! described_codes {
+    ($(#[$doc:meta])* $name:ident; $($(#[$vdoc:meta])* $variant:ident $code:literal $words:literal,)*) => {
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        #[serde(rename_all = "snake_case")]
+        #[non_exhaustive]
+        $(#[$doc])*
+        pub enum $name { $($(#[$vdoc])* $variant,)* }
+
+        impl $name {
+            /// Every variant.
+            pub const ALL: &[$name] = &[$($name::$variant,)*];
+
+            /// The stable name, as in traces and the journal.
+            #[must_use]
+            pub fn code(self) -> &'static str {
+                match self { $($name::$variant => $code,)* }
+            }
+
+            /// Returns the description used in the text notation of events.
+            #[must_use]
+            pub fn words(self) -> &'static str {
+                match self { $($name::$variant => $words,)* }
+            }
+        }
+    };
+}
+
 /// The protocol version that this release speaks. A later release understands the previous one too.
 pub const PROTOCOL_VERSION: u16 = 1;
 /// The oldest protocol version that this release understands.
@@ -53,7 +81,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// What a node of that configuration says of itself with that state.
+    /// Returns the identity of a node with this configuration and hard state.
     pub(crate) fn of(config: &Config, state: &HardState, start_id: StartId) -> Identity {
         Identity {
             version: PROTOCOL_VERSION,
@@ -103,13 +131,13 @@ impl Instance {
     #[must_use]
     #[inline]
     pub fn is(&self, other: &Instance) -> bool {
-        let lives = self.start_id == other.start_id
+        let same_start = self.start_id == other.start_id
             || self.start_id == StartId(0)
             || other.start_id == StartId(0);
         self.incarnation == other.incarnation
             && self.disk == other.disk
             && self.node == other.node
-            && lives
+            && same_start
     }
 
     /// Whether this instance supersedes `other`, a different run of the same node and disk.
@@ -119,8 +147,8 @@ impl Instance {
     #[must_use]
     pub fn outlives(&self, other: &Instance) -> bool {
         let later = self.incarnation > other.incarnation;
-        let twin = self.incarnation == other.incarnation && !self.is(other);
-        (later || twin) && self.disk == other.disk && self.node == other.node
+        let is_copy = self.incarnation == other.incarnation && !self.is(other);
+        (later || is_copy) && self.disk == other.disk && self.node == other.node
     }
 }
 
@@ -225,7 +253,7 @@ impl Request {
 }
 
 impl RequestBody {
-    /// A heartbeat that asks for this promise, and tells nothing else.
+    /// Returns a heartbeat that requests `promise`, with no optional fields.
     pub(crate) fn heartbeat(promise: Duration) -> RequestBody {
         RequestBody::AppendEntries {
             promise,
@@ -255,15 +283,15 @@ impl RequestBody {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RequestKind {
-    /// [`RequestBody::PreVote`]
+    /// A pre-vote request: [`RequestBody::PreVote`].
     PreVote,
-    /// [`RequestBody::RequestVote`]
+    /// A vote request: [`RequestBody::RequestVote`].
     RequestVote,
-    /// [`RequestBody::AppendEntries`]
+    /// A heartbeat or a record: [`RequestBody::AppendEntries`].
     AppendEntries,
-    /// [`RequestBody::TimeoutNow`]
+    /// A leadership transfer: [`RequestBody::TimeoutNow`].
     TimeoutNow,
-    /// [`RequestBody::Resign`]
+    /// A resignation: [`RequestBody::Resign`].
     Resign,
 }
 
@@ -350,32 +378,31 @@ pub enum ReplyBody {
     },
 }
 
-/// Whether a member is available to lead, and if not, why. An unwilling member still votes, but
-/// campaigns last and hands over to a willing one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum Willingness {
+described_codes! {
+    /// Whether a member is available to lead, and if not, why. An unwilling member still votes, but
+    /// campaigns last and hands over to a willing one.
+    #[derive(Default)]
+    Willingness;
     /// The application is waiting for leadership, or running its work.
     #[default]
-    Willing,
+    Willing "willing" "available to lead",
     /// The application is not waiting for leadership: the member would lead without running work.
-    Idle,
+    Idle "idle" "idle, the application is not waiting for leadership",
     /// The application says that it is not fit to lead.
-    Unfit,
+    Unfit "unfit" "avoids leading, the application reports itself unfit",
     /// Work from an earlier term is still running. The member could start no new work, so it does
     /// not campaign.
-    WorkRunning,
+    WorkRunning "work_running" "unable to lead, work from an earlier term still runs",
     /// A write has stalled. The member could not persist its own vote, so it does not campaign.
-    StorageStalled,
+    StorageStalled "storage_stalled" "unable to lead, storage stalled",
     /// Willing, but its work failed in the last ten minutes: other willing members come first.
-    WorkFailed,
-    /// It has just restarted, and refuses leadership until its restart quarantine is over.
-    Quarantined,
-    /// It is drained, and runs no work.
-    Drained,
-    /// It is a witness, and never runs work.
-    Witness,
+    WorkFailed "work_failed" "available to lead after the others, its work failed recently",
+    /// The member has just restarted, and refuses leadership until its restart quarantine ends.
+    Quarantined "quarantined" "unable to lead until its restart quarantine ends",
+    /// The member is drained, and runs no work.
+    Drained "drained" "drained, runs no work",
+    /// The member is a witness, and never runs work.
+    Witness "witness" "a witness, runs no work",
 }
 
 fn serialize_for_any_release<S: serde::Serializer>(
@@ -391,54 +418,7 @@ fn serialize_for_any_release<S: serde::Serializer>(
 }
 
 impl Willingness {
-    /// Every value.
-    pub const ALL: &[Willingness] = &[
-        Willingness::Willing,
-        Willingness::Idle,
-        Willingness::Unfit,
-        Willingness::WorkRunning,
-        Willingness::StorageStalled,
-        Willingness::WorkFailed,
-        Willingness::Quarantined,
-        Willingness::Drained,
-        Willingness::Witness,
-    ];
-
-    /// The stable name, as in traces and the journal.
-    #[must_use]
-    pub fn code(self) -> &'static str {
-        match self {
-            Willingness::Willing => "willing",
-            Willingness::Idle => "idle",
-            Willingness::Unfit => "unfit",
-            Willingness::WorkRunning => "work_running",
-            Willingness::StorageStalled => "storage_stalled",
-            Willingness::WorkFailed => "work_failed",
-            Willingness::Quarantined => "quarantined",
-            Willingness::Drained => "drained",
-            Willingness::Witness => "witness",
-        }
-    }
-
-    /// Returns the description used in the text notation of events.
-    #[must_use]
-    pub fn words(self) -> &'static str {
-        match self {
-            Willingness::Willing => "available to lead",
-            Willingness::Idle => "idle, the application is not waiting for leadership",
-            Willingness::Unfit => "avoids leading, the application reports itself unfit",
-            Willingness::WorkRunning => "unable to lead, work from an earlier term still runs",
-            Willingness::StorageStalled => "unable to lead, storage stalled",
-            Willingness::WorkFailed => {
-                "available to lead after the others, its work failed recently"
-            }
-            Willingness::Quarantined => "unable to lead until its restart quarantine ends",
-            Willingness::Drained => "drained, runs no work",
-            Willingness::Witness => "a witness, runs no work",
-        }
-    }
-
-    /// Whether a call waits for leadership or works under it, and the application is fit.
+    /// Whether the application is fit, and is waiting for leadership or running its work.
     pub(crate) fn is_willing(self) -> bool {
         matches!(self, Willingness::Willing | Willingness::WorkFailed)
     }
@@ -487,34 +467,9 @@ impl Verdict {
     }
 }
 
-macro_rules! reasons {
-    ($($(#[$doc:meta])* $name:ident $code:literal $words:literal,)*) => {
-        /// Why a request was refused.
-        #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-        #[serde(rename_all = "snake_case")]
-        #[non_exhaustive]
-        pub enum Reason { $($(#[$doc])* $name,)* }
-
-        impl Reason {
-            /// Every reason.
-            pub const ALL: &[Reason] = &[$(Reason::$name,)*];
-
-            /// The stable name, as in `raft.vote.reason`.
-            #[must_use]
-            pub fn code(self) -> &'static str {
-                match self { $(Reason::$name => $code,)* }
-            }
-
-            /// Returns the description used in the text notation of events.
-            #[must_use]
-            pub fn words(self) -> &'static str {
-                match self { $(Reason::$name => $words,)* }
-            }
-        }
-    };
-}
-
-reasons! {
+described_codes! {
+    /// Why a request was refused. Its code is the value of `raft.vote.reason`.
+    Reason;
     /// The requester's term is out of date (paper §5.1).
     StaleTerm "stale_term" "stale term",
     /// The voter has already voted for another candidate in this term (paper §5.2).

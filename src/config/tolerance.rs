@@ -1,22 +1,18 @@
-//! The longest pause that a timing bears, and the timing that bears a given pause.
+//! Derives a timing from a pause tolerance, and the tolerated pause from a timing.
 
 use std::time::Duration;
 
-use super::{ConfigError, LATENESS_MAX, MILLION, Timing, margin_of, scaled};
+use super::timing::{MILLION, Timing, margin_of, scaled};
+use super::{ConfigError, LATENESS_MAX, TOLERANCE_MAX, TOLERANCE_MIN};
 use crate::types::{Millis, nanos, whole_millis};
 
-/// The shortest pause tolerance. Timers on a healthy machine can be late by half of it.
-pub const TOLERANCE_MIN: Duration = Duration::from_millis(10);
-/// The longest pause tolerance. After a crash, exclusive work waits at least the tolerance.
-pub const TOLERANCE_MAX: Duration = Duration::from_secs(300);
-
-/// Slower heartbeats would save little CPU, and lengthen the lease.
+/// The longest derived heartbeat interval: a longer one saves little CPU, and lengthens the lease.
 const HEARTBEAT_MAX: Duration = Duration::from_millis(250);
 /// [`Timing::round_timeout`] of the default timing.
 const ROUND_TIMEOUT_MIN: Duration = Duration::from_millis(150);
-/// The longest pause between two attempts to connect, at the default timing.
+/// The longest reconnect backoff at the default timing.
 pub(crate) const RECONNECT_BACKOFF: Duration = Duration::from_millis(60);
-/// The round trips of a new connection: TCP, TLS and the greeting.
+/// The round trips of a new connection: TCP, TLS and the transport's handshake.
 const HANDSHAKE_ROUND_TRIPS: u32 = 3;
 
 impl Timing {
@@ -43,11 +39,11 @@ impl Timing {
     pub fn tolerating(pause: Duration) -> Result<Timing, ConfigError> {
         check_range(pause)?;
         let heartbeat = whole_millis(pause / 8).clamp(Timing::default().heartbeat, HEARTBEAT_MAX);
-        Ok(Timing::bearing(pause, heartbeat, heartbeat / 4))
+        Ok(Timing::for_pause(pause, heartbeat, heartbeat / 4))
     }
 
-    /// The timing that bears `pause`, if an unanswered heartbeat is sent again within `resend`.
-    pub(crate) fn bearing(pause: Duration, heartbeat: Duration, resend: Duration) -> Timing {
+    /// Returns a timing that tolerates `pause`, if a lost heartbeat is resent within `resend`.
+    pub(crate) fn for_pause(pause: Duration, heartbeat: Duration, resend: Duration) -> Timing {
         let base = Timing { heartbeat, ..Timing::default() };
         let reconnect = RECONNECT_BACKOFF + base.round_trip_max * HANDSHAKE_ROUND_TRIPS;
         let silence = pause + reconnect + resend + base.renewal_time();
@@ -64,24 +60,23 @@ impl Timing {
         }
     }
 
-    /// The longest pause through which the lease lasts, if the pause begins just before a heartbeat
-    /// and the leader's clock runs fast.
-    pub(crate) fn pause_borne(&self) -> Duration {
+    /// Returns the longest pause that the lease survives, if the pause begins just before a
+    /// heartbeat and the leader's clock runs fast.
+    pub(crate) fn tolerated_pause(&self) -> Duration {
         let usable = self.lease_of(self.promise).saturating_sub(self.margin() * 2);
         let usable = scaled(usable, MILLION, MILLION + u64::from(self.drift_ppm), false);
         whole_millis(usable.saturating_sub(self.renewal_time()))
     }
 
-    /// What the retries of an election and of a connection are fractions of. With [`Timing::of`] it
-    /// is the shortest election timeout. It follows the time that votes take, and not a timeout that
-    /// is long only to bear pauses.
+    /// Returns the time that a vote may take, the base for election retries and reconnect backoff.
+    /// With [`Timing::of`] it is the shortest election timeout; a tolerance does not raise it.
     pub(crate) fn round_timeout(&self) -> Duration {
         let votes = self.succession_slot.saturating_mul(10);
         let travel = self.round_trip_max.saturating_mul(15) / 2;
         votes.max(travel).max(ROUND_TIMEOUT_MIN).min(self.election_timeout_min)
     }
 
-    /// Checks that this timing bears `pause`, also at its fastest heartbeat.
+    /// Checks that this timing tolerates `pause`, also at its fastest heartbeat.
     pub(crate) fn check_tolerance(
         &self,
         pause: Duration,
@@ -89,13 +84,13 @@ impl Timing {
     ) -> Result<(), ConfigError> {
         check_range(pause)?;
         self.validate()?;
-        let (tolerance, borne) = (Millis(pause), self.pause_borne());
+        let (tolerance, borne) = (Millis(pause), self.tolerated_pause());
         if borne < pause {
             return Err(ConfigError::ToleranceAndTiming { tolerance, borne: Millis(borne) });
         }
         match fastest_heartbeat {
             Some(fastest)
-                if fastest > self.heartbeat || self.paced(fastest).pause_borne() < pause =>
+                if fastest > self.heartbeat || self.paced(fastest).tolerated_pause() < pause =>
             {
                 let (fastest, heartbeat) = (Millis(fastest), Millis(self.heartbeat));
                 Err(ConfigError::ToleranceAndFastestHeartbeat { tolerance, fastest, heartbeat })
@@ -105,20 +100,11 @@ impl Timing {
     }
 }
 
-/// A tolerance that bears a pause of that length: the next tenth of a second.
+/// Returns a tolerance that covers `pause`, in 100 ms steps; `None` above [`TOLERANCE_MAX`].
 pub(crate) fn tolerance_for(pause: Duration) -> Option<Duration> {
     const STEP: Duration = Duration::from_millis(100);
     let steps = u32::try_from(nanos(pause.saturating_add(LATENESS_MAX)).div_ceil(nanos(STEP)));
     steps.ok().map(|steps| STEP * steps).filter(|tolerance| *tolerance <= TOLERANCE_MAX)
-}
-
-/// The remedy for a tolerance beside a timing that bears only `borne`.
-pub(super) fn remedy(borne: Millis) -> String {
-    let remove = "remove the timing, so that the tolerance determines it";
-    match borne.0 >= TOLERANCE_MIN {
-        true => format!("{remove}; with this timing, tolerate_pauses {borne} would work"),
-        false => remove.to_owned(),
-    }
 }
 
 fn check_range(pause: Duration) -> Result<(), ConfigError> {
@@ -137,12 +123,12 @@ mod tests {
     }
 
     #[test]
-    fn every_tolerance_is_borne_with_time_to_reconnect() {
+    fn a_derived_timing_covers_its_pause_and_a_reconnect() {
         let pauses = (10..3_000).chain([10_000, 300_000]).map(ms);
         for pause in pauses {
             let timing = Timing::tolerating(pause).expect("in range");
             timing.check_tolerance(pause, None).expect("its own timing");
-            assert!(timing.pause_borne() >= pause + ms(120), "{pause:?}: {timing:?}");
+            assert!(timing.tolerated_pause() >= pause + ms(120), "{pause:?}: {timing:?}");
             assert_eq!((timing.round_timeout(), timing.succession_slot), (ms(150), ms(15)));
         }
     }
@@ -163,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn scaled_defaults_retry_by_their_election_timeout() {
+    fn the_round_timeout_of_scaled_defaults_is_the_election_timeout() {
         for timing in [5, 50, 500, 600_000].map(ms).map(Timing::of) {
             assert_eq!(timing.round_timeout(), timing.election_timeout_min);
         }

@@ -1,5 +1,4 @@
-//! Leadership on its way to others: a fence, and the election behind it, as pairs of text that fit
-//! any message.
+//! Propagates a fence, and its election's trace context, in the W3C `baggage` header of a message.
 
 pub(crate) mod baggage;
 
@@ -12,15 +11,13 @@ use super::{Fence, Leadership};
 use crate::codes::codes;
 use crate::types::{ClusterId, GroupId, Term, TraceContext};
 
-/// The longest `baggage` that is read, in bytes, all headers of that name together: what W3C
-/// Baggage asks of everybody.
+/// The W3C limit on the total length of all `baggage` headers, in bytes.
 const BAGGAGE_LEN_MAX: usize = 8192;
-/// The names of the pairs.
 const TRACEPARENT: &str = "traceparent";
 const TRACESTATE: &str = "tracestate";
 const BAGGAGE: &str = "baggage";
-/// How the members of the baggage begin; the names of cluster and group follow, so that leaderships
-/// of several groups travel side by side, and a map that merges two messages keeps both.
+/// The prefixes of our baggage members. The cluster and group names follow, so that one message can
+/// carry the fences of several groups.
 const FENCE: &str = "raft.fence.";
 const ELECTION: &str = "raft.election.";
 
@@ -95,11 +92,7 @@ pub trait Carrier {
 
 impl Carrier for BTreeMap<String, String> {
     fn get(&self, name: &str) -> Option<String> {
-        joined(
-            self.iter()
-                .filter(|(key, _)| key.eq_ignore_ascii_case(name))
-                .map(|(_, value)| value.as_str()),
-        )
+        joined(values_named(name, self))
     }
     fn set(&mut self, name: &str, value: String) {
         self.retain(|key, _| !key.eq_ignore_ascii_case(name));
@@ -109,11 +102,7 @@ impl Carrier for BTreeMap<String, String> {
 
 impl<S: BuildHasher> Carrier for HashMap<String, String, S> {
     fn get(&self, name: &str) -> Option<String> {
-        joined(
-            self.iter()
-                .filter(|(key, _)| key.eq_ignore_ascii_case(name))
-                .map(|(_, value)| value.as_str()),
-        )
+        joined(values_named(name, self))
     }
     fn set(&mut self, name: &str, value: String) {
         self.retain(|key, _| !key.eq_ignore_ascii_case(name));
@@ -123,8 +112,7 @@ impl<S: BuildHasher> Carrier for HashMap<String, String, S> {
 
 impl Carrier for serde_json::Map<String, serde_json::Value> {
     fn get(&self, name: &str) -> Option<String> {
-        let of_that_name = self.iter().filter(|(key, _)| key.eq_ignore_ascii_case(name));
-        joined(of_that_name.filter_map(|(_, value)| value.as_str()))
+        joined(values_named(name, self).filter_map(serde_json::Value::as_str))
     }
     fn set(&mut self, name: &str, value: String) {
         self.retain(|key, _| !key.eq_ignore_ascii_case(name));
@@ -135,17 +123,24 @@ impl Carrier for serde_json::Map<String, serde_json::Value> {
 #[cfg(any(feature = "grpc", feature = "agent"))]
 impl Carrier for http::HeaderMap {
     fn get(&self, name: &str) -> Option<String> {
-        // One byte that is not ASCII must not cost the other members of its line.
+        // Decode lossily, so that one invalid byte does not discard the rest of the header.
         let lines = self.get_all(name).iter();
         joined(lines.map(|line| String::from_utf8_lossy(line.as_bytes())))
     }
     fn set(&mut self, name: &str, value: String) {
         use http::{HeaderName, HeaderValue};
-        // Both are written here, and ASCII: neither can fail.
+        // This module writes only ASCII names and values, so neither conversion fails.
         if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), HeaderValue::try_from(value)) {
             self.insert(name, value);
         }
     }
+}
+
+fn values_named<'a, V>(
+    name: &str,
+    pairs: impl IntoIterator<Item = (&'a String, V)>,
+) -> impl Iterator<Item = V> {
+    pairs.into_iter().filter(move |(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value)
 }
 
 fn joined(values: impl Iterator<Item = impl Into<String>>) -> Option<String> {
@@ -158,18 +153,18 @@ impl Leadership {
     ///
     /// `baggage` holds the caller's own baggage (OpenTelemetry's, with the feature `telemetry`),
     /// the fence as `raft.fence.<cluster>.<group>` ([`Fence::from_carrier`] reads it back) and, if
-    /// the election is traced, its `traceparent` as `raft.election.<cluster>.<group>`: that is how
-    /// an operation without a span of its own still leads back to the election.
+    /// the election is traced, its `traceparent` as `raft.election.<cluster>.<group>`: so even an
+    /// operation without a span can be traced to the election.
     ///
     /// `traceparent` and `tracestate` are those of the caller's current span, which
-    /// [`Leadership::link`] joins to the
-    /// election; without such a span they are absent. They are never the election's, or every
-    /// operation of a leadership that lasts for months would end up in one trace.
+    /// [`Leadership::link`] links to the election; without such a span they are absent. They are
+    /// never the election's, or every operation of a leadership that lasts for months would end up
+    /// in one trace.
     #[must_use]
     pub fn carrier(&self) -> Vec<(&'static str, String)> {
-        let baggage = merged(&super::caller_baggage(), &self.members());
+        let baggage = merged(&super::caller_baggage(), &self.baggage_members());
         let parent = super::caller_context().to_traceparent().map(|header| (TRACEPARENT, header));
-        let state = Some((TRACESTATE, caller_state())).filter(|(_, state)| !state.is_empty());
+        let state = Some((TRACESTATE, caller_tracestate())).filter(|(_, state)| !state.is_empty());
         parent.into_iter().chain(state).chain([(BAGGAGE, baggage)]).collect()
     }
 
@@ -187,27 +182,27 @@ impl Leadership {
     /// # }
     /// ```
     pub fn inject(&self, into: &mut impl Carrier) {
-        let there = into.get(BAGGAGE).unwrap_or_default();
-        // The caller's own baggage may have been injected before, by a propagator: a member is
-        // there once.
+        let existing = into.get(BAGGAGE).unwrap_or_default();
+        // A propagator may have injected the caller's baggage already: skip duplicates.
         let own = super::caller_baggage();
         let is_new =
-            |member: &&str| !there.split(',').any(|other| replaces(key(other), key(member)));
-        let all: Vec<&str> = there.split(',').chain(own.split(',').filter(is_new)).collect();
-        into.set(BAGGAGE, merged(&all.join(","), &self.members()));
+            |member: &&str| !existing.split(',').any(|other| replaces(key(other), key(member)));
+        let all: Vec<&str> = existing.split(',').chain(own.split(',').filter(is_new)).collect();
+        into.set(BAGGAGE, merged(&all.join(","), &self.baggage_members()));
         if into.get(TRACEPARENT).is_none() {
-            set_parent(into, super::caller_context(), &caller_state());
+            set_parent(into, super::caller_context(), &caller_tracestate());
         }
     }
 
-    fn members(&self) -> Cow<'_, [(String, String)]> {
-        let carried = self.carried();
+    /// Returns the baggage members for this leadership's fence and election.
+    fn baggage_members(&self) -> Cow<'_, [(String, String)]> {
+        let carried = &self.session.carried;
         if let Some(known) = carried.get() {
             return Cow::Borrowed(known);
         }
-        let election = self.election_context();
-        let members = members(self.cluster(), self.group(), self.fence(), election);
-        // Observers may tell of the election a little later.
+        let (who, election) = (&self.session.who, self.election_context());
+        let members = baggage_members(&who.cluster, &who.group, self.fence(), election);
+        // The observers may supply the election's context later, so cache only a valid one.
         match election.is_valid() {
             true => Cow::Borrowed(carried.get_or_init(|| members)),
             false => Cow::Owned(members),
@@ -240,12 +235,12 @@ impl Fence {
         group: &str,
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Fence, CarrierError> {
-        let mut read = Read {
-            wanted: member_name(FENCE, cluster, group),
+        let mut reader = FenceReader {
+            fence_name: member_name(FENCE, cluster, group),
             cluster,
             group,
             fence: None,
-            stranger: None,
+            first_other: None,
         };
         let mut len = 0_usize;
         for (name, value) in pairs {
@@ -254,15 +249,15 @@ impl Fence {
                 if len > BAGGAGE_LEN_MAX {
                     return Err(CarrierError::TooLong { max: BAGGAGE_LEN_MAX });
                 }
-                let no_text = |_| CarrierError::Malformed { name: BAGGAGE.to_owned() };
-                read.baggage(std::str::from_utf8(value.as_ref()).map_err(no_text)?)?;
+                let not_utf8 = |_| CarrierError::Malformed { name: BAGGAGE.to_owned() };
+                reader.read_baggage(std::str::from_utf8(value.as_ref()).map_err(not_utf8)?)?;
             }
         }
-        read.result()
+        reader.finish()
     }
 }
 
-/// The election behind a fence of a message's baggage, if that names one.
+/// Returns the trace context of the election that `baggage` carries for this group, if any.
 #[cfg(feature = "agent")]
 pub(crate) fn election(cluster: &str, group: &str, baggage: &str) -> Option<TraceContext> {
     let name = member_name(ELECTION, cluster, group);
@@ -271,7 +266,7 @@ pub(crate) fn election(cluster: &str, group: &str, baggage: &str) -> Option<Trac
     TraceContext::from_traceparent(&decode(value.split(';').next()?)?)
 }
 
-fn members(
+fn baggage_members(
     cluster: &ClusterId,
     group: &GroupId,
     fence: Fence,
@@ -282,33 +277,36 @@ fn members(
     [(name(FENCE), fence.to_string())].into_iter().chain(election).collect()
 }
 
-/// This leadership first, so that it survives a limit on the length, then the other members. The
-/// election of a fence that is replaced goes with it.
-fn merged(there: &str, ours: &[(String, String)]) -> String {
+/// Returns a header with `ours` first, so that it survives a length limit, and then the existing
+/// members. Replacing a fence also removes its election.
+fn merged(existing: &str, ours: &[(String, String)]) -> String {
     let own: Vec<String> = ours.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let stays = |member: &&str| !ours.iter().any(|(name, _)| replaces(name, key(member)));
-    baggage::header(own.iter().map(String::as_str).chain(there.split(',').filter(stays)))
+    baggage::header(own.iter().map(String::as_str).chain(existing.split(',').filter(stays)))
 }
 
 /// Adds inherited baggage to a message. It replaces members of the same name, but never a fence or
 /// its election.
 #[cfg(feature = "agent")]
 pub(crate) fn add_baggage(into: &mut impl Carrier, inherited: &str) {
-    let there = into.get(BAGGAGE).unwrap_or_default();
+    let existing = into.get(BAGGAGE).unwrap_or_default();
     let is_fenced = |name| {
-        there.split(',').map(key).any(|there| there.starts_with(FENCE) && replaces(there, name))
+        existing
+            .split(',')
+            .map(key)
+            .any(|existing| existing.starts_with(FENCE) && replaces(existing, name))
     };
     let added = inherited.split(',').filter(|member| !member.is_empty() && !is_fenced(key(member)));
     let added: Vec<&str> = added.collect();
     if !added.is_empty() {
         let stays = |member: &&str| !added.iter().any(|new| replaces(key(new), key(member)));
-        let all = there.split(',').filter(stays).chain(added.iter().copied());
+        let all = existing.split(',').filter(stays).chain(added.iter().copied());
         into.set(BAGGAGE, baggage::header(all));
     }
 }
 
-/// Sets `traceparent` and its `tracestate`, if the context is valid. The state of another trace is
-/// emptied: a carrier cannot remove a pair.
+/// Sets `traceparent` and its `tracestate`, if the context is valid. Another trace's state is set
+/// to empty, because a carrier cannot remove a header.
 pub(crate) fn set_parent(into: &mut impl Carrier, parent: TraceContext, state: &str) {
     let Some(header) = parent.to_traceparent() else { return };
     let former = into.get(TRACEPARENT).and_then(|text| TraceContext::from_traceparent(&text));
@@ -319,19 +317,19 @@ pub(crate) fn set_parent(into: &mut impl Carrier, parent: TraceContext, state: &
     }
 }
 
-fn caller_state() -> String {
+fn caller_tracestate() -> String {
     #[cfg(feature = "telemetry")]
     return crate::telemetry::propagation::caller_state();
     #[cfg(not(feature = "telemetry"))]
     String::new()
 }
 
+/// Whether the baggage member `name` replaces `other`: it has the same name, or is its fence.
 fn replaces(name: &str, other: &str) -> bool {
     let fenced = name.strip_prefix(FENCE);
     name == other || fenced.is_some_and(|group| other.strip_prefix(ELECTION) == Some(group))
 }
 
-/// The name of a member of a baggage.
 fn key(member: &str) -> &str {
     member.split('=').next().unwrap_or_default().trim()
 }
@@ -344,35 +342,34 @@ fn member_name(kind: &str, cluster: &str, group: &str) -> String {
     name
 }
 
-/// What has been found of the fence.
-struct Read<'a> {
-    wanted: String,
+/// The state of a search for one group's fence in a message's baggage headers.
+struct FenceReader<'a> {
+    fence_name: String,
     cluster: &'a str,
     group: &'a str,
     fence: Option<u64>,
-    /// The first fence of another leadership.
-    stranger: Option<(String, String)>,
+    /// The cluster and group of the first other fence, for the error message.
+    first_other: Option<(String, String)>,
 }
 
-impl Read<'_> {
-    /// Takes the member that is wanted. Whatever else an application puts into its baggage is not
-    /// looked at.
-    fn baggage(&mut self, baggage: &str) -> Result<(), CarrierError> {
+impl FenceReader<'_> {
+    /// Reads the fence from one header. Other baggage members are not validated.
+    fn read_baggage(&mut self, baggage: &str) -> Result<(), CarrierError> {
         for member in baggage.split(',') {
             let Some((name, value)) = member.split_once('=') else { continue };
             let name = name.trim();
-            if name != self.wanted {
-                self.stranger = self.stranger.take().or_else(|| leadership_of(name));
+            if name != self.fence_name {
+                self.first_other = self.first_other.take().or_else(|| parse_fence_name(name));
                 continue;
             }
-            // What follows a semicolon are properties of the member: none is known.
+            // Ignore the member's properties, which follow a semicolon.
             let value = value.split(';').next().unwrap_or_default().trim();
-            let malformed = || CarrierError::Malformed { name: self.wanted.clone() };
-            let second = decode(value).as_deref().and_then(number).ok_or_else(malformed)?;
+            let malformed = || CarrierError::Malformed { name: self.fence_name.clone() };
+            let second = decode(value).as_deref().and_then(parse_fence).ok_or_else(malformed)?;
             match self.fence.replace(second) {
                 Some(first) if first != second => {
                     return Err(CarrierError::Contradicting {
-                        name: self.wanted.clone(),
+                        name: self.fence_name.clone(),
                         first,
                         second,
                     });
@@ -383,10 +380,10 @@ impl Read<'_> {
         Ok(())
     }
 
-    fn result(self) -> Result<Fence, CarrierError> {
-        match (self.fence, self.stranger) {
+    fn finish(self) -> Result<Fence, CarrierError> {
+        match (self.fence, self.first_other) {
             (Some(fence), _) => Ok(Fence::new(self.cluster, self.group, Term(fence))),
-            (None, None) => Err(CarrierError::Missing { name: self.wanted }),
+            (None, None) => Err(CarrierError::Missing { name: self.fence_name }),
             (None, Some((cluster, group))) => {
                 let found = format!("{cluster}/{group}");
                 let same = cluster == self.cluster;
@@ -400,22 +397,21 @@ impl Read<'_> {
     }
 }
 
-/// The cluster and the group that a member of the baggage names, if it is a fence.
-fn leadership_of(name: &str) -> Option<(String, String)> {
+/// Returns the cluster and group in a baggage member's name, if the member is a fence.
+fn parse_fence_name(name: &str) -> Option<(String, String)> {
     let (cluster, group) = name.strip_prefix(FENCE)?.split_once('.')?;
     Some((unescape(cluster, b'~')?, unescape(group, b'~')?))
 }
 
-/// A term in which somebody can lead: digits only, and not zero.
-fn number(text: &str) -> Option<u64> {
+/// Parses a fence: decimal digits only, and not zero.
+fn parse_fence(text: &str) -> Option<u64> {
     let digits =
         !text.is_empty() && text.len() <= 20 && text.bytes().all(|byte| byte.is_ascii_digit());
     text.parse().ok().filter(|number| digits && *number > 0)
 }
 
-/// Writes a name so that it fits the name of a baggage member, which is a token (RFC 9110), and
-/// holds no dot. A tilde and two digits stand for what does not fit: propagators take percent signs
-/// back on their way, and a dot ends the name.
+/// Escapes `text` as `~XX` into a token (RFC 9110) without dots, which separate the names. The
+/// escape is `~` because propagators decode `%`.
 pub(crate) fn encode(text: &str, into: &mut String) {
     for byte in text.bytes() {
         match byte {
@@ -426,8 +422,7 @@ pub(crate) fn encode(text: &str, into: &mut String) {
     }
 }
 
-/// Takes the percent-encoding of a value back, which a proxy may have added. `None` where it is
-/// broken, or gives no text.
+/// Undoes the percent-encoding that a proxy may have added. `None` if it is invalid or not UTF-8.
 fn decode(text: &str) -> Option<String> {
     unescape(text, b'%')
 }
@@ -460,16 +455,16 @@ mod tests {
         Fence::from_carrier("planner", "main", [("baggage", baggage)]).map(Fence::get)
     }
 
-    fn baggage_of(cluster: &str, group: &str, fence: u64, there: &str) -> String {
+    fn baggage_of(cluster: &str, group: &str, fence: u64, existing: &str) -> String {
         let fence = Fence::new(cluster, group, Term(fence));
         let (cluster, group) = ids(cluster, group);
-        merged(there, &members(&cluster, &group, fence, ELECTED))
+        merged(existing, &baggage_members(&cluster, &group, fence, ELECTED))
     }
 
     const ELECTED: TraceContext = TraceContext { trace_id: 0xabc, span_id: 0xdef, flags: 1 };
 
     #[test]
-    fn what_leaves_is_what_is_read() {
+    fn a_written_fence_is_read_back() {
         for (cluster, group) in [("planner", "main"), ("größe;%\"", "a;b%2C"), ("a.b~", "c.d:e@f")]
         {
             let baggage = baggage_of(cluster, group, u64::MAX, "user=alice");
@@ -485,10 +480,9 @@ mod tests {
         }
     }
 
-    /// An agent that leads one group acts for the leader of another; and a retry adds what is there
-    /// already.
+    /// The leader of one group may act for that of another, and a retry injects a fence again.
     #[test]
-    fn two_leaderships_travel_side_by_side_and_one_stands_once() {
+    fn baggage_holds_the_fences_of_two_groups_once_each() {
         let both = baggage_of("worker", "main", 3, &baggage_of("planner", "main", 7, "user=alice"));
         assert_eq!(read(&both), Ok(7));
         assert_eq!(
@@ -521,7 +515,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_of_carrier_keeps_what_it_holds() {
+    fn merging_keeps_existing_baggage_in_every_carrier() {
         fn check(mut carrier: impl Carrier) {
             carrier.set("Baggage", "user=alice".to_owned());
             let merged = merged(
@@ -547,7 +541,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_in_the_baggage_and_in_the_headers_do_no_harm() {
+    fn unrelated_headers_and_baggage_members_are_ignored() {
         let headers = [
             ("content-type", "text/plain"),
             ("BAGGAGE", "user=x%2, = ,,a=b;p=1 , raft.fence.planner.main = 7 ;ttl=3,raft.fences=9"),
@@ -557,7 +551,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn missing_and_malformed_fences_give_their_errors() {
         let name = || "raft.fence.planner.main".to_owned();
         assert_eq!(read(""), Err(CarrierError::Missing { name: name() }));
         assert_eq!(read("raft.fence=7"), Err(CarrierError::Missing { name: name() }));
@@ -566,8 +560,8 @@ mod tests {
             read("raft.fence.planner.b=7"),
             Err(CarrierError::WrongGroup { found: found() })
         );
-        let no_text = Fence::from_carrier("planner", "main", [("baggage", [0xff_u8])]);
-        assert_eq!(no_text, Err(CarrierError::Malformed { name: "baggage".to_owned() }));
+        let not_utf8 = Fence::from_carrier("planner", "main", [("baggage", [0xff_u8])]);
+        assert_eq!(not_utf8, Err(CarrierError::Malformed { name: "baggage".to_owned() }));
         for bad in [
             "",
             "0",
@@ -592,13 +586,13 @@ mod tests {
     }
 
     #[test]
-    fn sql_gets_a_signed_number() {
+    fn as_i64_saturates() {
         let signed = |term| Fence::new("planner", "main", Term(term)).as_i64();
         assert_eq!([7, u64::MAX].map(signed), [7, i64::MAX]);
     }
 
     #[test]
-    fn what_is_too_long_is_not_read() {
+    fn baggage_over_the_limit_is_refused() {
         let long = format!("raft.fence.planner.main=7,x={}", "y".repeat(BAGGAGE_LEN_MAX));
         assert_eq!(read(&long), Err(CarrierError::TooLong { max: BAGGAGE_LEN_MAX }));
         let many = std::iter::repeat_n(("baggage", "a=b,".repeat(512)), 5);
@@ -608,9 +602,8 @@ mod tests {
         );
     }
 
-    /// Whatever comes: an answer, and no panic.
     #[test]
-    fn nonsense_gives_an_error() {
+    fn random_baggage_gives_an_error_and_no_panic() {
         let pieces =
             ["raft.fence.", "planner", "=", ",", ";", "%", "%f", "~", "7", "\0", "ä", " ", "."];
         let mut seed = 0x9e37_79b9_7f4a_7c15_u64;

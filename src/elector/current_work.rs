@@ -1,48 +1,80 @@
-//! Detects calls from inside of work: such a call must not wait for the end of that work, which
-//! would wait for the call.
+//! Detects calls from inside the work. Such a call would deadlock if it waited for the work to end.
 
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use crate::driver::{Handle, Session};
+use tokio::sync::oneshot;
+
+use crate::driver::{Handle, Session, TransferDone, TransferError};
 
 thread_local! {
     /// The sessions whose work this thread is polling, the innermost last.
-    static WORKS: RefCell<Vec<Arc<Session>>> = const { RefCell::new(Vec::new()) };
+    static POLLED_SESSIONS: RefCell<Vec<Arc<Session>>> = const { RefCell::new(Vec::new()) };
 }
 
-/// This thread polls the work of a session until this is dropped.
+/// Marks this thread as polling a session's work, until dropped.
 pub(super) struct PolledWork(());
 
 impl PolledWork {
     pub(super) fn enter(session: &Arc<Session>) -> PolledWork {
-        WORKS.with_borrow_mut(|works| works.push(session.clone()));
+        POLLED_SESSIONS.with_borrow_mut(|sessions| sessions.push(session.clone()));
         PolledWork(())
     }
 }
 
 impl Drop for PolledWork {
     fn drop(&mut self) {
-        WORKS.with_borrow_mut(Vec::pop);
+        POLLED_SESSIONS.with_borrow_mut(Vec::pop);
     }
 }
 
-/// The work of this elector that the caller is part of. Tasks that it has spawned are not.
+/// Returns the session if the caller runs inside this elector's work. Spawned tasks do not count.
 pub(super) fn of(handle: &Handle) -> Option<Arc<Session>> {
-    found(|work| work.is_of(handle))
+    find_session(|work| work.is_of(handle))
 }
 
-/// The work that the caller is part of, if it is under the same leadership.
-pub(super) fn beside(session: &Session) -> Option<Arc<Session>> {
-    found(|work| Arc::ptr_eq(&work.lease, &session.lease))
+/// Returns the caller's session if it runs under the same lease as `session`.
+pub(super) fn of_lease(session: &Session) -> Option<Arc<Session>> {
+    find_session(|work| Arc::ptr_eq(&work.lease, &session.lease))
 }
 
 /// Gives the span an error status if the caller's work is dropped while the span is open.
 #[cfg(feature = "agent")]
 pub(crate) fn fail_if_dropped(span: &tracing::Span) {
-    WORKS.with_borrow(|works| works.iter().for_each(|work| work.open_spans.add(span)));
+    POLLED_SESSIONS
+        .with_borrow(|sessions| sessions.iter().for_each(|work| work.open_spans.add(span)));
 }
 
-fn found(is_it: impl Fn(&Session) -> bool) -> Option<Arc<Session>> {
-    WORKS.with_borrow(|works| works.iter().rev().find(|work| is_it(work)).cloned())
+/// Waits for the outcome of a transfer. Inside the work, returns `AfterThisWork` instead.
+pub(super) async fn await_transfer(
+    current_work: Option<Arc<Session>>,
+    outcome: oneshot::Receiver<Result<TransferDone, TransferError>>,
+) -> Result<TransferDone, TransferError> {
+    match await_reply(current_work, outcome).await {
+        None => Err(TransferError::AfterThisWork),
+        Some(outcome) => outcome.unwrap_or(Err(TransferError::Stopped)),
+    }
+}
+
+/// Waits for the reply to a command that needs the work to end. If the caller is that work, this
+/// returns `None` as soon as the work is asked to stop.
+pub(super) async fn await_reply<T>(
+    current_work: Option<Arc<Session>>,
+    outcome: oneshot::Receiver<T>,
+) -> Option<Result<T, oneshot::error::RecvError>> {
+    let Some(work) = current_work else { return Some(outcome.await) };
+    // If this future is dropped, the command stays pending, and the work must assume it succeeds.
+    work.lease.note_order();
+    let answer = tokio::select! {
+        biased;
+        answer = outcome => Some(answer),
+        _cause = work.lost() => None,
+    };
+    work.lease.note_answer();
+    answer
+}
+
+fn find_session(predicate: impl Fn(&Session) -> bool) -> Option<Arc<Session>> {
+    POLLED_SESSIONS
+        .with_borrow(|sessions| sessions.iter().rev().find(|work| predicate(work)).cloned())
 }

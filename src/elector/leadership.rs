@@ -1,18 +1,17 @@
-//! The permission to act as leader, for as long as it is provable.
+//! The `Leadership` handle, with which work checks its lease and gets its fencing token.
 
 use std::future::Future;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::{Fence, StatusError, Ticker, TransferDone, TransferError, current_work};
+use super::{Fence, StatusError, TransferDone, TransferError, current_work};
 use crate::driver::{
     self, Caller, Command, LossCause, OwnedSession, Session, StartWhen, Transfer, WorkEnd,
 };
-use crate::observer::{HandoverReason, WorkFailure};
-use crate::types::{ClusterId, GroupId, NodeId, Time, TraceContext};
+use crate::observer::{HandoverReason, ReportKind, WorkFailure};
+use crate::types::{NodeId, Time, TraceContext, whole_millis};
 
 /// A cancellation token that asks work to end. Clones are the same token.
 #[derive(Debug, Clone)]
@@ -42,12 +41,12 @@ impl CancelToken {
 ///
 /// [`Elector::campaign`](super::Elector::campaign) returns an owner: dropping the last clone ends
 /// the leadership. Clones that are still held at the drain limit, after leadership was given up,
-/// become void, and a log line counts them.
+/// become invalid, and a log line counts them.
 ///
 /// # Asked to stop, or lease lost
 /// A shutdown, a resignation, a transfer and `OnStall::HandOver` *ask the work to stop*. The leader
 /// then keeps renewing its lease until the work has ended, for at most the
-/// [`drain_limit`](super::ElectorBuilder::drain_limit), so that the job in hand can finish.
+/// [`drain_limit`](super::ElectorBuilder::drain_limit), so that the current job can finish.
 ///
 /// | | leading | asked to stop | lease lost |
 /// |---|---|---|---|
@@ -85,21 +84,19 @@ impl CancelToken {
 /// lease ends, as soon as its task is polled.
 #[derive(Debug, Clone)]
 pub struct Leadership {
-    session: Arc<Session>,
-    /// The owner, unless this is a view.
-    _hold: Option<Arc<OwnedSession>>,
+    pub(super) session: Arc<Session>,
+    /// Keeps the leadership alive; `None` in a non-owning handle.
+    _owner: Option<Arc<OwnedSession>>,
     when: StartWhen,
 }
 
 impl Leadership {
-    /// A view of a session that another value owns.
-    pub(super) fn view(session: Arc<Session>, when: StartWhen) -> Leadership {
-        Leadership { session, _hold: None, when }
+    pub(super) fn non_owning(session: Arc<Session>, when: StartWhen) -> Leadership {
+        Leadership { session, _owner: None, when }
     }
 
-    /// An owner of the session.
-    pub(super) fn held(hold: Arc<OwnedSession>, when: StartWhen) -> Leadership {
-        Leadership { session: hold.session().clone(), _hold: Some(hold), when }
+    pub(super) fn owning(owner: Arc<OwnedSession>, when: StartWhen) -> Leadership {
+        Leadership { session: owner.session().clone(), _owner: Some(owner), when }
     }
 
     /// The member that holds this leadership.
@@ -111,13 +108,14 @@ impl Leadership {
     /// The fencing token of this leadership.
     #[must_use]
     pub fn fence(&self) -> Fence {
-        Fence::new(self.cluster().as_str(), self.group().as_str(), self.session.lease.term)
+        let Session { who, lease, .. } = &*self.session;
+        Fence::new(who.cluster.as_str(), who.group.as_str(), lease.term)
     }
 
     /// Whether this node leads right now, by its own clock and its lease. Sends no messages, and
     /// costs a few nanoseconds.
     ///
-    /// It is `false` once the work is asked to stop, so that no new job starts; the job in hand
+    /// It is `false` once the work is asked to stop, so that no new job starts; the current job
     /// checks [`Leadership::holds_lease`].
     ///
     /// The first `false` is final. Work that began at [`StartWhen::Elected`] may get `true` while a
@@ -127,7 +125,7 @@ impl Leadership {
         self.session.holds(self.session.lease.now())
     }
 
-    /// Whether this node still holds its lease, even if the work was asked to stop: the job in hand
+    /// Whether this node still holds its lease, even if the work was asked to stop: the current job
     /// may commit. Sends no messages.
     ///
     /// While it is `true`, no successor is exclusive. It becomes `false` when the lease lapses, the
@@ -150,15 +148,15 @@ impl Leadership {
         self.session.lease.has_begun(now) && self.session.holds(now)
     }
 
-    /// The condition under which this leadership was handed out.
+    /// Returns the start condition that this leadership waited for.
     #[must_use]
     pub fn started_when(&self) -> StartWhen {
         self.when
     }
 
     /// Reports progress for [`ElectorBuilder::work_timeout`](super::ElectorBuilder::work_timeout),
-    /// for example once for each operation. Costs a few nanoseconds, and never waits. Each call of
-    /// `while_leader` and `campaign` needs its own.
+    /// for example once for each operation. Costs a few nanoseconds, and never waits. Each
+    /// `while_leader` or `campaign` call is timed separately.
     pub fn alive(&self) {
         self.session.show();
     }
@@ -192,7 +190,7 @@ impl Leadership {
     pub async fn verify(&self) -> Result<(), LossCause> {
         self.check()?;
         let (caller, answer) = Caller::new();
-        self.send(Command::Verify { term: self.session.lease.term, caller });
+        self.session.send(Command::Verify { term: self.session.lease.term, caller });
         let verdict = tokio::select! {
             biased;
             cause = self.lost() => Err(cause),
@@ -227,16 +225,10 @@ impl Leadership {
         self.sleep_until(self.now() + duration).await
     }
 
-    /// A ticker for periodic work. Its first tick is at once. A period below 1 ms counts as 1 ms.
-    #[must_use]
-    pub fn ticker(&self, period: Duration) -> Ticker {
-        Ticker::new(Leadership::view(self.session.clone(), self.when), period)
-    }
-
     pub(super) async fn sleep_until(&self, at: Time) -> Result<(), LossCause> {
         self.check()?;
         if at <= self.now() {
-            // A loop that never waits must still let its task see a signal, or drop the work.
+            // Yield, so that the task of a loop that never waits can see a signal or drop the work.
             tokio::task::yield_now().await;
         } else {
             tokio::select! {
@@ -254,13 +246,10 @@ impl Leadership {
     }
 
     fn check(&self) -> Result<(), LossCause> {
-        match self.is_valid() {
-            true => Ok(()),
-            false => Err(self.session.cause().unwrap_or(LossCause::LeaseLapsed)),
-        }
+        if self.is_valid() { Ok(()) } else { Err(self.loss_cause()) }
     }
 
-    /// A token that is cancelled when leadership is lost or being given up: work should end soon.
+    /// Returns a token that is cancelled when leadership is lost or the work is asked to stop.
     #[must_use]
     pub fn token(&self) -> CancelToken {
         CancelToken(self.session.token().clone())
@@ -306,27 +295,14 @@ impl Leadership {
         crate::telemetry::link(span, lease.election(), who, lease.term)
     }
 
-    pub(super) fn cluster(&self) -> &ClusterId {
-        &self.session.who.cluster
-    }
-
     #[cfg(feature = "agent")]
     pub(crate) fn takeover(&self) -> &crate::driver::takeover::Takeover {
         &self.session.lease.takeover
     }
 
-    /// Why a leadership that is not valid has ended.
-    #[cfg(feature = "agent")]
+    /// Returns why the leadership ended. Meaningful only once it is invalid.
     pub(crate) fn loss_cause(&self) -> LossCause {
         self.session.cause().unwrap_or(LossCause::LeaseLapsed)
-    }
-
-    pub(super) fn carried(&self) -> &OnceLock<Vec<(String, String)>> {
-        &self.session.carried
-    }
-
-    pub(super) fn group(&self) -> &GroupId {
-        &self.session.who.group
     }
 
     /// Gives up leadership. When this returns, every clone is invalid and the token is cancelled.
@@ -335,24 +311,24 @@ impl Leadership {
     /// Work that returns `Ok` afterwards has not finished: it runs again when this node next leads.
     pub fn resign(&self) {
         self.session.lease.resign();
-        self.send(Command::Resign { term: Some(self.session.lease.term), caller: None });
+        self.session.send(Command::Resign { term: Some(self.session.lease.term), caller: None });
     }
 
     /// Reports that the work has failed, and drops this handle. Use it with
     /// [`Elector::campaign`](super::Elector::campaign); under `while_leader`, return the error.
     ///
-    /// Once the last clone is dropped, the [failure](crate::guide::work#failures) is recorded and the
-    /// next willing member takes over. The error's text appears in the log, the journal, spans and
-    /// the member's status.
+    /// Once the last clone is dropped, the [failure](crate::guide::work#failures) is recorded and
+    /// the next willing member takes over. The error's text appears in the log, the journal, spans
+    /// and the member's status.
     pub fn fail(self, error: impl std::fmt::Display) {
         self.end(WorkEnd::Failed(WorkFailure::of_error(error)));
     }
 
-    /// Reports how the work has ended, and drops this handle. For `hustings run`; not part of the API.
+    /// Reports how the work ended, and drops this handle. For `hustings run`; not part of the API.
     #[doc(hidden)]
     pub fn end(self, end: WorkEnd) {
         match end {
-            WorkEnd::Killed => drop(super::work::record_kill(&self.session)),
+            WorkEnd::Killed => drop(record_kill(&self.session)),
             end => self.session.set_work_end(end),
         }
     }
@@ -362,7 +338,7 @@ impl Leadership {
     #[doc(hidden)]
     #[must_use]
     pub fn lease_end(&self) -> Option<Time> {
-        // In this order, the end cannot be that of a renewal that came after the loss.
+        // Read the end first, so that it cannot come from a renewal after the loss.
         let end = self.session.lease.end();
         self.holds_lease().then_some(end)
     }
@@ -376,7 +352,8 @@ impl Leadership {
     /// [`Elector::campaign`](super::Elector::campaign) returned, would wait for itself until the
     /// drain limit.
     ///
-    /// Work that returns `Ok` afterwards has not finished, unless it has awaited a refusal.
+    /// Work that returns `Ok` afterwards has not finished, unless it awaited this and the transfer
+    /// was refused.
     ///
     /// # Errors
     /// [`TransferError`]; each variant documents whether this node still leads.
@@ -388,45 +365,27 @@ impl Leadership {
         let (term, context) = (Some(self.session.lease.term), super::caller_context());
         let reason = HandoverReason::Request;
         self.session.lease.note_order();
-        self.send(Command::Transfer(Transfer { term, to, reason, context, caller }));
+        self.session.send(Command::Transfer(Transfer { term, to, reason, context, caller }));
         let session = self.session.clone();
         async move {
-            let outcome = transferred(current_work::beside(&session), outcome).await;
+            let outcome =
+                current_work::await_transfer(current_work::of_lease(&session), outcome).await;
             session.lease.note_answer();
             outcome
         }
     }
-
-    fn send(&self, command: Command) {
-        self.session.send(command);
-    }
 }
 
-/// The outcome of a transfer, unless the caller is the work that it waits for.
-pub(super) async fn transferred(
-    current_work: Option<Arc<Session>>,
-    outcome: oneshot::Receiver<Result<TransferDone, TransferError>>,
-) -> Result<TransferDone, TransferError> {
-    match unless_taken(current_work, outcome).await {
-        None => Err(TransferError::AfterThisWork),
-        Some(outcome) => outcome.unwrap_or(Err(TransferError::Stopped)),
-    }
-}
-
-/// The answer to a command that waits for work to end. `None` if the caller is that work: it stops
-/// waiting once leadership is being given up.
-pub(super) async fn unless_taken<T>(
-    current_work: Option<Arc<Session>>,
-    outcome: oneshot::Receiver<T>,
-) -> Option<Result<T, oneshot::error::RecvError>> {
-    let Some(work) = current_work else { return Some(outcome.await) };
-    // The order stays in force if this future is dropped.
-    work.lease.note_order();
-    let answer = tokio::select! {
-        biased;
-        answer = outcome => Some(answer),
-        _cause = work.lost() => None,
-    };
-    work.lease.note_answer();
-    answer
+/// Records that the work is ended by force, and returns why.
+pub(super) fn record_kill(session: &Session) -> LossCause {
+    session.set_work_end(WorkEnd::Killed);
+    // The watchdog may not have noted the loss yet.
+    session.lease.tick(session.lease.now());
+    let loss = session.lease.loss().unwrap_or(LossCause::LeaseLapsed);
+    let cause = if loss == LossCause::DrainLimit { "drain_limit" } else { "lease_lost" };
+    #[cfg(feature = "telemetry")]
+    session.open_spans.for_each(|id, dispatch| crate::telemetry::mark_dropped(id, dispatch, cause));
+    let (work_term, drain_limit) = (session.lease.term, whole_millis(session.lease.drain_limit()));
+    session.send(Command::Report(ReportKind::WorkDropped { work_term, cause, drain_limit }));
+    loss
 }

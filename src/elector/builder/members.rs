@@ -1,30 +1,149 @@
-//! Who the members are, and who comes and goes: what follows from the settings.
+//! The builder's membership settings: the peer list, `StatefulSet` discovery and automatic joins.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use super::{ElectorBuilder, StartError};
+use super::{ElectorBuilder, StartError, StorageKind, warnings};
 use crate::clock::Clock;
+use crate::config::Config;
 use crate::driver::Handle;
-use crate::elector::autopilot::{self, Policy};
+#[cfg(doc)]
+use crate::elector::Elector;
+use crate::elector::autopilot::{self, Policy, REMOVE_AFTER_MIN};
 use crate::elector::statefulset::{StatefulSet, ordinal, pod_of};
 use crate::transport::AddressRule;
 use crate::types::NodeId;
 
-/// All addresses of the pod. Only on Unix does `[::]` include those of IPv4.
-const EVERYWHERE: &str = if cfg!(unix) { "[::]" } else { "0.0.0.0" };
+/// The wildcard listen address. Only on Unix does `[::]` include IPv4.
+const ANY_ADDRESS: &str = if cfg!(unix) { "[::]" } else { "0.0.0.0" };
 
 impl ElectorBuilder {
-    /// The `ordinals.start` of the `StatefulSet`, for [`ElectorBuilder::peers_of_statefulset`]: with
-    /// 5 and three founders, these are `planner-5` to `planner-7`. Default 0. Never change it once
-    /// the cluster exists.
+    /// Lists every member, this one included, with its address. Required, here or by
+    /// [`ElectorBuilder::members`].
+    ///
+    /// The cluster is bootstrapped with these names at its first start. After that the stored
+    /// record determines the members, and this list only supplies addresses that
+    /// [`Elector::add_member`] has not replaced. A member with an empty disk accepts only a leader
+    /// that is on it.
+    pub fn peers<N: Into<String>, A: Into<String>>(
+        mut self,
+        peers: impl IntoIterator<Item = (N, A)>,
+    ) -> Self {
+        self.peers =
+            peers.into_iter().map(|(node, address)| (node.into(), Some(address.into()))).collect();
+        self.statefulset = None;
+        self
+    }
+
+    /// Lists every member, this one included, for a custom transport that knows the addresses.
+    pub fn members<N: Into<String>>(mut self, members: impl IntoIterator<Item = N>) -> Self {
+        self.peers = members.into_iter().map(|node| (node.into(), None)).collect();
+        self.statefulset = None;
+        self
+    }
+
+    /// Takes the members from the pods of a Kubernetes `StatefulSet` behind the headless service
+    /// `service`: `planner-0` at `planner-0.planner:7300`, and so on.
+    ///
+    /// This member is the pod, whose name is in the variable `HOSTNAME`, and listens on that port,
+    /// unless [`node`](ElectorBuilder::node) or [`listen`](ElectorBuilder::listen) say otherwise.
+    ///
+    /// `founders` is the number of bootstrap members: the replicas at the first start. **Leave that
+    /// number as it is** when you change `replicas`: pods with higher ordinals never bootstrap a
+    /// cluster, but join the existing one. The leader adds each that asks, up to twice `founders`
+    /// members in all, and removes it once the set was scaled down and the pod has been silent for
+    /// [`remove_after`](ElectorBuilder::remove_after). With [`ElectorBuilder::tls`] its certificate
+    /// must name it. `.admit(|_| None)` leaves all that to [`Elector::add_member`] and
+    /// [`Elector::remove_member`].
+    pub fn peers_of_statefulset(mut self, service: &str, founders: u32, port: u16) -> Self {
+        self.peers = Vec::new();
+        self.statefulset = Some(StatefulSet::new(service, founders, port));
+        self
+    }
+
+    /// Sets the `ordinals.start` of the set for [`ElectorBuilder::peers_of_statefulset`]: with 5,
+    /// three bootstrap members are `planner-5` to `planner-7`. Default 0. Never change it once the
+    /// cluster exists.
     pub fn first_ordinal(mut self, ordinal: u32) -> Self {
         self.first_ordinal = ordinal;
         self
     }
 
-    /// Everything that the name of this pod says.
-    pub(super) fn settle_statefulset(&mut self) -> Result<(), StartError> {
+    /// Refuses to start unless the member list has this many members, this one included.
+    ///
+    /// Set it wherever the list is generated, for example from DNS. Otherwise three replicas that
+    /// each see only themselves bootstrap three clusters, and each leads its own. A member that
+    /// [joins](ElectorBuilder::join_existing) never bootstraps, and is not checked. For a
+    /// `StatefulSet` it is the number of bootstrap members.
+    ///
+    /// `expect_members(1)` says that a single member is intended, and turns its warning off.
+    pub fn expect_members(mut self, members: usize) -> Self {
+        self.expected_members = Some(members);
+        self
+    }
+
+    /// Joins an existing cluster: this node never bootstraps one, and waits until the leader
+    /// has added it ([`Elector::add_member`]). [`ElectorBuilder::peers`] lists the present members
+    /// and this node.
+    ///
+    /// Required for the first start of a new member. Once the members of a cluster have changed,
+    /// set it on every node: otherwise a node that lost its disk, and still has the list of the
+    /// first start, could bootstrap a second cluster while every node that holds a record is
+    /// unreachable. It has no effect on a node that holds a record, nor on a new group beside
+    /// groups that do.
+    pub fn join_existing(mut self) -> Self {
+        self.join_existing = true;
+        self
+    }
+
+    /// Lets a node join automatically if `address_of` returns an address for it.
+    ///
+    /// Such a node runs with [`ElectorBuilder::join_existing`]. It asks the members on its list,
+    /// and the leader adds it, as long as such nodes do not outnumber the other voters. The leader
+    /// removes one that has been silent for [`remove_after`](ElectorBuilder::remove_after), unless
+    /// too few of the others are in contact. Return `None` for the bootstrap members, so that they
+    /// are never removed. All members need the same rule, and it must not block.
+    ///
+    /// With [`ElectorBuilder::tls`] a node's certificate must name it. Without, anyone who reaches
+    /// the port can have the node at such an address added.
+    pub fn admit(
+        mut self,
+        address_of: impl Fn(&NodeId) -> Option<String> + Send + Sync + 'static,
+    ) -> Self {
+        self.admit_rule = Some(AddressRule::new(address_of));
+        self
+    }
+
+    /// Sets the time without contact after which the leader removes a member that joined
+    /// automatically: see [`ElectorBuilder::admit`]. It should outlast a restart. A member that
+    /// returns joins again. Default [`REMOVE_AFTER`](super::REMOVE_AFTER), at least 1 s;
+    /// `Duration::MAX` removes nobody.
+    pub fn remove_after(mut self, silence: Duration) -> Self {
+        self.remove_after = silence.max(REMOVE_AFTER_MIN);
+        self
+    }
+
+    pub(super) fn check_member_count(&self, config: &Config) -> Result<(), StartError> {
+        // Volatile members always bootstrap.
+        let bootstraps = match &self.storage {
+            Some(StorageKind::Volatile) => true,
+            Some(StorageKind::Custom(storage)) if storage.is_volatile() => true,
+            _ => !config.join_existing,
+        };
+        match self.expected_members {
+            Some(expected) if bootstraps && expected != config.members.len() => {
+                return Err(StartError::MemberCount { expected, listed: config.members.clone() });
+            }
+            None if bootstraps && config.members.len() == 1 => warnings::single_member(config),
+            _ => {}
+        }
+        warnings::shared_address(config, &self.peers);
+        Ok(())
+    }
+
+    /// Derives the node name, the listen address and the peers from this pod's name.
+    pub(super) fn apply_statefulset(&mut self) -> Result<(), StartError> {
         let first_ordinal = self.first_ordinal;
         let Some(set) = &mut self.statefulset else {
             let advice = ".first_ordinal(..) needs .peers_of_statefulset(\"planner\", 3, 7300)";
@@ -39,56 +158,57 @@ impl ElectorBuilder {
         if ordinal(pod) < Some(first_ordinal) {
             return Err(StartError::NotAPod { name: pod.clone(), first_ordinal });
         }
-        set.name_after(pod, first_ordinal);
-        self.listen.get_or_insert_with(|| format!("{EVERYWHERE}:{}", set.port));
-        self.joins |= set.is_newcomer(pod);
+        set.set_name_from_pod(pod, first_ordinal);
+        self.listen.get_or_insert_with(|| format!("{ANY_ADDRESS}:{}", set.port));
+        self.join_existing |= set.is_joining_pod(pod);
         self.peers = set.peers(pod);
         Ok(())
     }
 
-    /// Whether this pod has not founded its cluster.
-    pub(super) fn is_newcomer(&self) -> bool {
+    /// Whether this is a `StatefulSet` pod that joins the cluster instead of bootstrapping it.
+    pub(super) fn is_joining_pod(&self) -> bool {
         let pod = self.node.as_deref().unwrap_or_default();
-        self.statefulset.as_ref().is_some_and(|set| set.is_newcomer(pod))
+        self.statefulset.as_ref().is_some_and(|set| set.is_joining_pod(pod))
     }
 
-    /// Who comes and goes, if anybody does.
-    pub(super) fn policy(&self) -> Option<Policy> {
-        let of_set = self.statefulset.as_ref().map(StatefulSet::rule);
+    /// Returns the policy for automatic membership changes, if `admit` or a `StatefulSet` sets one.
+    pub(super) fn autopilot_policy(&self) -> Option<Policy> {
+        let statefulset_rule = self.statefulset.as_ref().map(StatefulSet::address_rule);
         #[cfg(feature = "tls-no-provider")]
         let has_certificates = self.tls.is_some();
         #[cfg(not(feature = "tls-no-provider"))]
         let has_certificates = false;
         Some(Policy {
-            highest_first: self.admitted.is_none(),
+            highest_first: self.admit_rule.is_none(),
             remove_after: self.plus_tolerance(self.remove_after),
-            trusts_names: !has_certificates && (self.insecure || self.admitted.is_some()),
-            addresses: self.admitted.clone().or(of_set)?,
+            admits_unauthenticated: !has_certificates
+                && (self.insecure || self.admit_rule.is_some()),
+            addresses: self.admit_rule.clone().or(statefulset_rule)?,
         })
     }
 
-    /// Where nodes are that are on no list.
-    pub(super) fn rule(&self) -> Option<AddressRule> {
-        self.statefulset.as_ref().map(StatefulSet::rule).or(self.admitted.clone())
+    /// Returns the rule that gives the addresses of nodes that are not on the peer list.
+    pub(super) fn address_rule(&self) -> Option<AddressRule> {
+        self.statefulset.as_ref().map(StatefulSet::address_rule).or(self.admit_rule.clone())
     }
 
-    /// Where the members are that are known by now.
+    /// Returns the addresses known at start: of the listed peers, and of the pods that may join.
     pub(super) fn addresses(&self) -> BTreeMap<NodeId, Arc<str>> {
         let listed =
             self.peers.iter().filter_map(|(node, address)| Some((node.clone(), address.clone()?)));
         let set = self.statefulset.iter();
-        let later =
-            set.flat_map(|set| set.later_pods().map(|pod| (pod.clone(), set.address(&pod))));
-        let named =
+        let joining =
+            set.flat_map(|set| set.joining_pods().map(|pod| (pod.clone(), set.address(&pod))));
+        let parsed =
             |(node, address): (String, String)| Some((NodeId::new(node).ok()?, address.into()));
-        listed.chain(later).filter_map(named).collect()
+        listed.chain(joining).filter_map(parsed).collect()
     }
 }
 
-/// Looks after the members on a thread of its own: the rule may be the user's, and the log may block.
-pub(super) fn look_after(policy: Policy, groups: &[Handle], clock: &Clock) {
-    let watch = autopilot::run(policy, groups.to_vec(), clock.clone());
-    if let Err(error) = clock.thread("hustings-members", watch) {
+/// Runs the autopilot on its own thread, because the user's rule and the log may block.
+pub(super) fn spawn_autopilot(policy: Policy, groups: &[Handle], clock: &Clock) {
+    let task = autopilot::run(policy, groups.to_vec(), clock.clone());
+    if let Err(error) = clock.thread("hustings-members", task) {
         tracing::error!(target: "hustings::election", %error, "failed to start the membership thread: this member will not add or remove members automatically");
     }
 }

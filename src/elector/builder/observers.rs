@@ -1,18 +1,15 @@
-//! Who observes an elector: the application's observers, the journal, the log and the telemetry.
+//! The builder's observers: the application's own, the journal, the log and the telemetry.
 
 use std::any::Any;
 use std::path::{Path, PathBuf};
 
 use super::ElectorBuilder;
-use crate::config::Config;
 use crate::elector::StartError;
 use crate::observer::explain::Recent;
 use crate::observer::journal::{Journal, Space};
 use crate::observer::log::Log;
 use crate::observer::{Observer, Propagator};
 use crate::status::TelemetryStatus;
-use crate::storage::file::FileStorage;
-use crate::storage::{Storage, StorageError};
 
 impl ElectorBuilder {
     /// Adds an observer, which receives every event in order. It runs on the observers' thread: one
@@ -34,8 +31,8 @@ impl ElectorBuilder {
 
     /// Appends every event to this file, as a line of JSON. Repeated failures are counted.
     ///
-    /// The member [serves it](crate::guide::http) to whoever may read its status, for `hustings why
-    /// HOST:PORT`. The same holds for a [`Journal`] that is added as an observer.
+    /// The member [serves it](crate::guide::http) to clients that may read its status, for
+    /// `hustings why HOST:PORT`. The same holds for a [`Journal`] that is added as an observer.
     pub fn journal(mut self, file: impl Into<PathBuf>) -> Self {
         self.journal = Some(file.into());
         self
@@ -54,22 +51,22 @@ impl ElectorBuilder {
         self.journal_bytes_max(bytes_max)
     }
 
-    /// How many elections [`Elector::explain`](crate::Elector::explain) remembers. Default 16.
+    /// Sets how many elections [`Elector::explain`](crate::Elector::explain) keeps. Default 16.
     pub fn explained(mut self, elections: usize) -> Self {
-        self.explained = elections;
+        self.explain_capacity = elections;
         self
     }
 
     /// Replaces the default telemetry, which reports to the global OpenTelemetry providers, with an
     /// observer that also supplies the trace context of outgoing requests: usually a
-    /// `telemetry::Spans` with other settings. If several are given, the last one is the propagator.
+    /// `telemetry::Spans` with other settings. If several are given, the last one propagates.
     ///
-    /// The log lines of events are left to it, since only it knows the span of each. If yours writes
-    /// none, add [`Log`] as an [`observer`](ElectorBuilder::observer).
-    pub fn telemetry(mut self, both: impl Observer + Propagator + Clone) -> Self {
+    /// That observer must log the events, since only it knows their spans. If yours does not, add
+    /// [`Log`] as an [`observer`](ElectorBuilder::observer).
+    pub fn telemetry(mut self, observer: impl Observer + Propagator + Clone) -> Self {
         self.writes_log = false;
-        self.observers.push(Box::new(both.clone()));
-        self.propagator = Some(Box::new(both));
+        self.observers.push(Box::new(observer.clone()));
+        self.propagator = Some(Box::new(observer));
         self
     }
 
@@ -83,22 +80,25 @@ impl ElectorBuilder {
         self
     }
 
-    /// Lets the storage of the data directory take the space of a default journal there.
-    pub(super) fn beside_journal(
-        &self,
-        opened: Result<FileStorage, StorageError>,
-        directory: &Path,
-        config: &Config,
-    ) -> Result<Box<dyn Storage>, StorageError> {
-        let Some(space) = self.journal_space.clone() else { return Ok(Box::new(opened?)) };
-        let open = || FileStorage::open(directory, &config.cluster, &config.node);
-        let storage = space.reclaim(opened, open)?;
-        Ok(Box::new(space.yield_to(storage)))
+    /// Samples one heartbeat round in `rounds` for the observers, as a span and as a measurement
+    /// of round trips and intervals. The first round of a leadership and a round that ends a gap
+    /// are always sampled. Default [`HEARTBEATS_PER_TRACE`](crate::elector::HEARTBEATS_PER_TRACE);
+    /// 1 samples every round.
+    pub fn heartbeats_per_trace(mut self, rounds: u32) -> Self {
+        self.sample_every = rounds.max(1);
+        self
     }
 
-    /// Completes the observers. Returns the memory of recent elections, and what the status says of
-    /// the telemetry unless a `Spans` knows better.
-    pub(super) fn complete_observers(
+    /// Sets a trace context propagator that is not also an observer.
+    #[cfg(feature = "sim")]
+    pub(crate) fn propagator(mut self, propagator: impl Propagator) -> Self {
+        self.propagator = Some(Box::new(propagator));
+        self
+    }
+
+    /// Adds the journal, the history for `explain`, the default telemetry and the log. Returns that
+    /// history, and the initial telemetry status.
+    pub(super) fn add_builtin_observers(
         &mut self,
         uses_grpc: bool,
     ) -> Result<(Recent, TelemetryStatus), StartError> {
@@ -111,7 +111,7 @@ impl ElectorBuilder {
             self.served_journal = Some(journal.source());
             self.observers.insert(0, Box::new(journal));
         }
-        let recent = Recent::new(self.explained);
+        let recent = Recent::new(self.explain_capacity);
         self.observers.insert(0, Box::new(recent.clone()));
         let telemetry = if self.propagator.is_some() {
             TelemetryStatus::unknown("the application's own observer handles telemetry")

@@ -1,52 +1,85 @@
-//! Settles the timing from what the user gave: a timing, a tolerance for pauses, or neither.
+//! The builder's timing settings: an explicit timing, a pause tolerance, or the defaults.
 
 use std::time::Duration;
 
-use super::{ElectorBuilder, groups};
+use super::ElectorBuilder;
 use crate::config::{Config, ConfigError, Timing};
 use crate::driver::OnStall;
+use crate::elector::groups;
 
-/// What a write may take on top of a pause until it counts as stalled.
+/// The time that a write may take, beyond a tolerated pause, before it counts as stalled.
 const WRITE_AFTER_PAUSE: Duration = Duration::from_millis(500);
 
 impl ElectorBuilder {
+    /// Sets the timeouts, the same on every member. Default [`Timing::default`]; with more than 200
+    /// [groups](ElectorBuilder::start_groups), [`Timing::of`] 50 ms per 200 groups, rounded up.
+    ///
+    /// A timing that you give is kept: heartbeats speed up only if you also set
+    /// [`fastest_heartbeat`](ElectorBuilder::fastest_heartbeat). To survive pauses, use
+    /// [`tolerate_pauses`](ElectorBuilder::tolerate_pauses) instead.
+    pub fn timing(mut self, timing: Timing) -> Self {
+        self.timing = Some(timing);
+        self
+    }
+
+    /// Sets the shortest interval for adaptive heartbeats. A leader switches to it once nothing on
+    /// its host or in the network has been late for ten seconds; the other durations of
+    /// [`timing`](ElectorBuilder::timing) shrink in proportion. Work then fails over from a killed
+    /// leader in about 26 ms, instead of 130 ms.
+    ///
+    /// Heartbeats cost CPU in proportion, and the lease is shorter: a leader that pauses for 17 ms
+    /// may lose its leadership. After a delay, heartbeats return to the configured interval, and
+    /// stay there for longer each time, up to an hour.
+    ///
+    /// Default: 10 ms. With a [`timing`](ElectorBuilder::timing), with
+    /// [`tolerate_pauses`](ElectorBuilder::tolerate_pauses) or with several groups, the interval
+    /// never changes by default.
+    pub fn fastest_heartbeat(mut self, interval: Duration) -> Self {
+        self.fastest_heartbeat = Some(interval);
+        self
+    }
+
     /// Keeps the leader and its work through pauses of up to this length: of the leader's process,
     /// of followers, of all members, or of the network. Two seconds suit most services. Give all
     /// members the same value; a rolling restart changes it.
     ///
-    /// The timing becomes [`Timing::tolerating`], and heartbeats never speed up. Liveness, readiness
-    /// and the limits for a stalled disk tolerate the same pause. It is added to
-    /// [`work_timeout`](ElectorBuilder::work_timeout) and [`remove_after`](ElectorBuilder::remove_after).
+    /// The timing becomes [`Timing::tolerating`], and heartbeats never speed up. Liveness,
+    /// readiness and the limits for a stalled disk tolerate the same pause. It is added to
+    /// [`work_timeout`](ElectorBuilder::work_timeout) and
+    /// [`remove_after`](ElectorBuilder::remove_after).
     ///
-    /// A hand-over, and the election after a crashed process, take milliseconds as before. Exclusive
-    /// work then waits for the crashed leader's lease, which is longer than the tolerance: 2.6 s for
-    /// 2 s. Fenced work need not wait: see [`start_when`](ElectorBuilder::start_when). A lost host
-    /// looks like a pause, and is replaced after those 2.6 s.
+    /// A hand-over, and the election after a crashed process, take milliseconds as before.
+    /// Exclusive work then waits for the crashed leader's lease, which is longer than the
+    /// tolerance: 2.6 s for 2 s. Fenced work need not wait: see
+    /// [`start_when`](ElectorBuilder::start_when). A lost host looks like a pause, and is replaced
+    /// after those 2.6 s.
     ///
     /// The start fails if the tolerance is below [`TOLERANCE_MIN`](crate::config::TOLERANCE_MIN) or
     /// above [`TOLERANCE_MAX`](crate::config::TOLERANCE_MAX), or if a
-    /// [`timing`](ElectorBuilder::timing) or [`fastest_heartbeat`](ElectorBuilder::fastest_heartbeat)
-    /// is set that cannot tolerate the pause. A timing that can is kept.
+    /// [`timing`](ElectorBuilder::timing) or
+    /// [`fastest_heartbeat`](ElectorBuilder::fastest_heartbeat) is set that cannot tolerate the
+    /// pause. A timing that can is kept.
     pub fn tolerate_pauses(mut self, longest: Duration) -> Self {
         self.tolerance = Some(longest);
         self
     }
 
-    /// Gives the groups of this member their timing.
-    pub(super) fn settle_timing(&self, configs: &mut [Config]) -> Result<(), ConfigError> {
+    /// Sets the timing, the fastest heartbeat and the storage stall limit of each group.
+    pub(super) fn apply_timing(&self, configs: &mut [Config]) -> Result<(), ConfigError> {
         let count = configs.len();
         let timing = match (&self.timing, self.tolerance) {
             (Some(given), _) => given.clone(),
-            (None, Some(pause)) => groups::tolerating(pause, count)?,
-            (None, None) => Timing::of(groups::heartbeat(count)),
+            (None, Some(pause)) => groups::tolerant_timing(pause, count)?,
+            (None, None) => Timing::of(groups::default_heartbeat(count)),
         };
         if let Some(pause) = self.tolerance {
             timing.check_tolerance(pause, self.fastest_heartbeat)?;
         }
-        // Of several groups each would pay for faster heartbeats, and they share a thread.
+        // Several groups share a thread, and each would add the CPU cost of faster heartbeats.
         let adapts = self.timing.is_none() && self.tolerance.is_none() && count == 1;
-        let fastest = self.fastest_heartbeat.or_else(|| timing.fastest().filter(|_| adapts));
-        let stall = timing.pause_borne().saturating_add(WRITE_AFTER_PAUSE);
+        let fastest =
+            self.fastest_heartbeat.or_else(|| timing.default_fastest().filter(|_| adapts));
+        let stall = timing.tolerated_pause().saturating_add(WRITE_AFTER_PAUSE);
         for config in configs {
             config.timing = timing.clone();
             config.fastest_heartbeat = fastest;
@@ -55,18 +88,17 @@ impl ElectorBuilder {
         Ok(())
     }
 
-    /// Paused work gives no sign of life, however sound it is.
+    /// Returns the work timeout plus the pause tolerance: paused work cannot report progress.
     pub(super) fn tolerant_work_timeout(&self) -> Option<(Duration, OnStall)> {
         self.work_timeout.map(|(limit, then)| (self.plus_tolerance(limit), then))
     }
 
-    /// A limit on silence that a tolerated pause does not use up.
     pub(super) fn plus_tolerance(&self, limit: Duration) -> Duration {
         limit.saturating_add(self.tolerance.unwrap_or_default())
     }
 
-    /// The longest pause between two attempts to connect. It is below half an election timeout, so
-    /// that a peer that was away hears from the leader before it campaigns.
+    /// Returns the longest reconnect backoff. It is below half an election timeout, so that a
+    /// returning peer hears from the leader before it campaigns.
     #[cfg(feature = "grpc")]
     pub(super) fn backoff_max(&self, timing: &Timing) -> Duration {
         let backoff = timing.round_timeout() * 2 / 5;
@@ -84,10 +116,10 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn settled(builder: ElectorBuilder) -> Config {
+    fn config_of(builder: ElectorBuilder) -> Config {
         let builder = builder.cluster("test").node("a").members(["a"]);
         let mut configs = [builder.config().expect("complete")];
-        builder.settle_timing(&mut configs).expect("valid");
+        builder.apply_timing(&mut configs).expect("valid");
         configs[0].clone()
     }
 
@@ -95,19 +127,19 @@ mod tests {
     fn only_the_default_timing_speeds_up_by_itself() {
         let (new, given) =
             (ElectorBuilder::new, || ElectorBuilder::new().timing(Timing::of(SECOND)));
-        assert_eq!(settled(new()).fastest_heartbeat, Some(SECOND / 100));
-        assert_eq!(settled(new().tolerate_pauses(SECOND)).fastest_heartbeat, None);
-        assert_eq!(settled(given()).fastest_heartbeat, None);
-        let adaptive = settled(given().fastest_heartbeat(SECOND / 2));
+        assert_eq!(config_of(new()).fastest_heartbeat, Some(SECOND / 100));
+        assert_eq!(config_of(new().tolerate_pauses(SECOND)).fastest_heartbeat, None);
+        assert_eq!(config_of(given()).fastest_heartbeat, None);
+        let adaptive = config_of(given().fastest_heartbeat(SECOND / 2));
         assert_eq!(adaptive.fastest_heartbeat, Some(SECOND / 2));
     }
 
     #[test]
-    fn limits_on_disks_and_work_bear_the_pause() {
+    fn the_tolerance_extends_the_storage_and_work_timeouts() {
         let builder = ElectorBuilder::new().work_timeout(SECOND, OnStall::HandOver);
         let builder = builder.tolerate_pauses(SECOND * 2);
         assert_eq!(builder.tolerant_work_timeout(), Some((SECOND * 3, OnStall::HandOver)));
-        assert!(settled(builder).storage_stall > SECOND * 5 / 2);
-        assert_eq!(settled(ElectorBuilder::new()).storage_stall, SECOND);
+        assert!(config_of(builder).storage_stall > SECOND * 5 / 2);
+        assert_eq!(config_of(ElectorBuilder::new()).storage_stall, SECOND);
     }
 }

@@ -1,8 +1,8 @@
-//! Warns at start of settings that weaken a guarantee.
+//! Logs warnings at start about settings that weaken a guarantee.
 
 use crate::config::Config;
 
-pub(super) fn log(config: &Config) {
+pub(super) fn risky_settings(config: &Config) {
     if config.trust_connection_refused {
         tracing::warn!(
             target: "hustings::election", node = %config.node,
@@ -19,7 +19,7 @@ pub(super) fn log(config: &Config) {
     }
 }
 
-pub(super) fn alone(config: &Config) {
+pub(super) fn single_member(config: &Config) {
     tracing::warn!(
         target: "hustings::election", node = %config.node,
         "the member list names only this member: it bootstraps a cluster of its own, and every replica with such a \
@@ -27,7 +27,8 @@ pub(super) fn alone(config: &Config) {
     );
 }
 
-/// Not an error: one DNS name with an address for each member works, after failed attempts.
+/// Warns if two peers have the same address. This is not an error: one DNS name that resolves to
+/// every member works, after some failed attempts.
 pub(super) fn shared_address(config: &Config, peers: &[(String, Option<String>)]) {
     let shared = peers.iter().enumerate().find_map(|(at, (second, address))| {
         let (first, _) = peers[..at].iter().find(|(_, other)| other == address)?;

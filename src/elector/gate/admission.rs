@@ -11,6 +11,7 @@ use crate::clock::Clock;
 use crate::driver;
 use crate::elector::{FENCE_JUMP_MAX, Fence};
 
+/// Tracks the newest fence of a resource, and the running writes of the admitted leader.
 #[derive(Debug)]
 pub(crate) struct Admission {
     state: Mutex<State>,
@@ -25,12 +26,12 @@ struct State {
     group_key: Option<i64>,
     /// Cancelled and replaced whenever `newest` changes.
     superseded: CancellationToken,
-    /// How many passes exist. All are of one leader, `holder`.
+    /// The number of live passes. All belong to `holder`, a group key and a fence.
     passes: usize,
     holder: (i64, u64),
 }
 
-/// While this exists, no other leader is admitted.
+/// A permit for one write. No other leader is admitted while it exists.
 #[derive(Debug)]
 pub(crate) struct Pass {
     admission: Arc<Admission>,
@@ -52,25 +53,25 @@ impl Admission {
         wait_max: Duration,
     ) -> Result<Pass, OutdatedFence> {
         let mut deadline = std::pin::pin!(sleep(wait_max));
-        let mut is_late = false;
+        let mut timed_out = false;
         loop {
             let drained = self.drained.notified();
             let superseded = {
                 let mut state = self.state();
                 state.advance(fence)?;
                 let superseded = state.superseded.clone();
-                if state.hold(fence) {
+                if state.try_add_pass(fence) {
                     return Ok(Pass { admission: Arc::clone(self), superseded });
                 }
                 superseded
             };
-            if is_late {
+            if timed_out {
                 return Err(OutdatedFence { fence: fence.get(), newest: fence.get() });
             }
             tokio::select! {
                 () = drained => {}
                 () = superseded.cancelled() => {}
-                () = &mut deadline => is_late = true,
+                () = &mut deadline => timed_out = true,
             }
         }
     }
@@ -91,6 +92,7 @@ impl Admission {
 }
 
 impl State {
+    /// Makes `fence` the newest, unless it is outdated, implausible or of another group.
     fn advance(&mut self, fence: Fence) -> Result<(), OutdatedFence> {
         let (group_key, fence, newest) = (fence.group_key(), fence.get(), self.newest);
         if self.group_key.is_some_and(|bound| bound != group_key) {
@@ -112,7 +114,7 @@ impl State {
     }
 
     /// Counts a pass, unless another leader still has one.
-    fn hold(&mut self, fence: Fence) -> bool {
+    fn try_add_pass(&mut self, fence: Fence) -> bool {
         let holder = (fence.group_key(), fence.get());
         let is_free = self.passes == 0 || self.holder == holder;
         if is_free {
@@ -134,7 +136,7 @@ impl Drop for Pass {
     }
 }
 
-/// A gate works under any executor, also under tokio without its timers.
+/// Sleeps under any executor, including a tokio runtime without timers.
 pub(crate) async fn sleep(duration: Duration) {
     let clock = Clock::ambient();
     driver::until(clock.now() + duration, &clock).await;

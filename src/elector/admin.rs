@@ -1,0 +1,150 @@
+//! Answers status requests and admin commands on the member's port.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::sync::Mutex;
+
+use super::status::millis;
+use super::{Elector, Leadership, Shared, admin_commands};
+use crate::observer::journal;
+use crate::status::Order;
+use crate::transport::{Boxed, Reception};
+use crate::types::{GroupId, NodeId, Term, Time};
+
+/// The lifetime of a cached status. It bounds the load that polling puts on the driver.
+const STATUS_CACHE_TTL: Duration = Duration::from_millis(50);
+
+/// Serves the status and admin requests of a member's groups, without keeping its electors alive.
+pub(super) struct AdminHandler {
+    groups: Vec<ServedGroup>,
+    journal: Option<journal::Source>,
+}
+
+struct ServedGroup {
+    group: GroupId,
+    shared: Weak<Shared>,
+    cache: Mutex<Option<CachedStatus>>,
+}
+
+/// A status as JSON. It is stale after `STATUS_CACHE_TTL`, or when the leader or term changes.
+struct CachedStatus {
+    at: Time,
+    leader: Option<NodeId>,
+    term: Term,
+    text: Arc<str>,
+}
+
+impl AdminHandler {
+    pub(super) fn of(electors: &[Elector], journal: Option<journal::Source>) -> AdminHandler {
+        let served = |elector: &Elector| ServedGroup {
+            group: elector.group().clone(),
+            shared: Arc::downgrade(&elector.shared),
+            cache: Mutex::new(None),
+        };
+        AdminHandler { groups: electors.iter().map(served).collect(), journal }
+    }
+
+    /// Returns the named group; by default the first that runs, or else the first.
+    fn find_group(&self, group: Option<&str>) -> Option<&ServedGroup> {
+        match group {
+            Some(name) => self.groups.iter().find(|served| served.group.as_str() == name),
+            None => {
+                self.groups.iter().find(|served| served.running().is_some()).or(self.groups.first())
+            }
+        }
+    }
+
+    fn running(&self) -> Vec<Elector> {
+        self.groups.iter().filter_map(ServedGroup::running).collect()
+    }
+}
+
+impl ServedGroup {
+    fn elector(&self) -> Option<Elector> {
+        self.shared.upgrade().map(|shared| Elector { shared })
+    }
+
+    fn running(&self) -> Option<Elector> {
+        self.elector().filter(|elector| !elector.shared.handle.ended.is_cancelled())
+    }
+}
+
+impl Reception for AdminHandler {
+    fn leads(&self, group: Option<&str>) -> Option<bool> {
+        let elector = self.find_group(group)?.elector();
+        Some(elector.is_some_and(|elector| elector.leadership().is_some()))
+    }
+
+    fn leader(&self, group: Option<&str>) -> Option<(bool, Value)> {
+        let elector = self.find_group(group)?.elector()?;
+        let Shared { handle, group, clock, .. } = &*elector.shared;
+        let (view, lead) = (elector.view(), elector.leadership());
+        // The view may be a step behind the leadership.
+        let (leader, term) = match &lead {
+            Some(lead) => (Some(lead.node()), lead.fence().term()),
+            None => (view.leader.as_ref(), view.term),
+        };
+        let answer = json!({
+            "cluster": handle.gauges.who().cluster,
+            "group": group,
+            "node": handle.node,
+            "term": term.0,
+            "leader": leader,
+            "advertised": view.advertised.as_deref().filter(|_| view.leader.as_ref() == leader),
+            "fence": lead.as_ref().map(|lead| lead.fence().get()),
+            "work": elector.work_state().code(),
+            "exclusive": lead.as_ref().is_some_and(Leadership::is_exclusive),
+            "lease_ms": lead.as_ref().map(|lead| millis(lead.valid_until().since(clock.now()))),
+        });
+        Some((lead.is_some(), answer))
+    }
+
+    fn status(&self, group: Option<String>) -> Boxed<'_, Option<Arc<str>>> {
+        Box::pin(async move {
+            let served = self.find_group(group.as_deref())?;
+            // Held while the status is built, so that concurrent requests share the result.
+            let mut cache = served.cache.lock().await;
+            let elector = served.elector()?;
+            let (view, now) = (elector.view(), elector.shared.clock.now());
+            if let Some(answer) = &*cache
+                && now.since(answer.at) < STATUS_CACHE_TTL
+                && (&answer.leader, answer.term) == (&view.leader, view.term)
+            {
+                return Some(answer.text.clone());
+            }
+            let mut status = elector.status().await;
+            let is_listed =
+                |other: &&ServedGroup| other.group == served.group || other.running().is_some();
+            status.groups =
+                self.groups.iter().filter(is_listed).map(|other| other.group.clone()).collect();
+            let text: Arc<str> = status.to_json().into();
+            let at = elector.shared.clock.now();
+            let (leader, term) = (view.leader, view.term);
+            *cache = Some(CachedStatus { at, leader, term, text: text.clone() });
+            Some(text)
+        })
+    }
+
+    fn journal(&self) -> Option<journal::Source> {
+        self.journal.clone()
+    }
+
+    fn carry_out(
+        &self,
+        group: Option<String>,
+        order: Order,
+    ) -> Boxed<'_, Option<Result<String, String>>> {
+        Box::pin(async move {
+            let elector = self.find_group(group.as_deref())?.elector()?;
+            let done =
+                admin_commands::execute(&elector, group.is_some(), &self.running(), order).await;
+            // Clear the caches, so that the next status shows the command's effect.
+            for served in &self.groups {
+                *served.cache.lock().await = None;
+            }
+            Some(done)
+        })
+    }
+}
