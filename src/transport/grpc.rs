@@ -32,6 +32,7 @@ use super::{AddressRule, Inbox, PendingHeartbeat, Transport, TransportError};
 use crate::message::{CallError, Reply, Request};
 use crate::types::{NodeId, TraceContext};
 
+mod activity;
 pub(crate) mod address;
 pub(crate) mod codec;
 #[cfg(feature = "cli")]
@@ -50,6 +51,7 @@ pub(crate) mod net;
 mod peer;
 mod peers;
 mod race;
+mod response;
 mod routes;
 mod security;
 mod server;
@@ -57,6 +59,7 @@ mod server;
 #[allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic)]
 mod service;
 pub mod status;
+mod tasks;
 #[cfg(feature = "tls-no-provider")]
 pub mod tls;
 

@@ -17,9 +17,9 @@ use tokio::time::Instant;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::{Code, Status};
 
+use super::activity::Activity;
 use super::error::call_error;
 use super::frames::{Decoder, Encoder, Framed, Head, Kind, SLOTS_MAX};
-use super::metered::Activity;
 use crate::message::{CallError, Reply, Request};
 use crate::transport::PendingHeartbeat;
 use crate::types::TraceContext;
@@ -93,7 +93,8 @@ impl Exchange {
         &self,
         heartbeat: PendingHeartbeat,
         added: Option<&MetadataValue<Ascii>>,
-        (now, deadline): (Instant, Duration),
+        now: Instant,
+        deadline: Duration,
     ) {
         let mut calls = self.lock();
         calls.give_up_heartbeats(now);

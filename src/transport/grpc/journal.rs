@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderValue, Response, StatusCode};
 
-use super::routes::{NO_GROUP, respond, say};
+use super::response::{NO_GROUP, respond, say};
 use super::security::Rights;
 use crate::observer::journal::{Snapshot, Source};
 use crate::transport::Inbox;

@@ -5,7 +5,7 @@ use std::future::{Future, poll_fn};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -14,20 +14,21 @@ use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
 use tokio::sync::oneshot;
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
 use tonic::metadata::{Ascii, MetadataValue};
 
+use super::activity::Activity;
 use super::address::Address;
 use super::error::{call_error, tls_failure};
 use super::exchange::Exchange;
 use super::frames::{ACCEPT, Framed, OFFER};
-use super::metered::{Activity, MeteredStream};
+use super::metered::MeteredStream;
 use super::net::Net;
 use super::security::Security;
 use super::service::election_client::ElectionClient;
+use super::tasks::ConnectionTasks;
 use super::{ADDED_PEERS, TRACEPARENT};
 use crate::message::{CallError, Reply, Request, RequestKind};
 use crate::observer::Traffic;
@@ -257,55 +258,5 @@ impl Service<http::Request<Body>> for Channel {
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         Box::pin(self.sender.send_request(request))
-    }
-}
-
-/// The tasks of one connection, which end with it: hyper would let them go on until their last call
-/// has ended.
-#[derive(Debug)]
-pub(super) struct ConnectionTasks(Spawner);
-
-impl ConnectionTasks {
-    pub(super) fn new() -> ConnectionTasks {
-        ConnectionTasks(Spawner { tasks: Arc::new(Mutex::new(Some(JoinSet::new()))) })
-    }
-
-    pub(super) fn spawner(&self) -> Spawner {
-        self.0.clone()
-    }
-}
-
-impl Drop for ConnectionTasks {
-    fn drop(&mut self) {
-        let tasks = self.0.tasks.lock().unwrap_or_else(PoisonError::into_inner).take();
-        drop(tasks);
-    }
-}
-
-/// Adds tasks to a [`ConnectionTasks`], and none any more once that is gone.
-#[derive(Debug, Clone)]
-pub(super) struct Spawner {
-    tasks: Arc<Mutex<Option<JoinSet<()>>>>,
-}
-
-impl Spawner {
-    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(tasks) = &mut *tasks {
-            while tasks.try_join_next().is_some() {}
-            tasks.spawn(task);
-        }
-    }
-}
-
-impl<F> hyper::rt::Executor<F> for Spawner
-where
-    F: Future + Send + 'static,
-    F::Output: Send,
-{
-    fn execute(&self, task: F) {
-        self.spawn(async {
-            task.await;
-        });
     }
 }

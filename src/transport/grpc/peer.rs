@@ -11,9 +11,9 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 use tonic::metadata::{Ascii, MetadataValue};
 
+use super::activity::Activity;
 use super::error::connect_error;
 use super::link::{Connection, Link, Path, Protocol, Target};
-use super::metered::Activity;
 use super::names::Names;
 use super::race;
 use crate::message::{CallError, Reply, Request};
@@ -192,7 +192,7 @@ impl Peer {
         let Protocol::Frames(exchange) = protocol else { return };
         let now = Instant::now();
         activity.note_asked(now);
-        exchange.send_heartbeat(heartbeat, added, (now, deadline));
+        exchange.send_heartbeat(heartbeat, added, now, deadline);
         // Nobody waits for this one: the next finds what has become of those before.
         if activity.is_stranger() || activity.silence(now) > deadline / PATIENCE {
             self.doubt.notify_one();

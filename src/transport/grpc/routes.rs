@@ -12,17 +12,20 @@ use tonic::codegen::http::uri::Authority;
 use tonic::codegen::http::{Method, Request, Response, StatusCode, Version};
 
 use super::journal::{self, Downloads, JOURNAL};
+use super::response::{JSON, NO_GROUP, respond, say};
 use super::security::Rights;
 use super::service::election_server::SERVICE_NAME;
-use super::status::{self, GROUP, JSON, ORDER, STATUS, TEXT};
+use super::status::{self, GROUP, ORDER, STATUS};
 use super::{Security, health};
+use crate::status::Order;
 use crate::transport::{Inbox, Unready};
 
 const LEADER: &str = "/leader";
 const READY: &str = "/ready";
 const LIVE: &str = "/live";
 
-pub(super) const NO_GROUP: &str = "no such group is here, or this member is starting or leaving";
+/// The longest order, in bytes.
+const ORDER_LEN_MAX: usize = 4 * 1024;
 const NO_ROUTE: &str = "no such path: a member serves /leader, /ready, /live, /status and /journal";
 const NO_PAGES: &str = "requests with an Origin header are refused, so that web pages cannot use this port: remove the header";
 const NO_HTTP1: &str = "admin commands are not accepted over HTTP/1, so that web pages cannot send them: use the `hustings` command, or curl --http2-prior-knowledge";
@@ -97,11 +100,11 @@ async fn route(
             wrong_method("POST", "use POST for admin commands")
         }
         ORDER if request.version() != Version::HTTP_2 => say(StatusCode::FORBIDDEN, NO_HTTP1),
-        ORDER => status::carry_out(inbox, rights, group, request.into_body()).await,
+        ORDER => carry_out(inbox, rights, group, request.into_body()).await,
         LEADER | READY | LIVE | STATUS | JOURNAL if !reads => {
             wrong_method("GET, HEAD, OPTIONS", "use GET for this path")
         }
-        STATUS => status::status(inbox, rights, group).await,
+        STATUS => status(inbox, rights, group).await,
         JOURNAL => journal::answer(inbox, rights, group.as_deref(), downloads).await,
         path @ (LEADER | READY | LIVE) => {
             let answer = probe(inbox, path, group.as_deref(), rights.to_ask().is_ok());
@@ -112,6 +115,63 @@ async fn route(
         }
         _ => say(StatusCode::NOT_FOUND, NO_ROUTE),
     }
+}
+
+async fn status(inbox: &Inbox, rights: &Rights, group: Option<String>) -> Response<Body> {
+    if let Err(reason) = rights.to_ask() {
+        return say(StatusCode::FORBIDDEN, reason);
+    }
+    let status = match inbox.reception() {
+        Some(reception) => reception.status(group).await,
+        None => None,
+    };
+    match status {
+        Some(status) => respond(StatusCode::OK, JSON, status.to_string()),
+        None => nobody(),
+    }
+}
+
+async fn carry_out(
+    inbox: &Inbox,
+    rights: &Rights,
+    group: Option<String>,
+    body: Incoming,
+) -> Response<Body> {
+    let operator = match rights.to_order() {
+        Ok(operator) => operator,
+        Err(reason) => return say(StatusCode::FORBIDDEN, reason),
+    };
+    let order = status::read(body, ORDER_LEN_MAX).await;
+    let order = order.and_then(|text| Ok(serde_json::from_slice::<Order>(&text)?));
+    let order = match order {
+        Ok(order) => order,
+        Err(error) => {
+            return say(StatusCode::BAD_REQUEST, format!("invalid admin command: {error}"));
+        }
+    };
+    log_order(inbox, operator, group.as_deref(), &order);
+    let done = match inbox.reception() {
+        Some(reception) => reception.carry_out(group, order).await,
+        None => None,
+    };
+    match done {
+        Some(Ok(done)) => say(StatusCode::OK, done),
+        Some(Err(reason)) => say(StatusCode::CONFLICT, reason),
+        None => nobody(),
+    }
+}
+
+fn log_order(inbox: &Inbox, operator: &str, group: Option<&str>, order: &Order) {
+    let first = inbox.admission().first();
+    let group = group.or(first.as_ref().map(|who| who.group.as_str())).map(str::to_owned);
+    let (operator, order) = (operator.to_owned(), order.clone());
+    crate::logging::defer(move || {
+        tracing::info!(target: "hustings::election", operator, group, ?order, "admin command received");
+    });
+}
+
+fn nobody() -> Response<Body> {
+    say(StatusCode::SERVICE_UNAVAILABLE, NO_GROUP)
 }
 
 /// Yes or no, and the JSON for it; `None` if the group is not here. Without `in_detail` it says no more
@@ -154,22 +214,5 @@ fn group(request: &Request<Incoming>) -> Option<String> {
 fn wrong_method(allowed: &'static str, text: &str) -> Response<Body> {
     let mut response = say(StatusCode::METHOD_NOT_ALLOWED, text);
     response.headers_mut().insert(header::ALLOW, HeaderValue::from_static(allowed));
-    response
-}
-
-pub(super) fn say(status: StatusCode, text: impl Into<String>) -> Response<Body> {
-    respond(status, TEXT, text.into())
-}
-
-pub(super) fn respond(status: StatusCode, kind: &'static str, text: String) -> Response<Body> {
-    let mut response = Response::new(Body::new(text));
-    *response.status_mut() = status;
-    for (name, value) in [
-        (header::CONTENT_TYPE, kind),
-        (header::CACHE_CONTROL, "no-store"),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    ] {
-        response.headers_mut().insert(name, HeaderValue::from_static(value));
-    }
     response
 }

@@ -22,17 +22,18 @@ use tonic::metadata::MetadataMap;
 use self::connections::Connections;
 use self::standing::{Port, Standing};
 use self::turns::Turns;
+use super::activity::Activity;
 use super::error::status_of_handle;
 use super::frames::{Framed, OFFER, PREFACE};
 use super::journal::Downloads;
-use super::link::{ConnectionTasks, Spawner};
-use super::metered::{Activity, MeteredStream};
+use super::metered::MeteredStream;
 use super::net::{Listener, Stream};
 use super::peers::Peers;
 use super::security::{Caller, Rights};
 use super::service::election_server::{Election, ElectionServer};
+use super::tasks::{ConnectionTasks, Spawner};
 use super::{ADDED_PEERS, TRACEPARENT};
-use super::{health, routes};
+use super::{health, response, routes};
 use crate::message::{Reason, Reply, Request, RequestKind, Verdict};
 use crate::transport::inbox::RateLimit;
 use crate::transport::{ADDRESSES_LEN_MAX, HandleError, Inbox};
@@ -257,7 +258,7 @@ impl Calls {
                     // A gRPC error has the HTTP status 200, which on /leader means yes.
                     let busy = match is_grpc {
                         true => Status::resource_exhausted(reason).into_http(),
-                        false => routes::say(http::StatusCode::SERVICE_UNAVAILABLE, reason),
+                        false => response::say(http::StatusCode::SERVICE_UNAVAILABLE, reason),
                     };
                     Ok(busy.map(|body| bodies::Answer { body, _room: None }))
                 }

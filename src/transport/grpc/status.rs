@@ -15,89 +15,23 @@ use tonic::codegen::http::{HeaderValue, Method, Request, Response, StatusCode, h
 
 use super::address::Address;
 use super::error::connect_error;
-use super::link::ConnectionTasks;
 use super::names::Names;
 use super::net::Net;
 use super::race;
-use super::routes::{NO_GROUP, respond, say};
-use super::security::{Rights, Security};
+use super::response::{JSON, TEXT};
+use super::security::Security;
+use super::tasks::ConnectionTasks;
 use crate::message::CallError;
 use crate::status::{Order, Status};
-use crate::transport::Inbox;
 use crate::types::GroupId;
 
 pub(super) const STATUS: &str = "/status";
 pub(super) const ORDER: &str = "/order";
 pub(super) const GROUP: &str = "group=";
-pub(super) const JSON: &str = "application/json";
-pub(super) const TEXT: &str = "text/plain; charset=utf-8";
-/// The longest order, in bytes.
-const ORDER_LEN_MAX: usize = 4 * 1024;
 /// The longest answer, in bytes: a hundred members and as many elections need less.
 const ANSWER_LEN_MAX: usize = 16 * 1024 * 1024;
 
-pub(super) async fn status(
-    inbox: &Inbox,
-    rights: &Rights,
-    group: Option<String>,
-) -> Response<Body> {
-    if let Err(reason) = rights.to_ask() {
-        return say(StatusCode::FORBIDDEN, reason);
-    }
-    let status = match inbox.reception() {
-        Some(reception) => reception.status(group).await,
-        None => None,
-    };
-    match status {
-        Some(status) => respond(StatusCode::OK, JSON, status.to_string()),
-        None => nobody(),
-    }
-}
-
-pub(super) async fn carry_out(
-    inbox: &Inbox,
-    rights: &Rights,
-    group: Option<String>,
-    body: Incoming,
-) -> Response<Body> {
-    let operator = match rights.to_order() {
-        Ok(operator) => operator,
-        Err(reason) => return say(StatusCode::FORBIDDEN, reason),
-    };
-    let order = read(body, ORDER_LEN_MAX).await;
-    let order = order.and_then(|text| Ok(serde_json::from_slice::<Order>(&text)?));
-    let order = match order {
-        Ok(order) => order,
-        Err(error) => {
-            return say(StatusCode::BAD_REQUEST, format!("invalid admin command: {error}"));
-        }
-    };
-    log_order(inbox, operator, group.as_deref(), &order);
-    let done = match inbox.reception() {
-        Some(reception) => reception.carry_out(group, order).await,
-        None => None,
-    };
-    match done {
-        Some(Ok(done)) => say(StatusCode::OK, done),
-        Some(Err(reason)) => say(StatusCode::CONFLICT, reason),
-        None => nobody(),
-    }
-}
-
-fn log_order(inbox: &Inbox, operator: &str, group: Option<&str>, order: &Order) {
-    let first = inbox.admission().first();
-    let group = group.or(first.as_ref().map(|who| who.group.as_str())).map(str::to_owned);
-    let (operator, order) = (operator.to_owned(), order.clone());
-    crate::logging::defer(move || {
-        tracing::info!(target: "hustings::election", operator, group, ?order, "admin command received");
-    });
-}
-
-fn nobody() -> Response<Body> {
-    say(StatusCode::SERVICE_UNAVAILABLE, NO_GROUP)
-}
-
-async fn read(mut body: Incoming, len_max: usize) -> io::Result<Vec<u8>> {
+pub(super) async fn read(mut body: Incoming, len_max: usize) -> io::Result<Vec<u8>> {
     let mut read = Vec::new();
     while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
         if let Ok(data) = frame.map_err(io::Error::other)?.into_data() {

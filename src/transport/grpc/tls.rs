@@ -44,6 +44,10 @@ use crate::observer::DriverGauges;
 use crate::transport::crypto;
 use crate::types::{ClusterId, NodeId};
 
+const AUTHORITIES: &str = "the CA certificates";
+const CERTIFICATE: &str = "the certificate";
+const KEY: &str = "the key";
+
 /// How this node shows who it is, and whom it believes. A clone shares its certificates.
 #[derive(Clone)]
 pub struct Tls {
@@ -100,6 +104,10 @@ pub enum TlsError {
     /// The feature `tls-no-provider` is used without `tls`, and no rustls provider is installed.
     #[error("{}", crypto::NO_PROVIDER)]
     NoProvider,
+}
+
+fn wrong(what: &'static str, error: &dyn fmt::Display) -> TlsError {
+    TlsError::Pem { what, reason: error.to_string() }
 }
 
 impl Tls {

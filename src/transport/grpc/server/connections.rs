@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
-use super::super::metered::Activity;
+use super::super::activity::Activity;
 use super::standing::Standing;
 
 /// How many connections strangers may have.

@@ -8,8 +8,7 @@ use tokio_rustls::rustls::crypto::WebPkiSupportedAlgorithms;
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 use webpki::{EndEntityCert, Error, KeyUsage, VerifiedPath};
 
-use super::TlsError;
-use super::files::{AUTHORITIES, wrong};
+use super::{AUTHORITIES, TlsError, wrong};
 
 const DAY: u64 = 24 * 3600;
 /// A certificate is near its expiry in the last quarter of its lifetime: cert-manager renews with a

@@ -8,13 +8,9 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::sign::CertifiedKey;
 use webpki::EndEntityCert;
 
-use super::TlsError;
 use super::chain::explain;
+use super::{AUTHORITIES, CERTIFICATE, KEY, TlsError, wrong};
 use crate::transport::crypto::pem::PemFile;
-
-pub(super) const AUTHORITIES: &str = "the CA certificates";
-pub(super) const CERTIFICATE: &str = "the certificate";
-const KEY: &str = "the key";
 
 /// PEM texts.
 #[derive(Clone, PartialEq, Eq)]
@@ -87,8 +83,4 @@ fn position_of(public: &[u8], chain: &[CertificateDer<'_>]) -> Result<usize, Tls
             &"tls.key does not match any certificate in tls.crt: replace both files together",
         ),
     })
-}
-
-pub(super) fn wrong(what: &'static str, error: &dyn std::fmt::Display) -> TlsError {
-    TlsError::Pem { what, reason: error.to_string() }
 }

@@ -24,10 +24,10 @@ use tokio_rustls::rustls::{
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use webpki::KeyUsage;
 
-use super::TlsError;
 use super::chain::{Authorities, Expiry};
-use super::files::{AUTHORITIES, CERTIFICATE, Pem, wrong};
+use super::files::Pem;
 use super::names::Member;
+use super::{AUTHORITIES, CERTIFICATE, TlsError, wrong};
 use crate::transport::crypto;
 
 /// The certificates of one moment, ready for connections.

@@ -1,0 +1,165 @@
+//! Tracks whether the other end of a connection responds, and whether it is the expected peer.
+
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use crate::message::{Identity, Reason, Reply, Verdict};
+use crate::observer::PeerCause;
+use crate::types::{ClusterHash, NodeId, nanos};
+
+/// How many answers in a row may be none of the protocol, before the peer is taken for another
+/// program.
+const STRANGE_MAX: u32 = 8;
+
+/// What is known of who is at the other end of a connection.
+#[derive(Debug)]
+pub(super) struct Activity {
+    since: Instant,
+    /// Whether anything was heard.
+    heard: AtomicBool,
+    /// When the first question left that nothing was heard after, in nanoseconds after `since`; 0
+    /// without one.
+    asked: AtomicU64,
+    /// How many answers in a row were not those of the peer.
+    strange: AtomicU32,
+    /// Whether the peer has answered.
+    is_peer: AtomicBool,
+    is_shared: AtomicBool,
+    /// Notified once, at the first bytes.
+    pub(super) first: Notify,
+}
+
+impl Activity {
+    pub(super) fn new() -> Activity {
+        Activity {
+            since: Instant::now(),
+            heard: AtomicBool::new(false),
+            asked: AtomicU64::new(0),
+            strange: AtomicU32::new(0),
+            is_peer: AtomicBool::new(false),
+            is_shared: AtomicBool::new(false),
+            first: Notify::new(),
+        }
+    }
+
+    /// Whether anything was heard at all.
+    pub(super) fn is_heard(&self) -> bool {
+        self.heard.load(Ordering::Relaxed)
+    }
+
+    /// For how long a question has waited while nothing was heard.
+    pub(super) fn silence(&self, now: Instant) -> Duration {
+        match self.asked.load(Ordering::Relaxed) {
+            0 => Duration::ZERO,
+            at => (now - self.since).saturating_sub(Duration::from_nanos(at)),
+        }
+    }
+
+    /// A question leaves.
+    pub(super) fn note_asked(&self, now: Instant) {
+        let now = nanos(now - self.since).max(1);
+        let _ = self.asked.compare_exchange(0, now, Ordering::Relaxed, Ordering::Relaxed);
+    }
+
+    /// Something was heard.
+    pub(super) fn note_heard(&self) {
+        self.asked.store(0, Ordering::Relaxed);
+        if !self.heard.swap(true, Ordering::Relaxed) {
+            self.first.notify_one();
+        }
+    }
+
+    /// Several groups use the connection.
+    pub(super) fn share(&self) {
+        self.is_shared.store(true, Ordering::Relaxed);
+    }
+
+    /// Somebody has answered a request of `me` to `asked`: the peer, or somebody else.
+    pub(super) fn judge(&self, me: &Identity, asked: &NodeId, reply: &Reply) {
+        // What one group finds must not close a connection that works for another.
+        let serves_others = || self.is_shared.load(Ordering::Relaxed) && self.is_peer();
+        // A node without a record that does not take this one for a member may be of any cluster.
+        let is_unproven = reply.verdict == Verdict::Refused(Reason::Unverified)
+            && reply.from.cluster_hash == ClusterHash(0)
+            && me.cluster_hash != ClusterHash(0);
+        match PeerCause::of_stranger(me, asked, &reply.from) {
+            Some(PeerCause::OtherBootstrap) if serves_others() => {}
+            Some(_) => self.strange.store(STRANGE_MAX, Ordering::Relaxed),
+            None if is_unproven && serves_others() => {}
+            None if is_unproven => self.note_strange(),
+            None => {
+                self.strange.store(0, Ordering::Relaxed);
+                self.is_peer.store(true, Ordering::Relaxed);
+            }
+        }
+    }
+
+    /// Whether the peer is there, as its answers have shown.
+    pub(super) fn is_peer(&self) -> bool {
+        self.is_peer.load(Ordering::Relaxed) && !self.is_stranger()
+    }
+
+    /// What answered does not speak the protocol, or not all of it: a later release may know more.
+    pub(super) fn note_strange(&self) {
+        self.strange.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Whether somebody else is there than the peer.
+    pub(super) fn is_stranger(&self) -> bool {
+        self.strange.load(Ordering::Relaxed) >= STRANGE_MAX
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::config::Config;
+    use crate::message::{ReplyBody, RequestId, RequestKind};
+    use crate::record::HardState;
+    use crate::types::{ClusterId, DiskId, StartId, Term};
+
+    fn identity(node: &str, hash: u64) -> Identity {
+        let node = NodeId::new(node).expect("a name");
+        let config = Config::new(ClusterId::new("c").expect("a name"), node, Vec::new());
+        let identity =
+            Identity::of(&config, &HardState::new(DiskId(1), Duration::ZERO), StartId(1));
+        Identity { cluster_hash: ClusterHash(hash), ..identity }
+    }
+
+    /// `b` answers so often with that hash. The asker's is 7.
+    fn answer(activity: &Activity, times: u32, hash: u64, verdict: Verdict) {
+        let (me, from) = (identity("a", 7), Arc::new(identity("b", hash)));
+        let reply = Reply {
+            from: from.clone(),
+            to: me.instance(),
+            id: RequestId(1),
+            kind: RequestKind::AppendEntries,
+            term: Term(0),
+            verdict,
+            processing_time: Duration::ZERO,
+            body: ReplyBody::None,
+            newer_start: None,
+        };
+        (0..times).for_each(|_| activity.judge(&me, &from.node, &reply));
+    }
+
+    #[test]
+    fn a_connection_is_left_for_another_cluster_unless_it_serves_another_group() {
+        for (hash, reason) in [(8, Reason::WrongCluster), (0, Reason::Unverified)] {
+            for is_shared in [false, true] {
+                let activity = Activity::new();
+                if is_shared {
+                    activity.share();
+                }
+                answer(&activity, 1, 7, Verdict::Granted);
+                answer(&activity, STRANGE_MAX, hash, Verdict::Refused(reason));
+                assert_eq!(activity.is_stranger(), !is_shared, "{reason:?}");
+            }
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Ties the tasks that hyper spawns to the lifetime of their connection.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use tokio::task::JoinSet;
+
+/// The tasks of one connection, which end with it: hyper would let them go on until their last call
+/// has ended.
+#[derive(Debug)]
+pub(super) struct ConnectionTasks(Spawner);
+
+impl ConnectionTasks {
+    pub(super) fn new() -> ConnectionTasks {
+        ConnectionTasks(Spawner { tasks: Arc::new(Mutex::new(Some(JoinSet::new()))) })
+    }
+
+    pub(super) fn spawner(&self) -> Spawner {
+        self.0.clone()
+    }
+}
+
+impl Drop for ConnectionTasks {
+    fn drop(&mut self) {
+        let tasks = self.0.tasks.lock().unwrap_or_else(PoisonError::into_inner).take();
+        drop(tasks);
+    }
+}
+
+/// Adds tasks to a [`ConnectionTasks`], and none any more once that is gone.
+#[derive(Debug, Clone)]
+pub(super) struct Spawner {
+    tasks: Arc<Mutex<Option<JoinSet<()>>>>,
+}
+
+impl Spawner {
+    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(tasks) = &mut *tasks {
+            while tasks.try_join_next().is_some() {}
+            tasks.spawn(task);
+        }
+    }
+}
+
+impl<F> hyper::rt::Executor<F> for Spawner
+where
+    F: Future + Send + 'static,
+    F::Output: Send,
+{
+    fn execute(&self, task: F) {
+        self.spawn(async {
+            task.await;
+        });
+    }
+}
