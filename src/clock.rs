@@ -24,7 +24,7 @@ pub(crate) use alarm::Alarm;
 #[cfg(feature = "testing")]
 pub(crate) use ambient::set as set_ambient;
 #[cfg(feature = "grpc")]
-pub(crate) use threads::aside;
+pub(crate) use threads::spawn_lookup;
 pub(crate) use timer::Timer;
 
 use crate::types::Time;

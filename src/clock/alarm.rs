@@ -12,7 +12,7 @@ use crate::clock;
 use crate::types::Time;
 
 /// The longest sleep at once: far below the limit of any system call, far above every deadline.
-const NAP_MAX: Duration = Duration::from_secs(3600);
+const SLEEP_MAX: Duration = Duration::from_secs(3600);
 
 /// Rings at one point in time. One thread waits; any may set it.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ impl Alarm {
         match self {
             #[cfg(target_os = "linux")]
             Alarm::Descriptor(descriptor) => {
-                let at = at.min(clock::now() + NAP_MAX);
+                let at = at.min(clock::now() + SLEEP_MAX);
                 if let Err(error) = super::timer::arm(descriptor, at) {
                     crate::logging::defer(move || {
                         tracing::warn!(target: "hustings::driver", %error, "failed to rearm the timerfd");
@@ -77,7 +77,7 @@ impl Alarm {
                         *point = Time::NEVER;
                         return;
                     }
-                    let waited = condition.wait_timeout(point, left.min(NAP_MAX));
+                    let waited = condition.wait_timeout(point, left.min(SLEEP_MAX));
                     point = waited.unwrap_or_else(PoisonError::into_inner).0;
                 }
             }
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn it_rings_at_its_point_and_not_before() {
+    fn an_alarm_does_not_fire_before_its_deadline() {
         for alarm in both() {
             for ms in [0, 1, 5] {
                 let at = clock::now() + Duration::from_millis(ms);
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn another_thread_brings_it_forward() {
+    fn another_thread_can_move_the_deadline_forward() {
         for alarm in both().map(Arc::new) {
             alarm.set(clock::now() + Duration::from_secs(3600));
             let waits = std::thread::spawn({

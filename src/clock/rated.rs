@@ -11,7 +11,7 @@ const MILLION: u128 = 1_000_000;
 /// Runs by the machine's clock and timers, with real tasks and threads; only the length of a second
 /// differs.
 #[derive(Debug)]
-pub(super) struct Rated {
+pub(super) struct ScaledClock {
     /// Where both clocks show the same.
     origin: Time,
     /// How much of a million true nanoseconds this clock counts.
@@ -22,12 +22,15 @@ impl Clock {
     /// The machine's clock, which counts `rate` nanoseconds in each million true ones; at least
     /// one.
     pub(crate) fn rated(rate: u32) -> Clock {
-        Clock::simulated(Arc::new(Rated { origin: super::now(), rate: u128::from(rate.max(1)) }))
+        Clock::simulated(Arc::new(ScaledClock {
+            origin: super::now(),
+            rate: u128::from(rate.max(1)),
+        }))
     }
 }
 
-impl Rated {
-    fn shown(&self, real: Time) -> Time {
+impl ScaledClock {
+    fn scaled(&self, real: Time) -> Time {
         let passed = u128::from(real.0.saturating_sub(self.origin.0)) * self.rate / MILLION;
         Time(self.origin.0.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX)))
     }
@@ -39,9 +42,9 @@ impl Rated {
     }
 }
 
-impl Simulated for Rated {
+impl Simulated for ScaledClock {
     fn now(&self) -> Time {
-        self.shown(super::now())
+        self.scaled(super::now())
     }
 
     fn until(&self, at: Time) -> Errand {
@@ -76,16 +79,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_clock_shows_a_moment_when_it_has_come_and_not_before() {
+    fn real_is_the_first_instant_with_that_scaled_time() {
         for rate in [1, 500_000, 995_000, 1_000_000, 1_005_000, 3_000_000] {
-            let clock = Rated { origin: Time(7), rate };
+            let clock = ScaledClock { origin: Time(7), rate };
             for at in [7, 8, 1_000, 150_000_007].map(Time) {
                 let real = clock.real(at);
-                assert!(clock.shown(real) >= at, "{rate} {at:?}");
-                assert!(real == Time(7) || clock.shown(Time(real.0 - 1)) < at, "{rate} {at:?}");
+                assert!(clock.scaled(real) >= at, "{rate} {at:?}");
+                assert!(real == Time(7) || clock.scaled(Time(real.0 - 1)) < at, "{rate} {at:?}");
             }
         }
-        assert_eq!(Rated { origin: Time(0), rate: 995_000 }.shown(Time(1_000_000)), Time(995_000));
+        assert_eq!(
+            ScaledClock { origin: Time(0), rate: 995_000 }.scaled(Time(1_000_000)),
+            Time(995_000)
+        );
     }
 
     #[tokio::test]

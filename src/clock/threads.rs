@@ -119,9 +119,9 @@ impl Clock {
 
 /// Runs a call that may block for good, such as a DNS lookup, on a thread of its own.
 #[cfg(feature = "grpc")]
-pub(crate) fn aside(what: impl FnOnce() + Send + 'static) {
+pub(crate) fn spawn_lookup(call: impl FnOnce() + Send + 'static) {
     // If no thread can be started, there is no way left to report it.
-    drop(thread::Builder::new().name("hustings-lookup".into()).spawn(what));
+    drop(thread::Builder::new().name("hustings-lookup".into()).spawn(call));
 }
 
 thread_local! {
@@ -157,12 +157,12 @@ mod tests {
     fn a_thread_without_a_runtime_keeps_time() {
         let (clock, (sender, receiver)) = (Clock::default(), std::sync::mpsc::channel());
         let body = async move {
-            let nap = Duration::from_millis(5);
+            let limit = Duration::from_millis(5);
             let begun = Instant::now();
-            let late = clock.timeout_on_thread(nap, std::future::pending::<()>()).await;
+            let late = clock.timeout_on_thread(limit, std::future::pending::<()>()).await;
             let early =
                 clock.timeout_on_thread(Duration::from_secs(3600), std::future::ready(7)).await;
-            sender.send((late, early, begun.elapsed() >= nap)).expect("it is awaited");
+            sender.send((late, early, begun.elapsed() >= limit)).expect("it is awaited");
         };
         Clock::default().thread("test", body).expect("a thread");
         assert_eq!(receiver.recv().expect("it ends"), (None, Some(7), true));

@@ -11,7 +11,7 @@ use crate::types::Time;
 
 /// The longest that tokio's sleep is asked for at once: far below its limit, far above every
 /// deadline.
-const NAP_MAX: Duration = Duration::from_secs(3600);
+const SLEEP_MAX: Duration = Duration::from_secs(3600);
 
 /// Waits for points in time. Holds one deadline at a time.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ impl Timer {
         #[cfg(target_os = "linux")]
         match descriptor::Descriptor::new() {
             Ok(descriptor) => return Timer::Descriptor(descriptor),
-            Err(error) => say("timerfd is unavailable: timers fall back to 1 ms resolution", error),
+            Err(error) => log("timerfd is unavailable: timers fall back to 1 ms resolution", error),
         }
         Timer::Sleep
     }
@@ -51,21 +51,21 @@ impl Timer {
             match descriptor.until(at).await {
                 Ok(()) => return,
                 Err(error) => {
-                    say("the timerfd failed: timers fall back to 1 ms resolution", error);
+                    log("the timerfd failed: timers fall back to 1 ms resolution", error);
                     *self = Timer::Sleep;
                 }
             }
         }
         let left = at.since(clock::now());
         if left > Duration::ZERO {
-            tokio::time::sleep(left.min(NAP_MAX)).await;
+            tokio::time::sleep(left.min(SLEEP_MAX)).await;
         }
     }
 }
 
 #[cfg(target_os = "linux")]
-fn say(words: &'static str, error: std::io::Error) {
-    crate::logging::defer(move || tracing::warn!(target: "hustings::driver", %error, "{words}"));
+fn log(message: &'static str, error: std::io::Error) {
+    crate::logging::defer(move || tracing::warn!(target: "hustings::driver", %error, "{message}"));
 }
 
 #[cfg(target_os = "linux")]
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn it_fires_at_its_point_and_not_before() {
+    async fn a_timer_does_not_fire_before_its_deadline() {
         let mut timer = Timer::new();
         for ms in [0, 1, 3] {
             let at = clock::now() + Duration::from_millis(ms);
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_new_point_replaces_the_old() {
+    async fn a_new_deadline_replaces_the_old_one() {
         let mut timer = Timer::new();
         let far = clock::now() + Duration::from_secs(3600);
         tokio::select! {
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn never_does_not_come() {
+    async fn a_deadline_of_never_does_not_fire() {
         let mut timer = Timer::new();
         tokio::select! {
             () = timer.until(Time::NEVER) => panic!("never came"),

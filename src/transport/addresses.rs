@@ -9,11 +9,11 @@ use crate::types::NodeId;
 /// How long the addresses may be that go with a request, in bytes.
 pub(crate) const ADDRESSES_LEN_MAX: usize = 4096;
 
-type Find = dyn Fn(&NodeId) -> Option<String> + Send + Sync;
+type AddressFn = dyn Fn(&NodeId) -> Option<String> + Send + Sync;
 
 /// Knows by its name where a node is reached. It may be the user's.
 #[derive(Clone)]
-pub(crate) struct AddressRule(Arc<Find>);
+pub(crate) struct AddressRule(Arc<AddressFn>);
 
 impl AddressRule {
     pub(crate) fn new(

@@ -65,13 +65,13 @@ pub async fn check_all<C: Cluster>(cluster: &mut C) {
 /// When the transport breaks its contract.
 pub async fn a_call_is_answered<C: Cluster>(cluster: &mut C) {
     let (a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
-    a.reach(&b).await;
+    a.wait_for(&b).await;
     let calls = (100..132).map(|id| a.call(&b, id));
-    let mut under_way = Vec::new();
+    let mut in_flight = Vec::new();
     for call in calls {
-        under_way.push(Box::pin(call));
+        in_flight.push(Box::pin(call));
     }
-    for (call, id) in under_way.into_iter().zip(100..) {
+    for (call, id) in in_flight.into_iter().zip(100..) {
         let reply = call.await.expect("a live peer answers");
         assert_eq!(reply.id, RequestId(id), "a call got the reply of another");
         assert_eq!(reply.from.node, b.node, "somebody else answered");
@@ -85,8 +85,8 @@ pub async fn a_call_is_answered<C: Cluster>(cluster: &mut C) {
 /// When the transport breaks its contract.
 pub async fn the_context_arrives<C: Cluster>(cluster: &mut C) {
     let (a, mut b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
-    a.reach(&b).await;
-    b.forget_requests();
+    a.wait_for(&b).await;
+    b.drain_requests();
     let sent = TraceContext {
         trace_id: 0x0af7_6519_16cd_43dd_8448_eb21_1c80_319c,
         span_id: 0xb7ad_6b71_6920_3331,
@@ -107,9 +107,9 @@ pub async fn the_context_arrives<C: Cluster>(cluster: &mut C) {
 /// When the transport breaks its contract.
 pub async fn an_unanswered_call_ends_by_its_deadline<C: Cluster>(cluster: &mut C) {
     let (a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
-    a.reach(&b).await;
+    a.wait_for(&b).await;
     b.hold(true);
-    let result = patiently(a.transport.call(
+    let result = with_timeout(a.transport.call(
         request(&a.node, &b.node, 8),
         TraceContext::NONE,
         Duration::from_millis(50),
@@ -126,11 +126,11 @@ pub async fn an_unanswered_call_ends_by_its_deadline<C: Cluster>(cluster: &mut C
 /// When the transport breaks its contract.
 pub async fn nobody_listening_is_refused<C: Cluster>(cluster: &mut C) {
     let (a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
-    a.reach(&b).await;
+    a.wait_for(&b).await;
     let gone = b.node.clone();
     stop([b]).await;
     let mut last = None;
-    until("a call to a stopped peer is refused", async || {
+    wait_until("a call to a stopped peer is refused", async || {
         last =
             Some(a.transport.call(request(&a.node, &gone, 10), TraceContext::NONE, PATIENCE).await);
         // The first one may still find the connection that is being closed.
@@ -146,8 +146,8 @@ pub async fn nobody_listening_is_refused<C: Cluster>(cluster: &mut C) {
 /// When the transport breaks its contract.
 pub async fn a_death_in_a_call_is_not_a_timeout<C: Cluster>(cluster: &mut C) {
     let (a, mut b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
-    a.reach(&b).await;
-    b.forget_requests();
+    a.wait_for(&b).await;
+    b.drain_requests();
     b.hold(true);
     let began = Instant::now();
     let call = a.transport.call(request(&a.node, &b.node, 11), TraceContext::NONE, PATIENCE * 3);
@@ -171,8 +171,8 @@ pub async fn a_dead_peer_delays_no_live_one<C: Cluster>(cluster: &mut C) {
         Peer::start(cluster, "b").await,
         Peer::start(cluster, "c").await,
     );
-    a.reach(&b).await;
-    a.reach(&c).await;
+    a.wait_for(&b).await;
+    a.wait_for(&c).await;
     b.hold(true);
     let silent = async {
         let calls = (0..8).map(|id| {
@@ -202,10 +202,10 @@ pub async fn a_dead_peer_delays_no_live_one<C: Cluster>(cluster: &mut C) {
 /// When the transport breaks its contract.
 pub async fn a_peer_that_returns_is_reached<C: Cluster>(cluster: &mut C) {
     let (a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
-    a.reach(&b).await;
+    a.wait_for(&b).await;
     stop([b]).await;
     let b = Peer::start(cluster, "b").await;
-    a.reach(&b).await;
+    a.wait_for(&b).await;
     stop([a, b]).await;
 }
 
@@ -216,19 +216,19 @@ pub async fn a_peer_that_returns_is_reached<C: Cluster>(cluster: &mut C) {
 /// When the transport breaks its contract.
 pub async fn the_death_of_an_idle_peer_is_reported<C: Cluster>(cluster: &mut C) {
     let (mut a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
-    a.hear(
+    a.expect_event(
         "that the connection stands",
         |input| matches!(input, Input::PeerConnected(peer) if peer.as_str() == "b"),
     )
     .await;
     stop([b]).await;
-    a.hear(
+    a.expect_event(
         "that the connection closed",
         |input| matches!(input, Input::PeerClosed(peer) if peer.as_str() == "b"),
     )
     .await;
     let lost = |input: &Input| matches!(input, Input::PeerLost { peer, refused: true } if peer.as_str() == "b");
-    a.hear("that the reconnect was refused", lost).await;
+    a.expect_event("that the reconnect was refused", lost).await;
     stop([a]).await;
 }
 
@@ -280,7 +280,7 @@ impl<T: Transport> Peer<T> {
     }
 
     async fn call(&self, to: &Peer<T>, id: u64) -> Result<Reply, CallError> {
-        patiently(self.transport.call(
+        with_timeout(self.transport.call(
             request(&self.node, &to.node, id),
             TraceContext::NONE,
             PATIENCE,
@@ -289,8 +289,8 @@ impl<T: Transport> Peer<T> {
     }
 
     /// Calls until the peer answers: the first connection takes its time.
-    async fn reach(&self, to: &Peer<T>) {
-        until("a live peer is reached", async || {
+    async fn wait_for(&self, to: &Peer<T>) {
+        wait_until("a live peer is reached", async || {
             let call = self.transport.call(
                 request(&self.node, &to.node, 1),
                 TraceContext::NONE,
@@ -301,41 +301,41 @@ impl<T: Transport> Peer<T> {
         .await;
     }
 
-    fn forget_requests(&mut self) {
+    fn drain_requests(&mut self) {
         while self.requests.try_recv().is_ok() {}
     }
 
     async fn next_request(&mut self) -> (Request, TraceContext) {
-        patiently(self.requests.recv()).await.expect("the responder runs")
+        with_timeout(self.requests.recv()).await.expect("the responder runs")
     }
 
-    async fn hear(&mut self, what: &str, is: impl Fn(&Input) -> bool) {
-        let mut heard = Vec::new();
+    async fn expect_event(&mut self, what: &str, is_expected: impl Fn(&Input) -> bool) {
+        let mut events = Vec::new();
         let search = async {
-            while let Some(news) = self.connections.recv().await {
-                let found = is(&news);
-                heard.push(news);
+            while let Some(event) = self.connections.recv().await {
+                let found = is_expected(&event);
+                events.push(event);
                 if found {
                     return;
                 }
             }
         };
         let found = tokio::time::timeout(PATIENCE, search).await;
-        assert!(found.is_ok(), "the inbox did not hear {what}, but {heard:?}");
+        assert!(found.is_ok(), "the inbox did not hear {what}, but {events:?}");
     }
 }
 
 async fn stop<T: Transport, const N: usize>(peers: [Peer<T>; N]) {
     for peer in peers {
-        patiently(peer.transport.stop()).await;
+        with_timeout(peer.transport.stop()).await;
     }
 }
 
-async fn patiently<T>(what: impl Future<Output = T>) -> T {
+async fn with_timeout<T>(what: impl Future<Output = T>) -> T {
     tokio::time::timeout(PATIENCE * 2, what).await.expect("the transport hangs")
 }
 
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+async fn wait_until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let began = Instant::now();
     while !holds().await {
         assert!(began.elapsed() < PATIENCE, "not in {PATIENCE:?}: {what}");

@@ -39,18 +39,18 @@ pub(crate) mod codec;
 #[doc(hidden)]
 pub mod download;
 mod error;
-mod exchange;
+mod frame_client;
 mod frames;
 mod health;
 mod journal;
 mod link;
 mod loopback;
 mod metered;
-mod names;
 pub(crate) mod net;
 mod peer;
 mod peers;
 mod race;
+mod resolver;
 mod response;
 mod routes;
 mod security;
@@ -208,9 +208,11 @@ impl Transport for GrpcTransport {
         let found = self
             .running()
             .as_ref()
-            .map(|running| (running.peers.find(&request.to), running.peers.added()));
+            .map(|running| (running.peers.find(&request.to), running.peers.added_peers()));
         match found {
-            Some((Some(peer), added)) => peer.call(request, context, added, deadline).await,
+            Some((Some(peer), added_peers)) => {
+                peer.call(request, context, added_peers, deadline).await
+            }
             _ => Err(CallError::Unreachable(format!("no address of {}", request.to))),
         }
     }
@@ -219,7 +221,7 @@ impl Transport for GrpcTransport {
         if let Some(running) = self.running().as_ref()
             && let Some(peer) = running.peers.find(&heartbeat.request().to)
         {
-            peer.send_heartbeat(heartbeat, running.peers.added().as_ref(), deadline);
+            peer.send_heartbeat(heartbeat, running.peers.added_peers().as_ref(), deadline);
         }
     }
 

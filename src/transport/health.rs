@@ -71,19 +71,19 @@ impl fmt::Display for Health {
 /// for a stall that is over and a storage that has healed.
 #[derive(Debug)]
 pub(crate) struct Condition {
-    said: watch::Sender<Said>,
+    state: watch::Sender<State>,
     /// When the loop must come round next, in nanoseconds; written by the driver at each turn.
     due: AtomicU64,
     /// By how much it may be late.
-    patience: AtomicU64,
+    lateness_max: AtomicU64,
     clock: Clock,
 }
 
 #[derive(Debug)]
-struct Said {
+struct State {
     health: Health,
     /// What each group lacks.
-    lacks: BTreeMap<usize, Unready>,
+    unready: BTreeMap<usize, Unready>,
     /// Groups whose work panicked, and was not started again.
     panicked: BTreeSet<usize>,
     /// The groups that lack nothing.
@@ -97,16 +97,16 @@ struct Said {
 impl Default for Condition {
     fn default() -> Condition {
         Condition {
-            said: watch::Sender::new(Said {
+            state: watch::Sender::new(State {
                 health: Health::Serving,
-                lacks: BTreeMap::new(),
+                unready: BTreeMap::new(),
                 panicked: BTreeSet::new(),
                 ready: BTreeSet::new(),
                 waived: BTreeSet::new(),
                 known: false,
             }),
             due: AtomicU64::new(Time::NEVER.0),
-            patience: AtomicU64::new(0),
+            lateness_max: AtomicU64::new(0),
             clock: Clock::default(),
         }
     }
@@ -118,52 +118,52 @@ impl Condition {
     }
 
     pub(crate) fn worsen(&self, to: Health) {
-        self.said.send_if_modified(|said| {
-            let worse = said.health < to;
-            said.health = to.max(said.health);
+        self.state.send_if_modified(|state| {
+            let worse = state.health < to;
+            state.health = to.max(state.health);
             worse
         });
     }
 
     /// The storage has healed. A member that is leaving continues to leave.
     pub(crate) fn heal(&self) {
-        self.said.send_if_modified(|said| {
-            let failed = said.health == Health::StorageFailed;
+        self.state.send_if_modified(|state| {
+            let failed = state.health == Health::StorageFailed;
             if failed {
-                said.health = Health::Serving;
+                state.health = Health::Serving;
             }
             failed
         });
     }
 
     /// Sets what a group lacks to be ready; `None` if nothing.
-    pub(crate) fn lack(&self, group: usize, what: Option<Unready>) {
-        self.said.send_if_modified(|said| {
-            let known = std::mem::replace(&mut said.known, true);
-            let before = match what {
-                Some(what) => said.lacks.insert(group, what),
-                None => said.lacks.remove(&group),
+    pub(crate) fn lack(&self, group: usize, reason: Option<Unready>) {
+        self.state.send_if_modified(|state| {
+            let known = std::mem::replace(&mut state.known, true);
+            let before = match reason {
+                Some(reason) => state.unready.insert(group, reason),
+                None => state.unready.remove(&group),
             };
-            mark(&mut said.ready, group, what.is_none());
-            before != what || !known
+            set_contains(&mut state.ready, group, reason.is_none());
+            before != reason || !known
         });
     }
 
     /// Sets whether a panic has left a group without work.
     pub(crate) fn set_panicked(&self, group: usize, panicked: bool) {
-        self.said.send_if_modified(|said| mark(&mut said.panicked, group, panicked));
+        self.state.send_if_modified(|state| set_contains(&mut state.panicked, group, panicked));
     }
 
     /// Sets whether a group waits for a rollout, which in turn waits for this member to be ready.
     pub(crate) fn waive(&self, group: usize, is_waived: bool) {
-        self.said.send_if_modified(|said| mark(&mut said.waived, group, is_waived));
+        self.state.send_if_modified(|state| set_contains(&mut state.waived, group, is_waived));
     }
 
     /// A group has left, and counts no longer.
     pub(crate) fn leave(&self, group: usize) {
-        self.said.send_modify(|said| {
-            said.lacks.remove(&group);
-            said.ready.remove(&group);
+        self.state.send_modify(|state| {
+            state.unready.remove(&group);
+            state.ready.remove(&group);
         });
     }
 
@@ -172,38 +172,39 @@ impl Condition {
         self.due.store(due.0, Ordering::Relaxed);
     }
 
-    pub(crate) fn allow(&self, patience: Duration) {
-        self.patience.fetch_max(nanos(patience), Ordering::Relaxed);
+    pub(crate) fn allow(&self, lateness_max: Duration) {
+        self.lateness_max.fetch_max(nanos(lateness_max), Ordering::Relaxed);
     }
 
-    fn at(&self, now: Time) -> Health {
+    fn health_at(&self, now: Time) -> Health {
         let late = now.since(Time(self.due.load(Ordering::Relaxed)));
-        let stalled = nanos(late) > self.patience.load(Ordering::Relaxed);
-        let said = self.said.borrow().health;
+        let stalled = nanos(late) > self.lateness_max.load(Ordering::Relaxed);
+        let reported = self.state.borrow().health;
         // A loop that stands still does not start the storage over, either.
-        if stalled && said < Health::Stopping { Health::Stalled } else { said }
+        if stalled && reported < Health::Stopping { Health::Stalled } else { reported }
     }
 
     fn unready(&self, now: Time) -> Option<Unready> {
-        match self.at(now) {
+        match self.health_at(now) {
             Health::Stopped => Some(Unready::Stopped),
             Health::Stopping => Some(Unready::Stopping),
             Health::StorageFailed => Some(Unready::StorageFailed),
             Health::Stalled => Some(Unready::Stalled),
             Health::Serving => {
-                let said = self.said.borrow();
-                let unknown = (!said.known).then_some(Unready::NoLeaderHeard);
-                let panicked = (!said.panicked.is_empty()).then_some(Unready::WorkPanicked);
-                let counts = |group: &usize| said.ready.is_empty() || !said.waived.contains(group);
-                let lacks = said.lacks.iter().filter(|(group, _)| counts(group));
-                lacks.map(|(_, lacks)| *lacks).min().or(unknown).or(panicked)
+                let state = self.state.borrow();
+                let unknown = (!state.known).then_some(Unready::NoLeaderHeard);
+                let panicked = (!state.panicked.is_empty()).then_some(Unready::WorkPanicked);
+                let counts =
+                    |group: &usize| state.ready.is_empty() || !state.waived.contains(group);
+                let unready = state.unready.iter().filter(|(group, _)| counts(group));
+                unready.map(|(_, unready)| *unready).min().or(unknown).or(panicked)
             }
         }
     }
 }
 
 /// Returns whether the set has changed.
-fn mark(set: &mut BTreeSet<usize>, group: usize, is_in: bool) -> bool {
+fn set_contains(set: &mut BTreeSet<usize>, group: usize, is_in: bool) -> bool {
     if is_in { set.insert(group) } else { set.remove(&group) }
 }
 
@@ -211,18 +212,18 @@ fn mark(set: &mut BTreeSet<usize>, group: usize, is_in: bool) -> bool {
 #[derive(Debug, Clone)]
 pub struct HealthWatch {
     condition: Arc<Condition>,
-    said: watch::Receiver<Said>,
+    state: watch::Receiver<State>,
 }
 
 impl HealthWatch {
     pub(crate) fn new(condition: &Arc<Condition>) -> HealthWatch {
-        HealthWatch { condition: condition.clone(), said: condition.said.subscribe() }
+        HealthWatch { condition: condition.clone(), state: condition.state.subscribe() }
     }
 
     /// The health right now. Never waits.
     #[must_use]
     pub fn current(&self) -> Health {
-        self.condition.at(self.condition.clock.now())
+        self.condition.health_at(self.condition.clock.now())
     }
 
     /// Why it is not ready right now; `None` if it is. Never waits.
@@ -235,7 +236,7 @@ impl HealthWatch {
     /// stalls cannot report it: check [`HealthWatch::current`] for [`Health::Stalled`].
     pub async fn changed(&mut self) -> Health {
         // The sender lives as long as `self.condition`.
-        let _ = self.said.changed().await;
+        let _ = self.state.changed().await;
         self.current()
     }
 }
@@ -245,53 +246,57 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_gets_worse_and_a_stall_passes() {
+    fn only_a_stall_and_a_storage_failure_are_reversible() {
         let condition = Condition::default();
         let at = |ms: u64| Time(ms * 1_000_000);
-        assert_eq!(condition.at(at(1_000_000)), Health::Serving, "nothing is due");
+        assert_eq!(condition.health_at(at(1_000_000)), Health::Serving, "nothing is due");
         condition.allow(Duration::from_millis(300));
         condition.due(at(100));
-        assert_eq!(condition.at(at(400)), Health::Serving);
-        assert_eq!(condition.at(at(401)), Health::Stalled);
+        assert_eq!(condition.health_at(at(400)), Health::Serving);
+        assert_eq!(condition.health_at(at(401)), Health::Stalled);
         condition.due(at(500));
-        assert_eq!(condition.at(at(401)), Health::Serving);
+        assert_eq!(condition.health_at(at(401)), Health::Serving);
         condition.worsen(Health::StorageFailed);
-        assert_eq!(condition.at(at(401)), Health::StorageFailed);
+        assert_eq!(condition.health_at(at(401)), Health::StorageFailed);
         assert_eq!(
-            condition.at(at(900)),
+            condition.health_at(at(900)),
             Health::Stalled,
             "a loop that stands still heals nothing"
         );
         condition.heal();
-        assert_eq!(condition.at(at(401)), Health::Serving);
+        assert_eq!(condition.health_at(at(401)), Health::Serving);
         condition.worsen(Health::Stopping);
         condition.heal();
         condition.worsen(Health::StorageFailed);
-        assert_eq!(condition.at(at(401)), Health::Stopping);
-        assert_eq!(condition.at(at(900)), Health::Stopping, "whoever leaves may take its time");
+        assert_eq!(condition.health_at(at(401)), Health::Stopping);
+        assert_eq!(
+            condition.health_at(at(900)),
+            Health::Stopping,
+            "whoever leaves may take its time"
+        );
         assert_eq!(condition.unready(at(900)), Some(Unready::Stopping));
     }
 
     #[test]
-    fn alive_is_what_no_restart_would_cure() {
+    fn a_member_is_alive_unless_a_restart_could_help() {
         use Health::{Serving, Stalled, Stopped, Stopping, StorageFailed};
         let alive = [Serving, Stalled, StorageFailed, Stopping, Stopped].map(Health::is_alive);
         assert_eq!(alive, [true, false, true, false, false]);
     }
 
     #[test]
-    fn it_is_ready_once_no_group_lacks_anything() {
+    fn a_member_is_ready_once_all_groups_are() {
         let condition = Condition::default();
-        let lacks = || condition.unready(Time(1));
-        assert_eq!(lacks(), Some(Unready::NoLeaderHeard), "nobody has spoken yet");
+        let unready = || condition.unready(Time(1));
+        assert_eq!(unready(), Some(Unready::NoLeaderHeard), "nobody has spoken yet");
         condition.lack(0, Some(Unready::QuorumUnreached));
         condition.lack(1, Some(Unready::DiskNotAdmitted));
-        assert_eq!(lacks(), Some(Unready::DiskNotAdmitted));
+        assert_eq!(unready(), Some(Unready::DiskNotAdmitted));
         condition.lack(1, None);
-        assert_eq!(lacks(), Some(Unready::QuorumUnreached));
+        assert_eq!(unready(), Some(Unready::QuorumUnreached));
         condition.lack(0, None);
-        assert_eq!(lacks(), None);
+        assert_eq!(unready(), None);
         condition.worsen(Health::StorageFailed);
-        assert_eq!(lacks(), Some(Unready::StorageFailed));
+        assert_eq!(unready(), Some(Unready::StorageFailed));
     }
 }

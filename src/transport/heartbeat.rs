@@ -15,7 +15,7 @@ use crate::types::Time;
 pub struct PendingHeartbeat {
     request: Request,
     /// Until when its answer is of use.
-    until: Time,
+    expires_at: Time,
     /// `None` once it has heard.
     sender: Option<Arc<dyn HeartbeatSender>>,
 }
@@ -25,16 +25,16 @@ pub(crate) trait HeartbeatSender: Send + Sync {
     fn hear(&self, request: &Request, outcome: Result<Reply, CallError>);
 
     /// It did not leave, or its connection ended before an answer came.
-    fn resend(&self, request: &Request, until: Time);
+    fn resend(&self, request: &Request, expires_at: Time);
 }
 
 impl PendingHeartbeat {
     pub(crate) fn new(
         request: Request,
-        until: Time,
+        expires_at: Time,
         sender: Arc<dyn HeartbeatSender>,
     ) -> PendingHeartbeat {
-        PendingHeartbeat { request, until, sender: Some(sender) }
+        PendingHeartbeat { request, expires_at, sender: Some(sender) }
     }
 
     /// What to send.
@@ -54,7 +54,7 @@ impl PendingHeartbeat {
 impl Drop for PendingHeartbeat {
     fn drop(&mut self) {
         if let Some(sender) = self.sender.take() {
-            sender.resend(&self.request, self.until);
+            sender.resend(&self.request, self.expires_at);
         }
     }
 }

@@ -2,7 +2,7 @@
 //! of connections in a third, so that a flood in one of them is not in the way of the others.
 //!
 //! Without authentication a name is only a claim. A stranger under a member's name shares that
-//! member's part of the lane: at most [`OF_ONE_MAX`] requests under one name may wait.
+//! member's part of the lane: at most [`PER_MEMBER_MAX`] requests under one name may wait.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -25,16 +25,16 @@ use admission::Lane;
 #[cfg(feature = "grpc")]
 pub(in crate::transport) use admission::RateLimit;
 #[cfg(feature = "grpc")]
-pub(in crate::transport) use responder::Answered;
+pub(in crate::transport) use responder::NumberedReply;
 pub(crate) use responder::Responder;
 
 /// How many requests of members may wait for the driver before further ones are refused, and how
 /// many changes of connections before a transport waits.
 pub(super) const CAPACITY: usize = 4096;
 /// How many requests under one member's name may wait: those of all groups of that member.
-const OF_ONE_MAX: usize = 1024;
+const PER_MEMBER_MAX: usize = 1024;
 /// How many requests of strangers may wait.
-const OF_STRANGERS_MAX: usize = 64;
+const NON_MEMBER_CAPACITY: usize = 64;
 
 /// The way into a member for its transport, and for applications that serve requests themselves.
 #[derive(Debug, Clone)]
@@ -45,16 +45,16 @@ pub struct Inbox {
     connections: mpsc::Sender<Input>,
     admission: Arc<Admission>,
     condition: Arc<Condition>,
-    desk: Arc<Desk>,
+    handler: Arc<HandlerSlot>,
     /// The addresses that this member's requests carry.
     addresses: Arc<Mutex<Bytes>>,
 }
 
 /// Where outsiders ask, once somebody answers there.
 #[derive(Default)]
-struct Desk(OnceLock<Box<dyn Reception>>);
+struct HandlerSlot(OnceLock<Box<dyn Reception>>);
 
-impl fmt::Debug for Desk {
+impl fmt::Debug for HandlerSlot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Desk").field(&self.0.get().is_some()).finish()
     }
@@ -85,14 +85,17 @@ impl Inbox {
     /// The inbox of a driver, whose clock a simulation may keep.
     pub(crate) fn of_driver(clock: Clock) -> (Inbox, Arrivals) {
         let (members, from_members) = mpsc::channel(CAPACITY);
-        let (strangers, from_strangers) = mpsc::channel(OF_STRANGERS_MAX);
+        let (strangers, from_strangers) = mpsc::channel(NON_MEMBER_CAPACITY);
         let (connections, changes) = mpsc::channel(CAPACITY);
         let admission = Arc::new(Admission::with_clock(clock.clone()));
         let condition = Arc::new(Condition::with_clock(clock));
         let arrivals =
             Arrivals { members: from_members, strangers: from_strangers, connections: changes };
-        let (desk, addresses) = (Arc::default(), Arc::default());
-        (Inbox { members, strangers, connections, admission, condition, desk, addresses }, arrivals)
+        let (handler, addresses) = (Arc::default(), Arc::default());
+        (
+            Inbox { members, strangers, connections, admission, condition, handler, addresses },
+            arrivals,
+        )
     }
 
     /// An inbox without a driver. Members and strangers share a lane.
@@ -106,7 +109,7 @@ impl Inbox {
             connections,
             admission: Arc::default(),
             condition: Arc::default(),
-            desk: Arc::default(),
+            handler: Arc::default(),
             addresses: Arc::default(),
         };
         (inbox, arrived, changes)
@@ -128,12 +131,12 @@ impl Inbox {
 
     /// Sets who answers outsiders, once.
     pub(crate) fn receive_outsiders(&self, reception: impl Reception) {
-        let _ = self.desk.0.set(Box::new(reception));
+        let _ = self.handler.0.set(Box::new(reception));
     }
 
     #[cfg(feature = "grpc")]
     pub(in crate::transport) fn reception(&self) -> Option<&dyn Reception> {
-        self.desk.0.get().map(|reception| &**reception)
+        self.handler.0.get().map(|reception| &**reception)
     }
 
     pub(crate) fn condition(&self) -> &Arc<Condition> {
@@ -203,33 +206,33 @@ impl Inbox {
         reply: Responder,
     ) {
         let lane = self.admission.lane(&request, peer.as_ref());
-        let place = match &lane {
-            Lane::Member(waiting) => match waiting.take(OF_ONE_MAX) {
+        let queue = match &lane {
+            Lane::Member(queued) => match queued.try_acquire(PER_MEMBER_MAX) {
                 true => &self.members,
-                false => return reply.send(Err(self.turn_away(HandleError::Overloaded))),
+                false => return reply.send(Err(self.rejected(HandleError::Overloaded))),
             },
             Lane::Unknown => &self.members,
-            Lane::Stranger => &self.strangers,
+            Lane::NonMember => &self.strangers,
             Lane::NoSuchGroup(refusal) => return reply.send(Ok(Reply::clone(refusal))),
             Lane::Refused(refusal) => {
                 self.admission.driver_gauges().count_turned_away();
                 return reply.send(Ok(Reply::clone(refusal)));
             }
         };
-        let error = match place.try_reserve() {
-            Ok(room) => {
-                return room.send(InboundRequest { request, context, peer, addresses, reply });
+        let error = match queue.try_reserve() {
+            Ok(permit) => {
+                return permit.send(InboundRequest { request, context, peer, addresses, reply });
             }
-            Err(mpsc::error::TrySendError::Full(())) => self.turn_away(HandleError::Overloaded),
+            Err(mpsc::error::TrySendError::Full(())) => self.rejected(HandleError::Overloaded),
             Err(mpsc::error::TrySendError::Closed(())) => HandleError::Stopped,
         };
-        if let Lane::Member(waiting) = &lane {
-            waiting.give_back();
+        if let Lane::Member(queued) = &lane {
+            queued.release();
         }
         reply.send(Err(error));
     }
 
-    fn turn_away(&self, error: HandleError) -> HandleError {
+    fn rejected(&self, error: HandleError) -> HandleError {
         self.admission.driver_gauges().count_turned_away();
         error
     }
@@ -297,33 +300,36 @@ mod tests {
     }
 
     /// Sends a request, and returns what came back at once; `None` if it waits.
-    fn ask(inbox: &Inbox, request: Request) -> Option<Result<Reply, HandleError>> {
-        let asking = std::pin::pin!(inbox.handle(request, TraceContext::NONE, None));
-        let mut asking = std::pin::pin!(tokio::task::unconstrained(asking));
-        match asking.as_mut().poll(&mut std::task::Context::from_waker(std::task::Waker::noop())) {
+    fn try_handle(inbox: &Inbox, request: Request) -> Option<Result<Reply, HandleError>> {
+        let call = std::pin::pin!(inbox.handle(request, TraceContext::NONE, None));
+        let mut call = std::pin::pin!(tokio::task::unconstrained(call));
+        match call.as_mut().poll(&mut std::task::Context::from_waker(std::task::Waker::noop())) {
             std::task::Poll::Ready(answer) => Some(answer),
             std::task::Poll::Pending => None,
         }
     }
 
     #[test]
-    fn each_has_a_lane_and_none_is_in_the_way_of_another() {
+    fn a_full_lane_does_not_block_the_others() {
         let (inbox, mut arrivals) = inbox();
         for _ in 0..1000 {
-            ask(&inbox, request("test", "x", "a"));
+            try_handle(&inbox, request("test", "x", "a"));
         }
         assert!((1..100).contains(&arrivals.strangers.len()), "{}", arrivals.strangers.len());
-        for _ in 0..2 * OF_ONE_MAX {
-            ask(&inbox, request("test", "b", "a"));
+        for _ in 0..2 * PER_MEMBER_MAX {
+            try_handle(&inbox, request("test", "b", "a"));
         }
-        assert_eq!(arrivals.members.len(), OF_ONE_MAX, "one name cannot fill the lane");
+        assert_eq!(arrivals.members.len(), PER_MEMBER_MAX, "one name cannot fill the lane");
         inbox.report(Input::PeerClosed(NodeId::new("b").expect("a name")));
         assert!(arrivals.connections.try_recv().is_ok());
         // A request that was taken makes room for the next under that name.
         let taken = arrivals.members.try_recv().expect("it waits");
         inbox.admission().release(&taken.request.from.node);
-        assert!(ask(&inbox, request("test", "b", "a")).is_none());
-        assert_eq!(ask(&inbox, request("test", "b", "a")), Some(Err(HandleError::Overloaded)));
+        assert!(try_handle(&inbox, request("test", "b", "a")).is_none());
+        assert_eq!(
+            try_handle(&inbox, request("test", "b", "a")),
+            Some(Err(HandleError::Overloaded))
+        );
     }
 
     /// The port stays open for a moment after the last group has left.
@@ -333,17 +339,21 @@ mod tests {
         inbox.admission().leave(&identity("test", "a").group);
         drop(arrivals);
         for _ in 0..3 {
-            assert_eq!(ask(&inbox, request("test", "b", "a")), Some(Err(HandleError::Stopped)));
+            assert_eq!(
+                try_handle(&inbox, request("test", "b", "a")),
+                Some(Err(HandleError::Stopped))
+            );
         }
         assert_eq!(inbox.driver_gauges().turned_away(), 0);
     }
 
     /// A few reach the core, which reports them; the rest are refused here, and counted.
     #[test]
-    fn what_is_foreign_is_refused_at_the_door() {
+    fn foreign_requests_are_refused_and_counted() {
         for foreign in [request("other", "b", "a"), request("test", "b", "c")] {
             let (inbox, arrivals) = inbox();
-            let answers: Vec<_> = (0..1000).filter_map(|_| ask(&inbox, foreign.clone())).collect();
+            let answers: Vec<_> =
+                (0..1000).filter_map(|_| try_handle(&inbox, foreign.clone())).collect();
             assert!(answers.len() > 990, "{}", answers.len());
             assert!(!arrivals.strangers.is_empty() && arrivals.members.is_empty());
             for answer in &answers {

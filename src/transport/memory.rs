@@ -60,7 +60,7 @@ struct State {
     default_link: Link,
     /// Outbound connections that stand, and to which life of the peer.
     connections: BTreeMap<(NodeId, NodeId), u64>,
-    lives: u64,
+    starts: u64,
 }
 
 #[derive(Debug, Clone)]
@@ -68,13 +68,13 @@ struct Listener {
     start_id: u64,
     inbox: Inbox,
     /// Cancelled at its death.
-    death: CancellationToken,
+    killed: CancellationToken,
 }
 
 /// The fate of one message.
-struct Passage {
-    passes: bool,
-    twice: bool,
+struct Delivery {
+    arrives: bool,
+    is_duplicated: bool,
     delay: Duration,
 }
 
@@ -93,7 +93,7 @@ impl MemoryNetwork {
             links: BTreeMap::new(),
             default_link: Link::default(),
             connections: BTreeMap::new(),
-            lives: 0,
+            starts: 0,
         };
         MemoryNetwork { state: Arc::new(Mutex::new(state)), clock }
     }
@@ -112,7 +112,7 @@ impl MemoryNetwork {
     pub fn kill(&self, node: &NodeId) {
         self.change(|state| {
             if let Some(listener) = state.listeners.remove(node) {
-                listener.death.cancel();
+                listener.killed.cancel();
             }
             state.connections.retain(|(from, _), _| from != node);
         });
@@ -163,7 +163,7 @@ impl MemoryNetwork {
     fn change(&self, change: impl FnOnce(&mut State)) {
         let mut state = self.lock();
         change(&mut state);
-        state.connect();
+        state.update_connections();
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -176,15 +176,15 @@ impl State {
         self.links.get(&(from.clone(), to.clone())).unwrap_or(&self.default_link)
     }
 
-    fn passage(&mut self, from: &NodeId, to: &NodeId) -> Passage {
+    fn draw_delivery(&mut self, from: &NodeId, to: &NodeId) -> Delivery {
         let Link { cut, delay, loss, duplication } = self.link(from, to).clone();
         let delay = if delay.is_empty() { delay.start } else { self.random.random_range(delay) };
-        let passes = !cut && self.random.random::<f64>() >= loss;
-        Passage { passes, twice: self.random.random::<f64>() < duplication, delay }
+        let arrives = !cut && self.random.random::<f64>() >= loss;
+        Delivery { arrives, is_duplicated: self.random.random::<f64>() < duplication, delay }
     }
 
     /// Reports changes of connections to every listener. A cut hides it until it is healed.
-    fn connect(&mut self) {
+    fn update_connections(&mut self) {
         let names: Vec<NodeId> = self.listeners.keys().cloned().collect();
         let gone: Vec<NodeId> = self.connections.keys().map(|(_, to)| to.clone()).collect();
         for from in &names {
@@ -248,12 +248,16 @@ impl MemoryTransport {
             .is_some_and(|listener| Some(listener.start_id) == self.start_id())
     }
 
-    async fn ask(&self, request: Request, context: TraceContext) -> Result<Reply, CallError> {
+    async fn send_request(
+        &self,
+        request: Request,
+        context: TraceContext,
+    ) -> Result<Reply, CallError> {
         let to = request.to.clone();
         let frame = codec::encode_request(&request);
         let traffic = self.network.lock().traffic(&self.node);
         traffic.count_sent(frame.len());
-        let (listener, there) = {
+        let (listener, outbound) = {
             let mut state = self.network.lock();
             let silent = state.link(&self.node, &to).cut || !self.is_alive(&state);
             let listener = if silent {
@@ -261,90 +265,94 @@ impl MemoryTransport {
             } else {
                 Some(state.listeners.get(&to).cloned().ok_or(CallError::Refused)?)
             };
-            (listener, state.passage(&self.node, &to))
+            (listener, state.draw_delivery(&self.node, &to))
         };
-        let Some(listener) = listener.filter(|_| there.passes) else { return silence().await };
-        let death = listener.death.clone();
+        let Some(listener) = listener.filter(|_| outbound.arrives) else { return no_reply().await };
+        let killed = listener.killed.clone();
         tokio::select! {
             biased;
-            () = death.cancelled() => {
+            () = killed.cancelled() => {
                 // The news of a death takes the way back.
-                let hears = { let state = self.network.lock(); !state.link(&to, &self.node).cut && self.is_alive(&state) };
-                if hears { Err(CallError::Closed) } else { silence().await }
+                let is_noticed = { let state = self.network.lock(); !state.link(&to, &self.node).cut && self.is_alive(&state) };
+                if is_noticed { Err(CallError::Closed) } else { no_reply().await }
             }
-            reply = self.deliver(&listener, &frame, context, &there) => {
+            reply = self.deliver_request(&listener, &frame, context, &outbound) => {
                 let reply = reply?;
                 listener.inbox.traffic().count_sent(reply.len());
-                self.bring_back(&to, reply, &traffic).await
+                self.deliver_reply(&to, reply, &traffic).await
             }
         }
     }
 
-    async fn deliver(
+    async fn deliver_request(
         &self,
         listener: &Listener,
         frame: &[u8],
         context: TraceContext,
-        there: &Passage,
+        outbound: &Delivery,
     ) -> Result<Vec<u8>, CallError> {
-        if there.delay > Duration::ZERO {
-            self.network.clock.sleep(there.delay).await;
+        if outbound.delay > Duration::ZERO {
+            self.network.clock.sleep(outbound.delay).await;
         }
         let arrived = || {
             listener.inbox.traffic().count_received(frame.len());
             codec::decode_request(frame).map_err(CallError::Malformed)
         };
-        if there.twice {
+        if outbound.is_duplicated {
             let (inbox, request, peer) = (listener.inbox.clone(), arrived()?, self.node.clone());
             self.network
                 .clock
                 .spawn(async move { drop(inbox.handle(request, context, Some(peer)).await) });
         }
-        let told =
+        let addresses =
             self.network.lock().listeners.get(&self.node).and_then(|me| me.inbox.addresses());
-        let told = told.and_then(|text| str::from_utf8(&text).ok().map(Arc::from));
-        match listener.inbox.handle_with(arrived()?, context, Some(self.node.clone()), told).await {
+        let addresses = addresses.and_then(|text| str::from_utf8(&text).ok().map(Arc::from));
+        match listener
+            .inbox
+            .handle_with(arrived()?, context, Some(self.node.clone()), addresses)
+            .await
+        {
             Ok(reply) => Ok(codec::encode_reply(&reply)),
             // A request that nobody answers is silence for the asker, as it would be on a stream
             // that stays open.
-            Err(_) => silence().await,
+            Err(_) => no_reply().await,
         }
     }
 
-    async fn bring_back(
+    async fn deliver_reply(
         &self,
         from: &NodeId,
         frame: Vec<u8>,
         traffic: &Traffic,
     ) -> Result<Reply, CallError> {
-        let (back, alive) = {
+        let (inbound, alive) = {
             let mut state = self.network.lock();
-            (state.passage(from, &self.node), self.is_alive(&state))
+            (state.draw_delivery(from, &self.node), self.is_alive(&state))
         };
-        if back.delay > Duration::ZERO {
-            self.network.clock.sleep(back.delay).await;
+        if inbound.delay > Duration::ZERO {
+            self.network.clock.sleep(inbound.delay).await;
         }
-        if !back.passes || !alive {
-            return silence().await;
+        if !inbound.arrives || !alive {
+            return no_reply().await;
         }
         traffic.count_received(frame.len());
         codec::decode_reply(&frame).map_err(CallError::Malformed)
     }
 }
 
-async fn silence<T>() -> T {
+async fn no_reply<T>() -> T {
     std::future::pending().await
 }
 
 impl Transport for MemoryTransport {
     fn start(&self, inbox: Inbox) -> impl Future<Output = Result<(), TransportError>> + Send {
         self.network.change(|state| {
-            state.lives += 1;
-            *self.start_id.lock().unwrap_or_else(PoisonError::into_inner) = Some(state.lives);
+            state.starts += 1;
+            *self.start_id.lock().unwrap_or_else(PoisonError::into_inner) = Some(state.starts);
             let listener =
-                Listener { start_id: state.lives, inbox, death: CancellationToken::new() };
+                Listener { start_id: state.starts, inbox, killed: CancellationToken::new() };
             if let Some(former) = state.listeners.insert(self.node.clone(), listener) {
-                former.death.cancel();
+                former.killed.cancel();
             }
             state.connections.retain(|(from, _), _| *from != self.node);
         });
@@ -359,7 +367,7 @@ impl Transport for MemoryTransport {
     ) -> Result<Reply, CallError> {
         self.network
             .clock
-            .timeout(deadline, self.ask(request, context))
+            .timeout(deadline, self.send_request(request, context))
             .await
             .unwrap_or(Err(CallError::Timeout))
     }

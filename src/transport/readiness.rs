@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 macro_rules! unready {
-    ($($(#[$doc:meta])* $name:ident $code:literal $words:literal,)*) => {
+    ($($(#[$doc:meta])* $name:ident $code:literal $sentence:literal,)*) => {
         /// Why a member is not ready: the first of these that holds.
         ///
         /// Ready is a member whose loss the others could bear *because* it takes part: its disk is
@@ -46,7 +46,7 @@ macro_rules! unready {
             /// The reason as a sentence.
             #[must_use]
             pub fn sentence(self) -> &'static str {
-                match self { $(Unready::$name => $words,)* }
+                match self { $(Unready::$name => $sentence,)* }
             }
         }
     };

@@ -78,11 +78,11 @@ fn read_request(request: proto::Request) -> Result<Request, WireError> {
     let Some(body) = request.body else {
         return Err(WireError::UnknownKind(Box::new(UnknownRequest { from, to, id, term })));
     };
-    let newer_start = read_outlived(request.newer_start)?;
-    Ok(Request { from: Arc::new(from), to, id, term, body: read_question(body)?, newer_start })
+    let newer_start = read_newer_start(request.newer_start)?;
+    Ok(Request { from: Arc::new(from), to, id, term, body: read_request_body(body)?, newer_start })
 }
 
-fn read_question(body: request::Body) -> Result<RequestBody, WireError> {
+fn read_request_body(body: request::Body) -> Result<RequestBody, WireError> {
     Ok(match body {
         request::Body::PreVote(body) => RequestBody::PreVote { last: body.last.map(Into::into) },
         request::Body::RequestVote(body) => {
@@ -100,7 +100,7 @@ fn read_question(body: request::Body) -> Result<RequestBody, WireError> {
 }
 
 fn read_transfer(transfer: proto::Transfer) -> Result<(Instance, Term), WireError> {
-    Ok((read_holder(transfer.leader, "leader")?, Term(transfer.term)))
+    Ok((read_instance(transfer.leader, "leader")?, Term(transfer.term)))
 }
 
 fn read_append(body: proto::AppendEntries) -> Result<RequestBody, WireError> {
@@ -108,7 +108,7 @@ fn read_append(body: proto::AppendEntries) -> Result<RequestBody, WireError> {
         promise: Duration::from_nanos(body.promise),
         record: read_record(body.record, "record")?,
         committed: body.committed.map(Into::into),
-        rank: body.rank.map(|rank| small(rank, "rank")).transpose()?,
+        rank: body.rank.map(|rank| to_u8(rank, "rank")).transpose()?,
         election: context_from_wire(body.election),
         advertised: Some(&*body.advertised).filter(|text| !text.is_empty()).map(Into::into),
         timing: body.timing.map(|timing| Arc::new(timing.into())),
@@ -200,18 +200,18 @@ fn read_reply(reply: proto::Reply) -> Result<Reply, WireError> {
         read_identity(&required(reply.from, "from")?).map_err(|error| error.within("from"))?;
     Ok(Reply {
         from: Arc::new(from),
-        to: read_holder(reply.to, "to")?,
+        to: read_instance(reply.to, "to")?,
         id: RequestId(reply.id),
         kind: kind_from_wire(reply.kind)?,
         term: Term(reply.term),
         verdict: verdict_from_wire(reply.verdict),
         processing_time: Duration::from_nanos(reply.processing_time),
-        body: reply.body.map_or(Ok(ReplyBody::None), read_answer)?,
-        newer_start: read_outlived(reply.newer_start)?,
+        body: reply.body.map_or(Ok(ReplyBody::None), read_reply_body)?,
+        newer_start: read_newer_start(reply.newer_start)?,
     })
 }
 
-fn read_answer(body: reply::Body) -> Result<ReplyBody, WireError> {
+fn read_reply_body(body: reply::Body) -> Result<ReplyBody, WireError> {
     Ok(match body {
         reply::Body::Vote(body) => ReplyBody::Vote {
             remainder: Duration::from_nanos(body.remainder),
@@ -219,7 +219,7 @@ fn read_answer(body: reply::Body) -> Result<ReplyBody, WireError> {
             leader_hint: body
                 .leader_hint
                 .as_ref()
-                .map(read_hearsay)
+                .map(read_leader_hint)
                 .transpose()
                 .map_err(|error| error.within("hearsay").within("vote"))?,
             voted_for: (!body.voted_for.is_empty())
@@ -245,16 +245,16 @@ impl From<&NewerStart> for proto::NewerStart {
     }
 }
 
-fn read_outlived(
+fn read_newer_start(
     newer_start: Option<proto::NewerStart>,
 ) -> Result<Option<Box<NewerStart>>, WireError> {
-    let read = |told: proto::NewerStart| {
-        Ok(Box::new(NewerStart { by: read_holder(told.by, "by")?, twin: told.twin }))
+    let read = |start: proto::NewerStart| {
+        Ok(Box::new(NewerStart { by: read_instance(start.by, "by")?, twin: start.twin }))
     };
     newer_start.map(read).transpose().map_err(|error: WireError| error.within("outlived"))
 }
 
-fn read_hearsay(leader_hint: &proto::LeaderHint) -> Result<LeaderHint, WireError> {
+fn read_leader_hint(leader_hint: &proto::LeaderHint) -> Result<LeaderHint, WireError> {
     Ok(LeaderHint {
         leader: node(&leader_hint.leader, "leader")?,
         term: Term(leader_hint.term),
@@ -304,7 +304,7 @@ fn read_identity(identity: &proto::Identity) -> Result<Identity, WireError> {
         incarnation: Incarnation(identity.incarnation),
         start_id: StartId(identity.start_id),
         timing: identity.timing,
-        priority: small(identity.priority, "priority")?,
+        priority: to_u8(identity.priority, "priority")?,
         amnesiac: identity.amnesiac,
     })
 }
@@ -320,7 +320,7 @@ impl From<&Instance> for proto::Instance {
     }
 }
 
-fn read_holder(instance: Option<proto::Instance>, field: &str) -> Result<Instance, WireError> {
+fn read_instance(instance: Option<proto::Instance>, field: &str) -> Result<Instance, WireError> {
     let instance = required(instance, field)?;
     Ok(Instance {
         node: node(&instance.node, "node").map_err(|error| error.within(field))?,
@@ -509,7 +509,7 @@ fn name_error(field: &str, reason: NameError) -> WireError {
     WireError::Name { field: field.to_owned(), reason }
 }
 
-fn small(value: u32, field: &str) -> Result<u8, WireError> {
+fn to_u8(value: u32, field: &str) -> Result<u8, WireError> {
     u8::try_from(value)
         .map_err(|_| WireError::OutOfRange { field: field.to_owned(), value: u64::from(value) })
 }

@@ -30,12 +30,12 @@ pub(super) const REQUEST: Message = (
     &[
         message(1, "from", IDENTITY),
         name(2, "to"),
-        message(5, "outlived", OUTLIVED),
+        message(5, "outlived", NEWER_START),
         message(8, "pre_vote", &[message(1, "last", &[])]),
         message(
             9,
             "request_vote",
-            &[message(1, "last", &[]), message(2, "transfer", &[message(1, "leader", HOLDER)])],
+            &[message(1, "last", &[]), message(2, "transfer", &[message(1, "leader", INSTANCE)])],
         ),
         message(
             10,
@@ -57,7 +57,7 @@ pub(super) const REPLY: Message = (
     "reply",
     &[
         message(1, "from", IDENTITY),
-        message(2, "to", HOLDER),
+        message(2, "to", INSTANCE),
         message(
             8,
             "vote",
@@ -69,14 +69,14 @@ pub(super) const REPLY: Message = (
         ),
         message(9, "append", &[message(2, "durable", &[]), text(5, "status", STATUS_LEN_MAX)]),
         message(10, "timeout_now", &[message(1, "election", &[])]),
-        message(11, "outlived", OUTLIVED),
+        message(11, "outlived", NEWER_START),
     ],
 );
 
 const IDENTITY: &[Field] =
     &[name(2, "cluster"), name(4, "group"), name(5, "node"), message(6, "disk", &[])];
-const HOLDER: &[Field] = &[name(1, "node"), message(2, "disk", &[])];
-const OUTLIVED: &[Field] = &[message(1, "by", HOLDER)];
+const INSTANCE: &[Field] = &[name(1, "node"), message(2, "disk", &[])];
+const NEWER_START: &[Field] = &[message(1, "by", INSTANCE)];
 const RECORD: &[Field] = &[
     message(1, "id", &[]),
     message(2, "parent", &[]),

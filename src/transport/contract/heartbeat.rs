@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::{Cluster, PATIENCE, Peer, patiently, request, stop, until};
+use super::{Cluster, PATIENCE, Peer, request, stop, wait_until, with_timeout};
 use crate::message::{CallError, Reply, Request, RequestBody};
 use crate::transport::{HeartbeatSender, PendingHeartbeat, Transport};
 use crate::types::{NodeId, Time};
@@ -38,9 +38,9 @@ impl HeartbeatSender for Sender {
 /// When the transport breaks its contract.
 pub async fn a_heartbeat_is_answered_or_given_back<C: Cluster>(cluster: &mut C) {
     let (a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
-    a.reach(&b).await;
+    a.wait_for(&b).await;
     for id in 0..20 {
-        let reply = match patiently(send(&a, &b.node, id, PATIENCE)).await {
+        let reply = match with_timeout(send(&a, &b.node, id, PATIENCE)).await {
             Some(outcome) => outcome,
             None => a.call(&b, id).await,
         };
@@ -48,7 +48,7 @@ pub async fn a_heartbeat_is_answered_or_given_back<C: Cluster>(cluster: &mut C) 
     }
     b.hold(true);
     let mut first = Box::pin(send(&a, &b.node, 20, Duration::from_millis(50)));
-    until("a heartbeat without an answer is given up", async || {
+    wait_until("a heartbeat without an answer is given up", async || {
         drop(send(&a, &b.node, 21, Duration::from_millis(50)));
         tokio::select! {
             biased;
@@ -62,7 +62,7 @@ pub async fn a_heartbeat_is_answered_or_given_back<C: Cluster>(cluster: &mut C) 
     .await;
     let last = send(&a, &b.node, 22, PATIENCE * 3);
     stop([b]).await;
-    let outcome = patiently(last).await;
+    let outcome = with_timeout(last).await;
     assert!(matches!(outcome, None | Some(Err(_))), "{outcome:?}");
     stop([a]).await;
 }

@@ -12,104 +12,105 @@ use crate::types::{ClusterHash, NodeId, nanos};
 
 /// How many answers in a row may be none of the protocol, before the peer is taken for another
 /// program.
-const STRANGE_MAX: u32 = 8;
+const INVALID_REPLIES_MAX: u32 = 8;
 
 /// What is known of who is at the other end of a connection.
 #[derive(Debug)]
 pub(super) struct Activity {
     since: Instant,
     /// Whether anything was heard.
-    heard: AtomicBool,
+    has_received: AtomicBool,
     /// When the first question left that nothing was heard after, in nanoseconds after `since`; 0
     /// without one.
-    asked: AtomicU64,
+    unanswered_since: AtomicU64,
     /// How many answers in a row were not those of the peer.
-    strange: AtomicU32,
+    invalid_replies: AtomicU32,
     /// Whether the peer has answered.
-    is_peer: AtomicBool,
+    is_verified: AtomicBool,
     is_shared: AtomicBool,
     /// Notified once, at the first bytes.
-    pub(super) first: Notify,
+    pub(super) first_bytes: Notify,
 }
 
 impl Activity {
     pub(super) fn new() -> Activity {
         Activity {
             since: Instant::now(),
-            heard: AtomicBool::new(false),
-            asked: AtomicU64::new(0),
-            strange: AtomicU32::new(0),
-            is_peer: AtomicBool::new(false),
+            has_received: AtomicBool::new(false),
+            unanswered_since: AtomicU64::new(0),
+            invalid_replies: AtomicU32::new(0),
+            is_verified: AtomicBool::new(false),
             is_shared: AtomicBool::new(false),
-            first: Notify::new(),
+            first_bytes: Notify::new(),
         }
     }
 
     /// Whether anything was heard at all.
-    pub(super) fn is_heard(&self) -> bool {
-        self.heard.load(Ordering::Relaxed)
+    pub(super) fn has_received(&self) -> bool {
+        self.has_received.load(Ordering::Relaxed)
     }
 
     /// For how long a question has waited while nothing was heard.
     pub(super) fn silence(&self, now: Instant) -> Duration {
-        match self.asked.load(Ordering::Relaxed) {
+        match self.unanswered_since.load(Ordering::Relaxed) {
             0 => Duration::ZERO,
             at => (now - self.since).saturating_sub(Duration::from_nanos(at)),
         }
     }
 
     /// A question leaves.
-    pub(super) fn note_asked(&self, now: Instant) {
+    pub(super) fn record_request(&self, now: Instant) {
         let now = nanos(now - self.since).max(1);
-        let _ = self.asked.compare_exchange(0, now, Ordering::Relaxed, Ordering::Relaxed);
+        let _ =
+            self.unanswered_since.compare_exchange(0, now, Ordering::Relaxed, Ordering::Relaxed);
     }
 
     /// Something was heard.
-    pub(super) fn note_heard(&self) {
-        self.asked.store(0, Ordering::Relaxed);
-        if !self.heard.swap(true, Ordering::Relaxed) {
-            self.first.notify_one();
+    pub(super) fn record_received(&self) {
+        self.unanswered_since.store(0, Ordering::Relaxed);
+        if !self.has_received.swap(true, Ordering::Relaxed) {
+            self.first_bytes.notify_one();
         }
     }
 
     /// Several groups use the connection.
-    pub(super) fn share(&self) {
+    pub(super) fn mark_shared(&self) {
         self.is_shared.store(true, Ordering::Relaxed);
     }
 
     /// Somebody has answered a request of `me` to `asked`: the peer, or somebody else.
-    pub(super) fn judge(&self, me: &Identity, asked: &NodeId, reply: &Reply) {
+    pub(super) fn check_responder(&self, me: &Identity, expected: &NodeId, reply: &Reply) {
         // What one group finds must not close a connection that works for another.
-        let serves_others = || self.is_shared.load(Ordering::Relaxed) && self.is_peer();
+        let serves_others = || self.is_shared.load(Ordering::Relaxed) && self.is_verified();
         // A node without a record that does not take this one for a member may be of any cluster.
         let is_unproven = reply.verdict == Verdict::Refused(Reason::Unverified)
             && reply.from.cluster_hash == ClusterHash(0)
             && me.cluster_hash != ClusterHash(0);
-        match PeerCause::of_stranger(me, asked, &reply.from) {
+        match PeerCause::of_stranger(me, expected, &reply.from) {
             Some(PeerCause::OtherBootstrap) if serves_others() => {}
-            Some(_) => self.strange.store(STRANGE_MAX, Ordering::Relaxed),
+            Some(_) => self.invalid_replies.store(INVALID_REPLIES_MAX, Ordering::Relaxed),
             None if is_unproven && serves_others() => {}
-            None if is_unproven => self.note_strange(),
+            None if is_unproven => self.record_invalid_reply(),
             None => {
-                self.strange.store(0, Ordering::Relaxed);
-                self.is_peer.store(true, Ordering::Relaxed);
+                self.invalid_replies.store(0, Ordering::Relaxed);
+                self.is_verified.store(true, Ordering::Relaxed);
             }
         }
     }
 
     /// Whether the peer is there, as its answers have shown.
-    pub(super) fn is_peer(&self) -> bool {
-        self.is_peer.load(Ordering::Relaxed) && !self.is_stranger()
+    pub(super) fn is_verified(&self) -> bool {
+        self.is_verified.load(Ordering::Relaxed) && !self.is_wrong_peer()
     }
 
     /// What answered does not speak the protocol, or not all of it: a later release may know more.
-    pub(super) fn note_strange(&self) {
-        self.strange.fetch_add(1, Ordering::Relaxed);
+    pub(super) fn record_invalid_reply(&self) {
+        self.invalid_replies.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Whether somebody else is there than the peer.
-    pub(super) fn is_stranger(&self) -> bool {
-        self.strange.load(Ordering::Relaxed) >= STRANGE_MAX
+    pub(super) fn is_wrong_peer(&self) -> bool {
+        self.invalid_replies.load(Ordering::Relaxed) >= INVALID_REPLIES_MAX
     }
 }
 
@@ -145,20 +146,20 @@ mod tests {
             body: ReplyBody::None,
             newer_start: None,
         };
-        (0..times).for_each(|_| activity.judge(&me, &from.node, &reply));
+        (0..times).for_each(|_| activity.check_responder(&me, &from.node, &reply));
     }
 
     #[test]
-    fn a_connection_is_left_for_another_cluster_unless_it_serves_another_group() {
+    fn another_cluster_is_a_wrong_peer_unless_the_connection_is_shared() {
         for (hash, reason) in [(8, Reason::WrongCluster), (0, Reason::Unverified)] {
             for is_shared in [false, true] {
                 let activity = Activity::new();
                 if is_shared {
-                    activity.share();
+                    activity.mark_shared();
                 }
                 answer(&activity, 1, 7, Verdict::Granted);
-                answer(&activity, STRANGE_MAX, hash, Verdict::Refused(reason));
-                assert_eq!(activity.is_stranger(), !is_shared, "{reason:?}");
+                answer(&activity, INVALID_REPLIES_MAX, hash, Verdict::Refused(reason));
+                assert_eq!(activity.is_wrong_peer(), !is_shared, "{reason:?}");
             }
         }
     }

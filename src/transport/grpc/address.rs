@@ -18,38 +18,38 @@ impl Address {
     /// # Errors
     /// [`TransportError::Address`].
     pub(super) fn parse(text: &str) -> Result<Address, TransportError> {
-        let wrong = |reason: &str| TransportError::Address {
+        let invalid = |reason: &str| TransportError::Address {
             address: text.to_owned(),
             reason: reason.to_owned(),
         };
         if text.starts_with("https://") {
-            return Err(wrong("write host:port; .tls(..) encrypts all connections or none"));
+            return Err(invalid("write host:port; .tls(..) encrypts all connections or none"));
         }
         if text.contains(char::is_whitespace) {
-            return Err(wrong(&format!("remove the white space from {text:?}")));
+            return Err(invalid(&format!("remove the white space from {text:?}")));
         }
         let plain = text.strip_prefix("http://").unwrap_or(text);
         if let Some((scheme, _)) = plain.split_once("://") {
-            return Err(wrong(&format!("write host:port, without the scheme {scheme:?}")));
+            return Err(invalid(&format!("write host:port, without the scheme {scheme:?}")));
         }
         let plain = plain.trim_end_matches('/');
-        let fine = |c: char| c.is_ascii_alphanumeric() || "-_.:%".contains(c);
-        if let Some(stray) = plain.chars().find(|c| !fine(*c) && !"[]+".contains(*c)) {
-            return Err(wrong(&format!("it contains {stray:?}: write a single host:port")));
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.:%".contains(c);
+        if let Some(stray) = plain.chars().find(|c| !is_allowed(*c) && !"[]+".contains(*c)) {
+            return Err(invalid(&format!("it contains {stray:?}: write a single host:port")));
         }
         let split = plain.rsplit_once(':').filter(|_| !plain.ends_with([']', ':']));
-        let (host, port) = split.ok_or_else(|| wrong("a port is missing: host:port"))?;
+        let (host, port) = split.ok_or_else(|| invalid("a port is missing: host:port"))?;
         let bracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
         let host = bracketed.unwrap_or(host);
         if bracketed.is_none() && host.contains(':') {
-            return Err(wrong(match host.matches(':').count() {
+            return Err(invalid(match host.matches(':').count() {
                 1 if !plain.contains("::") => "it has two colons: write host:port",
                 _ => "an IPv6 address is written in brackets: [::1]:7300",
             }));
         }
-        let port = port.parse().map_err(|_| wrong("its port is not a number up to 65535"))?;
-        if host.is_empty() || !host.chars().all(fine) {
-            return Err(wrong("its host is not a name or an IP address: write host:port"));
+        let port = port.parse().map_err(|_| invalid("its port is not a number up to 65535"))?;
+        if host.is_empty() || !host.chars().all(is_allowed) {
+            return Err(invalid("its host is not a name or an IP address: write host:port"));
         }
         Ok(Address { host: host.to_owned(), port })
     }
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_names_its_cause() {
+    fn a_parse_error_names_its_cause() {
         for (text, cause) in [
             ("tcp://a:1", "without the scheme \"tcp\""),
             ("dns:///a:1", "without the scheme \"dns\""),
@@ -131,13 +131,13 @@ mod tests {
             ("a:", "port is missing"),
             ("fe80::a", "in brackets"),
         ] {
-            let said = Address::parse(text).expect_err(text).to_string();
-            assert!(said.contains(cause) && !said.contains(char::is_control), "{said}");
+            let message = Address::parse(text).expect_err(text).to_string();
+            assert!(message.contains(cause) && !message.contains(char::is_control), "{message}");
         }
     }
 
     #[test]
-    fn what_is_no_address_is_refused() {
+    fn invalid_addresses_are_rejected() {
         for text in [
             "",
             "localhost",

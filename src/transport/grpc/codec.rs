@@ -12,12 +12,12 @@ use crate::message::{Reply, Request};
 use crate::wire::{self, WireError, proto};
 
 /// A message that travels.
-pub(crate) trait Coded: Sized + Send + 'static {
+pub(crate) trait WireMessage: Sized + Send + 'static {
     fn encode(&self, buffer: &mut impl BufMut);
     fn decode(bytes: &[u8]) -> Result<Self, WireError>;
 }
 
-impl Coded for Request {
+impl WireMessage for Request {
     fn encode(&self, buffer: &mut impl BufMut) {
         wire::append(&proto::Request::from(self), buffer);
     }
@@ -26,7 +26,7 @@ impl Coded for Request {
     }
 }
 
-impl Coded for Reply {
+impl WireMessage for Reply {
     fn encode(&self, buffer: &mut impl BufMut) {
         wire::append(&proto::Reply::from(self), buffer);
     }
@@ -45,25 +45,25 @@ impl<E, D> Default for ElectionCodec<E, D> {
     }
 }
 
-impl<E: Coded, D: Coded> Codec for ElectionCodec<E, D> {
+impl<E: WireMessage, D: WireMessage> Codec for ElectionCodec<E, D> {
     type Encode = E;
     type Decode = D;
-    type Encoder = Half<E>;
-    type Decoder = Half<D>;
+    type Encoder = CodecHalf<E>;
+    type Decoder = CodecHalf<D>;
 
-    fn encoder(&mut self) -> Half<E> {
-        Half(PhantomData)
+    fn encoder(&mut self) -> CodecHalf<E> {
+        CodecHalf(PhantomData)
     }
-    fn decoder(&mut self) -> Half<D> {
-        Half(PhantomData)
+    fn decoder(&mut self) -> CodecHalf<D> {
+        CodecHalf(PhantomData)
     }
 }
 
 /// One direction.
 #[derive(Debug)]
-pub(in crate::transport::grpc) struct Half<T>(PhantomData<T>);
+pub(in crate::transport::grpc) struct CodecHalf<T>(PhantomData<T>);
 
-impl<T: Coded> Encoder for Half<T> {
+impl<T: WireMessage> Encoder for CodecHalf<T> {
     type Item = T;
     type Error = Status;
 
@@ -73,7 +73,7 @@ impl<T: Coded> Encoder for Half<T> {
     }
 }
 
-impl<T: Coded> Decoder for Half<T> {
+impl<T: WireMessage> Decoder for CodecHalf<T> {
     type Item = T;
     type Error = Status;
 

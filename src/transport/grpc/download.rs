@@ -71,15 +71,15 @@ pub async fn journal(
     };
     let time =
         text(TIME).and_then(|ms| UNIX_EPOCH.checked_add(Duration::from_millis(ms.parse().ok()?)));
-    let said = || String::from_utf8_lossy(&lines).chars().take(500).collect();
+    let body_text = || String::from_utf8_lossy(&lines).chars().take(500).collect();
     match (text(CLUSTER), text(NODE), time) {
         (Some(cluster), Some(node), Some(time)) if is_journal => {
             Ok(Download { cluster, node, time, lines, write_error: text(WRITE_ERROR) })
         }
         _ if is_journal => Err(DownloadError::Failed("a proxy has removed its headers".to_owned())),
         (_, None, _) if head.status == StatusCode::NOT_FOUND => Err(DownloadError::NoRoute),
-        _ if head.status == StatusCode::NOT_FOUND => Err(DownloadError::NoJournal(said())),
-        _ => Err(DownloadError::Failed(said())),
+        _ if head.status == StatusCode::NOT_FOUND => Err(DownloadError::NoJournal(body_text())),
+        _ => Err(DownloadError::Failed(body_text())),
     }
 }
 

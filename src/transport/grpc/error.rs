@@ -40,18 +40,18 @@ pub(super) fn call_error(status: &Status) -> CallError {
         }
         source = error.source();
     }
-    let said = || format!("the peer says {}", status.message());
+    let peer_message = || format!("the peer says {}", status.message());
     match status.code() {
         // A status with a source was made on this side: the connection broke.
         _ if local => CallError::Closed,
         // The peer's node did not see the request.
         Code::ResourceExhausted | Code::Unavailable | Code::Unauthenticated => {
-            CallError::Unreachable(said())
+            CallError::Unreachable(peer_message())
         }
         Code::Unimplemented => {
             CallError::Malformed("the peer does not know this kind of request".to_owned())
         }
-        Code::InvalidArgument | Code::OutOfRange => CallError::Malformed(said()),
+        Code::InvalidArgument | Code::OutOfRange => CallError::Malformed(peer_message()),
         // `Aborted` and the like: it may have acted, and will not answer.
         _ => CallError::Closed,
     }

@@ -22,7 +22,7 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf as _, BufMut as _};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::metered::{MeteredStream, READ_AT_ONCE};
+use super::metered::{MeteredStream, READ_LEN_MAX};
 use crate::wire::FRAME_LEN_MAX;
 pub(super) use repeats::{Decoder, Encoder, SLOTS_MAX};
 
@@ -34,9 +34,9 @@ pub(super) const PREFACE: &[u8] = OFFER.split_at(24).0;
 /// What no server of HTTP/2 begins with.
 pub(super) const ACCEPT: &[u8] = b"hustings/1\n";
 
-const HEAD_LEN: usize = 15;
+const HEADER_LEN: usize = 15;
 /// A buffer that has grown beyond this is given back once it is empty, in bytes.
-const KEPT_MAX: usize = 32 * 1024;
+const IDLE_CAPACITY_MAX: usize = 32 * 1024;
 
 /// What a frame holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,16 +61,16 @@ impl Kind {
 
 /// What precedes the content of a frame, but for its length.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Head {
+pub(super) struct Header {
     pub(super) kind: Kind,
     pub(super) slot: u16,
     pub(super) call: u64,
 }
 
-impl Head {
+impl Header {
     /// Of a frame that belongs to no call.
-    pub(super) fn of(kind: Kind) -> Head {
-        Head { kind, slot: 0, call: 0 }
+    pub(super) fn of(kind: Kind) -> Header {
+        Header { kind, slot: 0, call: 0 }
     }
 
     /// Appends a frame.
@@ -83,11 +83,11 @@ impl Head {
     }
 
     /// The head that the bytes begin with, and the length of its content.
-    fn read(bytes: &[u8]) -> Option<(Head, usize)> {
-        let mut bytes = bytes.get(..HEAD_LEN)?;
-        let head =
-            Head { kind: Kind(bytes.get_u8()), slot: bytes.get_u16(), call: bytes.get_u64() };
-        Some((head, usize::try_from(bytes.get_u32()).unwrap_or(usize::MAX)))
+    fn read(bytes: &[u8]) -> Option<(Header, usize)> {
+        let mut bytes = bytes.get(..HEADER_LEN)?;
+        let header =
+            Header { kind: Kind(bytes.get_u8()), slot: bytes.get_u16(), call: bytes.get_u64() };
+        Some((header, usize::try_from(bytes.get_u32()).unwrap_or(usize::MAX)))
     }
 }
 
@@ -97,7 +97,7 @@ pub(super) struct Framed {
     stream: MeteredStream,
     /// What has arrived and was not taken lies in `taken..filled`.
     incoming: Vec<u8>,
-    taken: usize,
+    consumed: usize,
     filled: usize,
     /// What has yet to leave: all of it in one write, if the system takes it.
     pub(super) outgoing: Vec<u8>,
@@ -105,16 +105,16 @@ pub(super) struct Framed {
 
 impl Framed {
     pub(super) fn new(stream: MeteredStream) -> Framed {
-        Framed { stream, incoming: Vec::new(), taken: 0, filled: 0, outgoing: Vec::new() }
+        Framed { stream, incoming: Vec::new(), consumed: 0, filled: 0, outgoing: Vec::new() }
     }
 
     /// Reads until it is clear whether the other end begins with that. If so, it is taken.
-    pub(super) async fn begins_with(&mut self, greeting: &[u8]) -> io::Result<bool> {
-        while self.unread().len() < greeting.len() && greeting.starts_with(self.unread()) {
+    pub(super) async fn begins_with(&mut self, prefix: &[u8]) -> io::Result<bool> {
+        while self.unread().len() < prefix.len() && prefix.starts_with(self.unread()) {
             poll_fn(|context| self.poll_fill(context)).await?;
         }
-        let begins = self.unread().starts_with(greeting);
-        self.taken += if begins { greeting.len() } else { 0 };
+        let begins = self.unread().starts_with(prefix);
+        self.consumed += if begins { prefix.len() } else { 0 };
         Ok(begins)
     }
 
@@ -126,22 +126,25 @@ impl Framed {
 
     /// What has arrived and was not taken yet.
     pub(super) fn unread(&self) -> &[u8] {
-        &self.incoming[self.taken..self.filled]
+        &self.incoming[self.consumed..self.filled]
     }
 
     /// The next frame. The end of the connection is an error, and so is a frame that is too long.
     pub(super) fn poll_frame(
         &mut self,
         context: &mut Context<'_>,
-    ) -> Poll<io::Result<(Head, &[u8])>> {
+    ) -> Poll<io::Result<(Header, &[u8])>> {
         loop {
-            match Head::read(self.unread()) {
+            match Header::read(self.unread()) {
                 Some((_, len)) if len > FRAME_LEN_MAX => {
                     return Poll::Ready(Err(io::ErrorKind::InvalidData.into()));
                 }
-                Some((head, len)) if HEAD_LEN + len <= self.unread().len() => {
-                    self.taken += HEAD_LEN + len;
-                    return Poll::Ready(Ok((head, &self.incoming[self.taken - len..self.taken])));
+                Some((header, len)) if HEADER_LEN + len <= self.unread().len() => {
+                    self.consumed += HEADER_LEN + len;
+                    return Poll::Ready(Ok((
+                        header,
+                        &self.incoming[self.consumed - len..self.consumed],
+                    )));
                 }
                 _ => ready!(self.poll_fill(context))?,
             }
@@ -150,19 +153,19 @@ impl Framed {
 
     /// Reads some more. Memory grows with what arrives, and not with what is announced.
     fn poll_fill(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.taken > 0 {
-            self.incoming.copy_within(self.taken..self.filled, 0);
-            (self.taken, self.filled) = (0, self.filled - self.taken);
-            self.incoming.truncate(self.filled + READ_AT_ONCE);
-            self.incoming.shrink_to(KEPT_MAX);
+        if self.consumed > 0 {
+            self.incoming.copy_within(self.consumed..self.filled, 0);
+            (self.consumed, self.filled) = (0, self.filled - self.consumed);
+            self.incoming.truncate(self.filled + READ_LEN_MAX);
+            self.incoming.shrink_to(IDLE_CAPACITY_MAX);
         }
-        self.incoming.resize(self.filled + READ_AT_ONCE, 0);
-        let mut room = ReadBuf::new(&mut self.incoming[self.filled..]);
-        ready!(Pin::new(&mut self.stream).poll_read(context, &mut room))?;
-        if room.filled().is_empty() {
+        self.incoming.resize(self.filled + READ_LEN_MAX, 0);
+        let mut spare = ReadBuf::new(&mut self.incoming[self.filled..]);
+        ready!(Pin::new(&mut self.stream).poll_read(context, &mut spare))?;
+        if spare.filled().is_empty() {
             return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
         }
-        self.filled += room.filled().len();
+        self.filled += spare.filled().len();
         Poll::Ready(Ok(()))
     }
 
@@ -174,7 +177,7 @@ impl Framed {
                 written => drop(self.outgoing.drain(..written)),
             }
         }
-        self.outgoing.shrink_to(KEPT_MAX);
+        self.outgoing.shrink_to(IDLE_CAPACITY_MAX);
         Pin::new(&mut self.stream).poll_flush(context)
     }
 }

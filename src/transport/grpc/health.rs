@@ -16,7 +16,7 @@ use tonic::codegen::tokio_stream::Stream;
 use tonic::server::{Grpc, ServerStreamingService, UnaryService};
 use tonic::{Request, Response, Status};
 
-use super::codec::{Coded, ElectionCodec};
+use super::codec::{ElectionCodec, WireMessage};
 use super::service::election_server::SERVICE_NAME;
 use crate::transport::{HealthWatch, Inbox};
 use crate::wire::{self, WireError};
@@ -32,7 +32,7 @@ const LEADER: &str = "leader";
 const REQUEST_LEN_MAX: usize = 1024;
 /// How often a watcher's stream looks for what nobody reports: that the driver stands still, or that
 /// work begins or ends.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Clone, PartialEq, Message)]
 struct CheckRequest {
@@ -64,7 +64,7 @@ enum ServingStatus {
     ServiceUnknown = 3,
 }
 
-impl<M: Message + Default + 'static> Coded for M {
+impl<M: Message + Default + 'static> WireMessage for M {
     fn encode(&self, buffer: &mut impl BufMut) {
         // The buffer grows.
         let _ = Message::encode(self, buffer);
@@ -75,30 +75,30 @@ impl<M: Message + Default + 'static> Coded for M {
 }
 
 /// Whether a request is for this service.
-pub(super) fn is_asked(request: &http::Request<Incoming>) -> bool {
+pub(super) fn is_health_request(request: &http::Request<Incoming>) -> bool {
     request.uri().path().starts_with(PREFIX)
 }
 
 /// Answers a request for this service.
 pub(super) async fn answer(inbox: Inbox, request: http::Request<Incoming>) -> http::Response<Body> {
-    let method = Method(inbox);
+    let service = HealthService(inbox);
     match request.uri().path().strip_prefix(PREFIX) {
-        Some("Check") => grpc::<CheckResponse, CheckRequest>().unary(method, request).await,
-        Some("List") => grpc::<ListResponse, ListRequest>().unary(method, request).await,
+        Some("Check") => grpc::<CheckResponse, CheckRequest>().unary(service, request).await,
+        Some("List") => grpc::<ListResponse, ListRequest>().unary(service, request).await,
         Some("Watch") => {
-            grpc::<CheckResponse, CheckRequest>().server_streaming(method, request).await
+            grpc::<CheckResponse, CheckRequest>().server_streaming(service, request).await
         }
         _ => Status::unimplemented("the health service has no such method").into_http(),
     }
 }
 
-fn grpc<E: Coded, D: Coded>() -> Grpc<ElectionCodec<E, D>> {
+fn grpc<E: WireMessage, D: WireMessage>() -> Grpc<ElectionCodec<E, D>> {
     Grpc::new(ElectionCodec::default()).max_decoding_message_size(REQUEST_LEN_MAX)
 }
 
-struct Method(Inbox);
+struct HealthService(Inbox);
 
-impl UnaryService<CheckRequest> for Method {
+impl UnaryService<CheckRequest> for HealthService {
     type Response = CheckResponse;
     type Future = Ready<Result<Response<CheckResponse>, Status>>;
 
@@ -111,7 +111,7 @@ impl UnaryService<CheckRequest> for Method {
     }
 }
 
-impl UnaryService<ListRequest> for Method {
+impl UnaryService<ListRequest> for HealthService {
     type Response = ListResponse;
     type Future = Ready<Result<Response<ListResponse>, Status>>;
 
@@ -122,24 +122,24 @@ impl UnaryService<ListRequest> for Method {
     }
 }
 
-impl ServerStreamingService<CheckRequest> for Method {
+impl ServerStreamingService<CheckRequest> for HealthService {
     type Response = CheckResponse;
     type ResponseStream = Statuses;
     type Future = Ready<Result<Response<Statuses>, Status>>;
 
     fn call(&mut self, request: Request<CheckRequest>) -> Self::Future {
         let service = request.into_inner().service;
-        let asked = status(&self.0, &service).map(|_| Asked {
+        let watched = status(&self.0, &service).map(|_| Watched {
             inbox: self.0.clone(),
             health: self.0.health(),
             service,
         });
-        ready(Ok(Response::new(Statuses { next: Box::pin(next(asked, None)) })))
+        ready(Ok(Response::new(Statuses { next: Box::pin(next(watched, None)) })))
     }
 }
 
 /// A service that is here, and where to look.
-struct Asked {
+struct Watched {
     inbox: Inbox,
     health: HealthWatch,
     service: String,
@@ -148,33 +148,36 @@ struct Asked {
 /// What a watcher is told: the status at once, and then each that differs from the one before. It
 /// ends with the connection.
 struct Statuses {
-    next: Pin<Box<dyn Future<Output = (Option<Asked>, ServingStatus)> + Send>>,
+    next: Pin<Box<dyn Future<Output = (Option<Watched>, ServingStatus)> + Send>>,
 }
 
 impl Stream for Statuses {
     type Item = Result<CheckResponse, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let (asked, status) = ready_or_wait!(self.next.as_mut().poll(cx));
-        self.next = Box::pin(next(asked, Some(status)));
+        let (watched, status) = ready_or_wait!(self.next.as_mut().poll(cx));
+        self.next = Box::pin(next(watched, Some(status)));
         Poll::Ready(Some(Ok(status.into())))
     }
 }
 
-async fn next(asked: Option<Asked>, told: Option<ServingStatus>) -> (Option<Asked>, ServingStatus) {
-    let Some(mut asked) = asked else {
+async fn next(
+    watched: Option<Watched>,
+    last_sent: Option<ServingStatus>,
+) -> (Option<Watched>, ServingStatus) {
+    let Some(mut watched) = watched else {
         // Nobody knows whether the service comes yet: the stream stays open.
-        if told.is_some() {
+        if last_sent.is_some() {
             std::future::pending::<()>().await;
         }
         return (None, ServingStatus::ServiceUnknown);
     };
     loop {
-        let now = status(&asked.inbox, &asked.service).unwrap_or(ServingStatus::NotServing);
-        if Some(now) != told {
-            return (Some(asked), now);
+        let now = status(&watched.inbox, &watched.service).unwrap_or(ServingStatus::NotServing);
+        if Some(now) != last_sent {
+            return (Some(watched), now);
         }
-        let _ = tokio::time::timeout(LOOK, asked.health.changed()).await;
+        let _ = tokio::time::timeout(POLL_INTERVAL, watched.health.changed()).await;
     }
 }
 

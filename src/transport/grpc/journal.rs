@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderValue, Response, StatusCode};
 
-use super::response::{NO_GROUP, respond, say};
+use super::response::{NO_GROUP, respond, text_response};
 use super::security::Rights;
 use crate::observer::journal::{Snapshot, Source};
 use crate::transport::Inbox;
@@ -64,33 +64,36 @@ pub(super) async fn answer(
     group: Option<&str>,
     downloads: &Arc<Downloads>,
 ) -> Response<Body> {
-    if let Err(reason) = rights.to_ask() {
-        return say(StatusCode::FORBIDDEN, reason);
+    if let Err(reason) = rights.check_read() {
+        return text_response(StatusCode::FORBIDDEN, reason);
     }
     let reception = inbox.reception().filter(|reception| reception.leads(group).is_some());
-    let (Some(reception), Some(who)) = (reception, inbox.admission().first()) else {
-        return say(StatusCode::SERVICE_UNAVAILABLE, NO_GROUP);
+    let (Some(reception), Some(identity)) = (reception, inbox.admission().default_identity())
+    else {
+        return text_response(StatusCode::SERVICE_UNAVAILABLE, NO_GROUP);
     };
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let mut response = match reception.journal() {
-        Some(source) => stream(source, downloads).await.unwrap_or_else(|error| refusal(&error)),
-        None => say(StatusCode::NOT_FOUND, "it keeps no journal"),
+        Some(source) => {
+            stream(source, downloads).await.unwrap_or_else(|error| error_response(&error))
+        }
+        None => text_response(StatusCode::NOT_FOUND, "it keeps no journal"),
     };
-    set(&mut response, CLUSTER, who.cluster.as_str());
-    set(&mut response, NODE, who.node.as_str());
-    set(&mut response, TIME, &now.as_millis().to_string());
+    set_header(&mut response, CLUSTER, identity.cluster.as_str());
+    set_header(&mut response, NODE, identity.node.as_str());
+    set_header(&mut response, TIME, &now.as_millis().to_string());
     response
 }
 
-fn refusal(error: &io::Error) -> Response<Body> {
+fn error_response(error: &io::Error) -> Response<Body> {
     let code = match error.kind() {
         ErrorKind::Unsupported => StatusCode::NOT_FOUND,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     };
-    say(code, format!("its journal cannot be read: {error}"))
+    text_response(code, format!("its journal cannot be read: {error}"))
 }
 
-fn set(response: &mut Response<Body>, name: &'static str, text: &str) {
+fn set_header(response: &mut Response<Body>, name: &'static str, text: &str) {
     if let Ok(value) = HeaderValue::try_from(utf8_percent_encode(text, ENCODED).to_string()) {
         response.headers_mut().insert(name, value);
     }
@@ -117,9 +120,9 @@ async fn stream(source: Source, downloads: &Arc<Downloads>) -> io::Result<Respon
     let is_open = tokio::time::timeout_at(deadline, is_open).await.ok().and_then(Result::ok);
     let write_error = is_open.ok_or(io::Error::other("the disk does not respond"))??;
     let mut response = respond(StatusCode::OK, JSON_LINES, String::new());
-    *response.body_mut() = Body::new(Lines::new(chunks, permit, downloads.clone()));
+    *response.body_mut() = Body::new(JournalBody::new(chunks, permit, downloads.clone()));
     if let Some(error) = write_error {
-        set(&mut response, WRITE_ERROR, &error);
+        set_header(&mut response, WRITE_ERROR, &error);
     }
     Ok(response)
 }
@@ -133,7 +136,7 @@ fn send(snapshot: Snapshot, sender: &mpsc::Sender<io::Result<Vec<u8>>>) {
 }
 
 /// The body of a download. An error aborts it, so that a client cannot take a part for the whole.
-struct Lines {
+struct JournalBody {
     chunks: mpsc::Receiver<io::Result<Vec<u8>>>,
     /// The next chunk waits for the other tasks of this thread.
     has_sent: bool,
@@ -144,12 +147,12 @@ struct Lines {
     _permit: Arc<OwnedSemaphorePermit>,
 }
 
-impl Lines {
+impl JournalBody {
     fn new(
         chunks: mpsc::Receiver<io::Result<Vec<u8>>>,
         _permit: Arc<OwnedSemaphorePermit>,
         downloads: Arc<Downloads>,
-    ) -> Lines {
+    ) -> JournalBody {
         let (progress, mut _watchdog) = (Arc::new(Notify::new()), JoinSet::new());
         let (watched, connection) = (progress.clone(), downloads.clone());
         _watchdog.spawn(async move {
@@ -157,11 +160,11 @@ impl Lines {
             let _ = timeout(DURATION_MAX, stalled).await;
             connection.overdue.notify_one();
         });
-        Lines { chunks, has_sent: false, progress, downloads, _watchdog, _permit }
+        JournalBody { chunks, has_sent: false, progress, downloads, _watchdog, _permit }
     }
 }
 
-impl hyper::body::Body for Lines {
+impl hyper::body::Body for JournalBody {
     type Data = Bytes;
     type Error = io::Error;
 
@@ -191,12 +194,12 @@ mod tests {
     use super::*;
 
     /// An endless download, and its connection.
-    fn endless() -> (Lines, Arc<Downloads>) {
+    fn endless() -> (JournalBody, Arc<Downloads>) {
         let downloads = Arc::new(Downloads::new(Arc::new(Semaphore::new(1))));
         let permit = downloads.permits.clone().try_acquire_owned().expect("a permit");
         let (sender, chunks) = mpsc::channel(1000);
         while sender.try_send(Ok(vec![b'\n'])).is_ok() {}
-        (Lines::new(chunks, Arc::new(permit), downloads.clone()), downloads)
+        (JournalBody::new(chunks, Arc::new(permit), downloads.clone()), downloads)
     }
 
     #[tokio::test(start_paused = true)]
@@ -219,7 +222,7 @@ mod tests {
     async fn other_tasks_run_between_two_chunks() {
         let (mut lines, _) = endless();
         let mut poll =
-            async || poll_fn(|it| Poll::Ready(Pin::new(&mut lines).poll_frame(it))).await;
+            async || poll_fn(|cx| Poll::Ready(Pin::new(&mut lines).poll_frame(cx))).await;
         assert!(poll().await.is_ready() && poll().await.is_pending() && poll().await.is_ready());
     }
 }

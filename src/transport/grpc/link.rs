@@ -22,7 +22,7 @@ use tonic::metadata::{Ascii, MetadataValue};
 use super::activity::Activity;
 use super::address::Address;
 use super::error::{call_error, tls_failure};
-use super::exchange::Exchange;
+use super::frame_client::FrameClient;
 use super::frames::{ACCEPT, Framed, OFFER};
 use super::metered::MeteredStream;
 use super::net::Net;
@@ -36,7 +36,7 @@ use crate::types::{NodeId, TraceContext};
 use crate::wire::FRAME_LEN_MAX;
 
 /// How many round trips a peer may take until it speaks, once it has taken one to connect.
-const GREETING_ROUND_TRIPS: u32 = 6;
+const HANDSHAKE_ROUND_TRIPS: u32 = 6;
 
 /// Whom to connect to, and how.
 #[derive(Debug, Clone)]
@@ -51,7 +51,7 @@ pub(super) struct Target {
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) connection: Connection,
-    pub(super) path: Path,
+    pub(super) route: Route,
     ended: Ended,
     _tasks: ConnectionTasks,
 }
@@ -69,7 +69,7 @@ pub(super) struct Connection {
 /// What is spoken on a connection.
 #[derive(Debug, Clone)]
 pub(super) enum Protocol {
-    Frames(Exchange),
+    Frames(FrameClient),
     Grpc(Box<ElectionClient<Channel>>),
 }
 
@@ -79,13 +79,15 @@ impl Protocol {
         self,
         request: Request,
         context: TraceContext,
-        added: Option<MetadataValue<Ascii>>,
+        added_peers: Option<MetadataValue<Ascii>>,
     ) -> Result<Reply, CallError> {
         match self {
-            Protocol::Frames(exchange) => exchange.call(&request, context, added.as_ref()).await,
+            Protocol::Frames(frame_client) => {
+                frame_client.call(&request, context, added_peers.as_ref()).await
+            }
             // Its future has some kilobytes, which every other call would carry along.
             Protocol::Grpc(client) => {
-                Box::pin(call_by_grpc(*client, request, context, added)).await
+                Box::pin(call_by_grpc(*client, request, context, added_peers)).await
             }
         }
     }
@@ -95,12 +97,12 @@ async fn call_by_grpc(
     mut client: ElectionClient<Channel>,
     request: Request,
     context: TraceContext,
-    added: Option<MetadataValue<Ascii>>,
+    added_peers: Option<MetadataValue<Ascii>>,
 ) -> Result<Reply, CallError> {
     let kind = request.body.kind();
     let mut request = tonic::Request::new(request);
     let traceparent = context.to_traceparent().and_then(|text| text.try_into().ok());
-    for (key, value) in [(ADDED_PEERS, added), (TRACEPARENT, traceparent)] {
+    for (key, value) in [(ADDED_PEERS, added_peers), (TRACEPARENT, traceparent)] {
         if let Some(value) = value {
             request.metadata_mut().insert(key, value);
         }
@@ -117,9 +119,9 @@ async fn call_by_grpc(
 
 /// Where a connection leads, and how long it took to make: some round trips.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Path {
+pub(super) struct Route {
     pub(super) address: SocketAddr,
-    pub(super) took: Duration,
+    pub(super) connect_time: Duration,
 }
 
 impl Link {
@@ -133,16 +135,17 @@ impl Link {
         traffic: Arc<Traffic>,
     ) -> io::Result<Link> {
         let (begun, tasks) = (Instant::now(), ConnectionTasks::new());
-        let opened = Opened::to(to, address, limit, &traffic).await?;
-        let (connection, ended) = match by(opened.until, opened.offer_frames(&tasks)).await? {
-            Some(accepted) => accepted,
-            None => {
-                let opened = Opened::to(to, address, limit, &traffic).await?;
-                by(opened.until, opened.speak_grpc(&to.address, &tasks)).await?
-            }
-        };
-        let path = Path { address, took: begun.elapsed() };
-        Ok(Link { connection, path, ended, _tasks: tasks })
+        let opened = OpenStream::open(to, address, limit, &traffic).await?;
+        let (connection, ended) =
+            match with_deadline(opened.deadline, opened.offer_frames(&tasks)).await? {
+                Some(accepted) => accepted,
+                None => {
+                    let opened = OpenStream::open(to, address, limit, &traffic).await?;
+                    with_deadline(opened.deadline, opened.start_grpc(&to.address, &tasks)).await?
+                }
+            };
+        let route = Route { address, connect_time: begun.elapsed() };
+        Ok(Link { connection, route, ended, _tasks: tasks })
     }
 
     /// Waits until the connection has ended: closed by the peer, reset or broken.
@@ -151,35 +154,39 @@ impl Link {
     }
 }
 
-async fn by<T>(until: Instant, what: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    tokio::time::timeout_at(until, what)
+async fn with_deadline<T>(
+    deadline: Instant,
+    future: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
+    tokio::time::timeout_at(deadline, future)
         .await
         .unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "no answer")))
 }
 
 /// A connection on which nothing was said yet, but for the handshake of TLS.
-struct Opened {
+struct OpenStream {
     stream: MeteredStream,
     activity: Arc<Activity>,
     /// When the peer must have spoken.
-    until: Instant,
+    deadline: Instant,
 }
 
-impl Opened {
-    async fn to(
+impl OpenStream {
+    async fn open(
         to: &Target,
         address: SocketAddr,
         limit: Duration,
         traffic: &Arc<Traffic>,
-    ) -> io::Result<Opened> {
+    ) -> io::Result<OpenStream> {
         let begun = Instant::now();
-        let stream = by(begun + limit, to.net.connect(address)).await?;
-        let until = begun + limit.max(begun.elapsed() * (1 + GREETING_ROUND_TRIPS));
+        let stream = with_deadline(begun + limit, to.net.connect(address)).await?;
+        let deadline = begun + limit.max(begun.elapsed() * (1 + HANDSHAKE_ROUND_TRIPS));
         stream.set_nodelay()?;
-        let stream = by(until, to.security.connect(stream, &to.address, &to.node)).await?;
+        let stream =
+            with_deadline(deadline, to.security.connect(stream, &to.address, &to.node)).await?;
         let activity = Arc::new(Activity::new());
         let stream = MeteredStream::new(stream, activity.clone(), traffic.clone());
-        Ok(Opened { stream, activity, until })
+        Ok(OpenStream { stream, activity, deadline })
     }
 
     /// `None` if the peer answers with something else.
@@ -187,40 +194,40 @@ impl Opened {
         self,
         tasks: &ConnectionTasks,
     ) -> io::Result<Option<(Connection, Ended)>> {
-        let Opened { stream, activity, .. } = self;
+        let OpenStream { stream, activity, .. } = self;
         let mut framed = Framed::new(stream);
         framed.outgoing.extend(OFFER);
         // If it cannot be written, what is read says why.
         let _ = poll_fn(|context| framed.poll_flush(context)).await;
-        if !framed.begins_with(ACCEPT).await.map_err(|cause| never_spoke(Some(cause)))? {
+        if !framed.begins_with(ACCEPT).await.map_err(|cause| handshake_error(Some(cause)))? {
             return Ok(None);
         }
-        let (exchange, carrying) = Exchange::on(framed, activity.clone());
-        let (over, ended) = oneshot::channel();
+        let (frame_client, io_task) = FrameClient::new(framed, activity.clone());
+        let (end_sender, ended) = oneshot::channel();
         tasks.spawner().spawn(async move {
-            carrying.await;
-            drop(over);
+            io_task.await;
+            drop(end_sender);
         });
-        Ok(Some((Connection { protocol: Protocol::Frames(exchange), activity }, ended)))
+        Ok(Some((Connection { protocol: Protocol::Frames(frame_client), activity }, ended)))
     }
 
-    async fn speak_grpc(
+    async fn start_grpc(
         self,
         address: &Address,
         tasks: &ConnectionTasks,
     ) -> io::Result<(Connection, Ended)> {
-        let Opened { stream, activity, .. } = self;
+        let OpenStream { stream, activity, .. } = self;
         let builder = Builder::new(tasks.spawner());
         let (sender, connection) =
             builder.handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        let (over, mut ended) = oneshot::channel();
+        let (end_sender, mut ended) = oneshot::channel();
         tasks.spawner().spawn(async move {
-            let _ = over.send(connection.await.err());
+            let _ = end_sender.send(connection.await.err());
         });
         tokio::select! {
             biased;
-            () = activity.first.notified() => {}
-            cause = &mut ended => return Err(never_spoke(cause.ok().flatten())),
+            () = activity.first_bytes.notified() => {}
+            cause = &mut ended => return Err(handshake_error(cause.ok().flatten())),
         }
         let origin: Uri =
             format!("http://{}", address.authority()).parse().map_err(io::Error::other)?;
@@ -231,7 +238,7 @@ impl Opened {
 }
 
 /// Closed before it spoke. Who refuses a certificate says so only then.
-fn never_spoke(cause: Option<impl std::error::Error + 'static>) -> io::Error {
+fn handshake_error(cause: Option<impl std::error::Error + 'static>) -> io::Error {
     match cause.and_then(|cause| tls_failure(&cause)) {
         Some(failure) => failure,
         None => io::Error::new(

@@ -14,7 +14,7 @@ use crate::observer::Traffic;
 
 /// How many bytes are read before other tasks have a turn: the frames in them may cost far more
 /// than a copy.
-pub(super) const READ_AT_ONCE: usize = 2 * 1024;
+pub(super) const READ_LEN_MAX: usize = 2 * 1024;
 
 /// A stream that notes when something was read, and counts the bytes that pass.
 #[derive(Debug)]
@@ -23,14 +23,14 @@ pub(super) struct MeteredStream {
     activity: Arc<Activity>,
     traffic: Arc<Traffic>,
     /// The next read waits for its turn.
-    has_read: bool,
+    must_yield: bool,
     /// What was read, and is to be read again.
     unread: Bytes,
 }
 
 impl MeteredStream {
     pub(super) fn new(stream: Stream, activity: Arc<Activity>, traffic: Arc<Traffic>) -> Self {
-        MeteredStream { stream, activity, traffic, has_read: false, unread: Bytes::new() }
+        MeteredStream { stream, activity, traffic, must_yield: false, unread: Bytes::new() }
     }
 
     /// Gives back what was read.
@@ -38,7 +38,7 @@ impl MeteredStream {
         MeteredStream { unread, ..self }
     }
 
-    fn written(&self, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+    fn count_written(&self, result: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
         if let Poll::Ready(Ok(len)) = &result {
             self.traffic.count_sent(*len);
         }
@@ -57,19 +57,19 @@ impl AsyncRead for MeteredStream {
             buf.put_slice(&self.unread.split_to(len));
             return Poll::Ready(Ok(()));
         }
-        if std::mem::take(&mut self.has_read) {
+        if std::mem::take(&mut self.must_yield) {
             // Wakes this task once the sockets of others were looked at, too.
             let _ = pin!(tokio::task::yield_now()).poll(cx);
             return Poll::Pending;
         }
-        let room = buf.remaining().min(READ_AT_ONCE);
-        let mut part = ReadBuf::new(buf.initialize_unfilled_to(room));
+        let len_max = buf.remaining().min(READ_LEN_MAX);
+        let mut part = ReadBuf::new(buf.initialize_unfilled_to(len_max));
         ready!(Pin::new(&mut self.stream).poll_read(cx, &mut part))?;
         let read = part.filled().len();
         buf.advance(read);
         if read > 0 {
-            self.has_read = read == READ_AT_ONCE;
-            self.activity.note_heard();
+            self.must_yield = read == READ_LEN_MAX;
+            self.activity.record_received();
             self.traffic.count_received(read);
         }
         Poll::Ready(Ok(()))
@@ -83,7 +83,7 @@ impl AsyncWrite for MeteredStream {
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(cx, buf);
-        self.written(written)
+        self.count_written(written)
     }
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
@@ -91,7 +91,7 @@ impl AsyncWrite for MeteredStream {
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write_vectored(cx, bufs);
-        self.written(written)
+        self.count_written(written)
     }
     fn is_write_vectored(&self) -> bool {
         self.stream.is_write_vectored()

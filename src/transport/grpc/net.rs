@@ -21,7 +21,7 @@ pub use simulated::{Answer, Connection, Listening, Sockets};
 const SEGMENT_LEN_MAX: u32 = 1_160;
 
 /// What a name server says, or why nothing is known.
-pub(super) type Found = Result<Vec<SocketAddr>, (io::ErrorKind, String)>;
+pub(super) type LookupResult = Result<Vec<SocketAddr>, (io::ErrorKind, String)>;
 
 /// Where connections come from. Without the feature `sim` it is nothing at all, and asking it is
 /// asking the system.
@@ -40,26 +40,26 @@ impl Net {
 
     /// Looks up the addresses of a name, the best one first. Nothing ends a question to the system
     /// before it has its answer: it has a thread of its own until then.
-    pub(super) fn look_up(&self, host: &str, port: u16) -> watch::Receiver<Option<Found>> {
-        let (answer, answered) = watch::channel(None);
+    pub(super) fn look_up(&self, host: &str, port: u16) -> watch::Receiver<Option<LookupResult>> {
+        let (sender, receiver) = watch::channel(None);
         let host = host.to_owned();
-        let told = |error: io::Error| (error.kind(), error.to_string());
+        let to_pair = |error: io::Error| (error.kind(), error.to_string());
         #[cfg(feature = "sim")]
         if let Some(sockets) = self.simulated.clone() {
             tokio::spawn(async move {
                 tokio::select! {
                     biased;
-                    () = answer.closed() => {}
-                    found = sockets.lookup(&host, port) => drop(answer.send(Some(found.map_err(told)))),
+                    () = sender.closed() => {}
+                    found = sockets.lookup(&host, port) => drop(sender.send(Some(found.map_err(to_pair)))),
                 }
             });
-            return answered;
+            return receiver;
         }
-        clock::aside(move || {
+        clock::spawn_lookup(move || {
             let found = (host.as_str(), port).to_socket_addrs().map(Iterator::collect);
-            let _ = answer.send(Some(found.map_err(told)));
+            let _ = sender.send(Some(found.map_err(to_pair)));
         });
-        answered
+        receiver
     }
 
     pub(super) async fn connect(&self, to: SocketAddr) -> io::Result<Stream> {
@@ -80,7 +80,7 @@ impl Net {
         }
         #[cfg(unix)]
         if host.parse() == Ok(std::net::Ipv6Addr::UNSPECIFIED) {
-            return listen_everywhere(TcpSocket::new_v6(), port).map(Listener::own);
+            return listen_dual_stack(TcpSocket::new_v6(), port).map(Listener::own);
         }
         TcpListener::bind((host, port)).await.map(Listener::own)
     }
@@ -88,7 +88,7 @@ impl Net {
 
 /// Listens on both families whatever the system's default is, or on IPv4 if the kernel has no IPv6.
 #[cfg(unix)]
-fn listen_everywhere(ipv6: io::Result<TcpSocket>, port: u16) -> io::Result<TcpListener> {
+fn listen_dual_stack(ipv6: io::Result<TcpSocket>, port: u16) -> io::Result<TcpListener> {
     use rustix::io::Errno;
 
     let (socket, any) = match ipv6 {
@@ -217,7 +217,7 @@ impl Stream {
 }
 
 /// The same call to whichever it is.
-macro_rules! whichever {
+macro_rules! delegate {
     ($stream:expr, $one:ident => $call:expr) => {
         match $stream {
             Stream::System($one) => $call,
@@ -235,7 +235,7 @@ impl AsyncRead for Stream {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        whichever!(&mut *self, stream => Pin::new(stream).poll_read(cx, buf))
+        delegate!(&mut *self, stream => Pin::new(stream).poll_read(cx, buf))
     }
 }
 
@@ -245,23 +245,23 @@ impl AsyncWrite for Stream {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        whichever!(&mut *self, stream => Pin::new(stream).poll_write(cx, buf))
+        delegate!(&mut *self, stream => Pin::new(stream).poll_write(cx, buf))
     }
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        whichever!(&mut *self, stream => Pin::new(stream).poll_write_vectored(cx, bufs))
+        delegate!(&mut *self, stream => Pin::new(stream).poll_write_vectored(cx, bufs))
     }
     fn is_write_vectored(&self) -> bool {
-        whichever!(self, stream => stream.is_write_vectored())
+        delegate!(self, stream => stream.is_write_vectored())
     }
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        whichever!(&mut *self, stream => Pin::new(stream).poll_flush(cx))
+        delegate!(&mut *self, stream => Pin::new(stream).poll_flush(cx))
     }
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        whichever!(&mut *self, stream => Pin::new(stream).poll_shutdown(cx))
+        delegate!(&mut *self, stream => Pin::new(stream).poll_shutdown(cx))
     }
 }
 
@@ -326,11 +326,11 @@ mod tests {
             socket2::SockRef::from(socket).set_only_v6(true).expect("as net.ipv6.bindv6only does");
         });
         for socket in [Err(rustix::io::Errno::AFNOSUPPORT.into()), ipv6_only] {
-            let listener = listen_everywhere(socket, 0).expect("it listens");
+            let listener = listen_dual_stack(socket, 0).expect("it listens");
             let port = listener.local_addr().expect("it is bound").port();
             TcpStream::connect(("127.0.0.1", port)).await.expect("it accepts IPv4");
         }
-        assert!(listen_everywhere(Err(rustix::io::Errno::MFILE.into()), 0).is_err());
+        assert!(listen_dual_stack(Err(rustix::io::Errno::MFILE.into()), 0).is_err());
     }
 
     #[tokio::test]

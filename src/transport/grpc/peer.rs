@@ -13,9 +13,9 @@ use tonic::metadata::{Ascii, MetadataValue};
 
 use super::activity::Activity;
 use super::error::connect_error;
-use super::link::{Connection, Link, Path, Protocol, Target};
-use super::names::Names;
+use super::link::{Connection, Link, Protocol, Route, Target};
 use super::race;
+use super::resolver::Resolver;
 use crate::message::{CallError, Reply, Request};
 use crate::observer::Traffic;
 use crate::transport::{Inbox, PendingHeartbeat};
@@ -30,11 +30,11 @@ const DIAL_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// For how many of the longest pauses an attempt may hang.
 const ATTEMPT_PAUSES: u32 = 8;
 /// How many attempts may be under way at once: one that hangs must not delay the next. The first
-/// five follow each other sooner, and one is [`PATIENT`].
+/// five follow each other sooner, and one is [`LONG_ATTEMPT_FACTOR`].
 const ATTEMPTS_MAX: usize = ATTEMPT_PAUSES as usize + 6;
 /// How many times longer one attempt at a time may take, so that a starved or distant peer is
 /// reached at all.
-const PATIENT: u32 = 8;
+const LONG_ATTEMPT_FACTOR: u32 = 8;
 /// A connection that ends sooner than this is a flap.
 const FLAP: Duration = Duration::from_millis(20);
 /// After more flaps in a row the peer is looked for elsewhere, and after a pause, so that who accepts
@@ -42,25 +42,25 @@ const FLAP: Duration = Duration::from_millis(20);
 const FLAPS_MAX: u32 = 3;
 
 /// After this part of its deadline a question without an answer raises doubts.
-const PATIENCE: u32 = 4;
+const OVERDUE_DIVISOR: u32 = 4;
 
 /// The longest pause after somebody else was found where the peer should be.
-const STRANGER_PAUSE_MAX: Duration = Duration::from_secs(1);
+const WRONG_PEER_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// A peer and the state of the connection to it.
 #[derive(Debug)]
 pub(super) struct Peer {
     to: Arc<Target>,
-    names: Names,
+    resolver: Resolver,
     backoff_max: Duration,
     inbox: Inbox,
     state: Mutex<State>,
     /// Where it was reached last.
     address: Mutex<Option<IpAddr>>,
     /// The peer was heard on a connection of its own: it is worth an attempt.
-    heard: Notify,
+    alive: Notify,
     /// A call has timed out, or somebody else has answered: perhaps the connection is of no use.
-    doubt: Notify,
+    suspect: Notify,
 }
 
 #[derive(Debug, Clone)]
@@ -78,16 +78,16 @@ impl State {
 }
 
 impl Peer {
-    pub(super) fn new(to: Target, names: Names, backoff_max: Duration, inbox: Inbox) -> Peer {
+    pub(super) fn new(to: Target, resolver: Resolver, backoff_max: Duration, inbox: Inbox) -> Peer {
         Peer {
             to: Arc::new(to),
-            names,
+            resolver,
             backoff_max: backoff_max.max(BACKOFF_MIN),
             inbox,
             state: Mutex::new(State::untried()),
             address: Mutex::default(),
-            heard: Notify::new(),
-            doubt: Notify::new(),
+            alive: Notify::new(),
+            suspect: Notify::new(),
         }
     }
 
@@ -97,30 +97,30 @@ impl Peer {
     }
 
     /// Keeps the connection for as long as it is polled.
-    pub(super) async fn keep(self: Arc<Self>) {
+    pub(super) async fn maintain(self: Arc<Self>) {
         let inbox = &self.inbox;
-        let (mut flaps, mut strangers) = (0, 0);
+        let (mut flaps, mut wrong_peers) = (0, 0);
         loop {
             let mut link = self.dial(inbox.traffic()).await;
             loop {
-                let (stood, was_closed) = self.hold(&mut link, inbox).await;
-                let (path, activity) = (link.path, link.connection.activity.clone());
+                let (lifetime, was_closed) = self.use_link(&mut link, inbox).await;
+                let (route, activity) = (link.route, link.connection.activity.clone());
                 drop(link);
-                if activity.is_peer() {
-                    self.names.remember(path.address);
+                if activity.is_verified() {
+                    self.resolver.remember(route.address);
                 }
-                flaps = if stood < FLAP { flaps + 1 } else { 0 };
-                if activity.is_stranger() || flaps > FLAPS_MAX {
-                    self.leave_stranger(path, strangers).await;
-                    strangers += 1;
+                flaps = if lifetime < FLAP { flaps + 1 } else { 0 };
+                if activity.is_wrong_peer() || flaps > FLAPS_MAX {
+                    self.avoid_address(route, wrong_peers).await;
+                    wrong_peers += 1;
                     break;
                 }
-                strangers = 0;
-                match self.reconnect(path, inbox.traffic()).await {
+                wrong_peers = 0;
+                match self.reconnect(route, inbox.traffic()).await {
                     Ok(again) => link = again,
                     Err(error) => {
                         self.set(State::Down(connect_error(&error)));
-                        if is_evidence(&error, was_closed) {
+                        if suggests_crash(&error, was_closed) {
                             let refused = error.kind() == io::ErrorKind::ConnectionRefused;
                             inbox.peer_lost(self.to.node.clone(), refused).await;
                         }
@@ -135,14 +135,14 @@ impl Peer {
 
     /// The address belongs to somebody else now, and the name server may not know it yet; or whoever
     /// is there closes each connection at once.
-    async fn leave_stranger(&self, path: Path, earlier: u32) {
-        self.names.avoid(path.address);
+    async fn avoid_address(&self, route: Route, earlier: u32) {
+        self.resolver.avoid(route.address);
         self.set(State::untried());
         let pause = self.backoff_max.saturating_mul(2_u32.saturating_pow(earlier));
         tokio::select! {
             biased;
-            () = self.heard.notified() => self.names.forget_answer(),
-            () = tokio::time::sleep(pause.min(STRANGER_PAUSE_MAX)) => {}
+            () = self.alive.notified() => self.resolver.clear_cache(),
+            () = tokio::time::sleep(pause.min(WRONG_PEER_PAUSE_MAX)) => {}
         }
     }
 
@@ -151,17 +151,17 @@ impl Peer {
         &self,
         request: Request,
         context: TraceContext,
-        added: Option<MetadataValue<Ascii>>,
+        added_peers: Option<MetadataValue<Ascii>>,
         deadline: Duration,
     ) -> Result<Reply, CallError> {
         let Connection { protocol, activity } = self.connection()?;
-        let asker = request.from.clone();
-        let call = pin!(protocol.call(request, context, added));
-        let reply = self.answer(call, &activity, deadline).await?;
+        let sender = request.from.clone();
+        let call = pin!(protocol.call(request, context, added_peers));
+        let reply = self.await_reply(call, &activity, deadline).await?;
         // Whoever has answered may be another node than the one that was asked.
-        activity.judge(&asker, &self.to.node, &reply);
-        if activity.is_stranger() {
-            self.doubt.notify_one();
+        activity.check_responder(&sender, &self.to.node, &reply);
+        if activity.is_wrong_peer() {
+            self.suspect.notify_one();
         }
         Ok(reply)
     }
@@ -181,7 +181,7 @@ impl Peer {
     pub(super) fn send_heartbeat(
         &self,
         heartbeat: PendingHeartbeat,
-        added: Option<&MetadataValue<Ascii>>,
+        added_peers: Option<&MetadataValue<Ascii>>,
         deadline: Duration,
     ) {
         let state = self.lock();
@@ -189,40 +189,40 @@ impl Peer {
             State::Up(connection) => connection,
             State::Down(error) => return heartbeat.end(Err(error.clone())),
         };
-        let Protocol::Frames(exchange) = protocol else { return };
+        let Protocol::Frames(frame_client) = protocol else { return };
         let now = Instant::now();
-        activity.note_asked(now);
-        exchange.send_heartbeat(heartbeat, added, now, deadline);
+        activity.record_request(now);
+        frame_client.send_heartbeat(heartbeat, added_peers, now, deadline);
         // Nobody waits for this one: the next finds what has become of those before.
-        if activity.is_stranger() || activity.silence(now) > deadline / PATIENCE {
-            self.doubt.notify_one();
+        if activity.is_wrong_peer() || activity.silence(now) > deadline / OVERDUE_DIVISOR {
+            self.suspect.notify_one();
         }
     }
 
-    async fn answer(
+    async fn await_reply(
         &self,
         mut call: Pin<&mut impl Future<Output = Result<Reply, CallError>>>,
         activity: &Activity,
         deadline: Duration,
     ) -> Result<Reply, CallError> {
-        activity.note_asked(Instant::now());
+        activity.record_request(Instant::now());
         // A machine that vanished sends no end of file, and its successor may have another address.
         // A question may be listened for longer than its answer is of use.
-        let patience = deadline / PATIENCE;
-        let answer = match tokio::time::timeout(patience, call.as_mut()).await {
+        let wait_max = deadline / OVERDUE_DIVISOR;
+        let answer = match tokio::time::timeout(wait_max, call.as_mut()).await {
             Ok(answer) => answer,
             Err(_) => {
-                self.doubt.notify_one();
-                let rest = deadline - patience;
+                self.suspect.notify_one();
+                let rest = deadline - wait_max;
                 tokio::time::timeout(rest, call).await.map_err(|_| {
-                    self.doubt.notify_one();
+                    self.suspect.notify_one();
                     CallError::Timeout
                 })?
             }
         };
         if let Err(CallError::Malformed(_)) = answer {
-            activity.note_strange();
-            self.doubt.notify_one();
+            activity.record_invalid_reply();
+            self.suspect.notify_one();
         }
         answer
     }
@@ -235,29 +235,29 @@ impl Peer {
     }
 
     /// Notes that the peer was heard on a connection of its own.
-    pub(super) fn hear(&self) {
+    pub(super) fn notify_alive(&self) {
         if matches!(*self.lock(), State::Down(_)) {
-            self.heard.notify_one();
+            self.alive.notify_one();
         }
     }
 
     /// Publishes a connection until it ends. Returns for how long it stood, and whether the other
     /// side closed it.
-    async fn hold(&self, link: &mut Link, inbox: &Inbox) -> (Duration, bool) {
+    async fn use_link(&self, link: &mut Link, inbox: &Inbox) -> (Duration, bool) {
         let since = Instant::now();
         *self.address.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(link.path.address.ip().to_canonical());
+            Some(link.route.address.ip().to_canonical());
         if inbox.admission().has_several_groups() {
-            link.connection.activity.share();
+            link.connection.activity.mark_shared();
         }
         self.set(State::Up(link.connection.clone()));
         inbox.peer_connected(self.to.node.clone()).await;
         let activity = link.connection.activity.clone();
-        let patience = (self.backoff_max * 2).max(link.path.took * 2);
-        let useless = async {
+        let wait_max = (self.backoff_max * 2).max(link.route.connect_time * 2);
+        let unusable = async {
             loop {
-                self.doubt.notified().await;
-                if activity.is_stranger() || activity.silence(Instant::now()) > patience {
+                self.suspect.notified().await;
+                if activity.is_wrong_peer() || activity.silence(Instant::now()) > wait_max {
                     break;
                 }
             }
@@ -265,7 +265,7 @@ impl Peer {
         let was_closed = tokio::select! {
             biased;
             () = link.ended() => true,
-            () = useless => false,
+            () = unusable => false,
         };
         self.set(State::Down(CallError::Closed));
         inbox.peer_closed(self.to.node.clone()).await;
@@ -275,13 +275,13 @@ impl Peer {
     /// The attempt that tells a dead peer from a broken connection, at the very address of that
     /// connection: who refuses at another one says nothing of the peer. A process that dies closes
     /// its sockets one by one: an attempt that is cut off halfway is repeated, until one is refused.
-    async fn reconnect(&self, path: Path, traffic: &Arc<Traffic>) -> io::Result<Link> {
-        let patience = self.backoff_max.max(Duration::from_millis(50)).max(path.took * 2);
-        let limit = Instant::now() + patience;
+    async fn reconnect(&self, route: Route, traffic: &Arc<Traffic>) -> io::Result<Link> {
+        let wait_max = self.backoff_max.max(Duration::from_millis(50)).max(route.connect_time * 2);
+        let limit = Instant::now() + wait_max;
         let mut was_cut = false;
         loop {
-            match Link::connect(&self.to, path.address, patience, traffic.clone()).await {
-                Err(error) if is_cut(&error) && Instant::now() < limit => {
+            match Link::connect(&self.to, route.address, wait_max, traffic.clone()).await {
+                Err(error) if is_cut_off(&error) && Instant::now() < limit => {
                     // As a rule the listener has just closed, and the next one is refused.
                     if std::mem::replace(&mut was_cut, true) {
                         tokio::time::sleep(BACKOFF_MIN).await;
@@ -297,15 +297,15 @@ impl Peer {
     async fn dial(self: &Arc<Self>, traffic: &Arc<Traffic>) -> Link {
         let mut attempts = JoinSet::new();
         let mut pause = BACKOFF_MIN;
-        let mut patient: Option<AbortHandle> = None;
+        let mut long_attempt: Option<AbortHandle> = None;
         loop {
             if attempts.len() < ATTEMPTS_MAX {
                 let (peer, traffic) = (self.clone(), traffic.clone());
-                let is_patient = patient.as_ref().is_none_or(AbortHandle::is_finished);
-                let factor = if is_patient { PATIENT } else { 1 };
+                let is_long = long_attempt.as_ref().is_none_or(AbortHandle::is_finished);
+                let factor = if is_long { LONG_ATTEMPT_FACTOR } else { 1 };
                 let attempt = attempts.spawn(async move { peer.attempt(&traffic, factor).await });
-                if is_patient {
-                    patient = Some(attempt);
+                if is_long {
+                    long_attempt = Some(attempt);
                 }
             }
             let next = Instant::now() + pause;
@@ -319,8 +319,8 @@ impl Peer {
                         Err(_) => {}
                     },
                     () = tokio::time::sleep_until(next) => break,
-                    () = self.heard.notified() => {
-                        self.names.forget_answer();
+                    () = self.alive.notified() => {
+                        self.resolver.clear_cache();
                         pause = BACKOFF_MIN;
                         tokio::time::sleep(pause).await;
                         break;
@@ -334,13 +334,13 @@ impl Peer {
     /// still be where it was.
     async fn attempt(&self, traffic: &Arc<Traffic>, factor: u32) -> io::Result<Link> {
         let limit = self.backoff_max.max(Duration::from_millis(25)) * ATTEMPT_PAUSES;
-        let known = self.names.known();
-        let patience = if known.is_some() { limit / 4 } else { limit };
+        let known = self.resolver.known();
+        let wait_max = if known.is_some() { limit / 4 } else { limit };
         let connect = |address| {
             let (to, traffic) = (self.to.clone(), traffic.clone());
             async move { Link::connect(&to, address, limit * factor, traffic).await }
         };
-        match (self.names.addresses(patience).await, known) {
+        match (self.resolver.addresses(wait_max).await, known) {
             (Ok(addresses), _) => race::first(addresses, connect).await,
             (Err(error), Some(known)) => connect(known).await.map_err(|_| error),
             (Err(error), None) => Err(error),
@@ -361,7 +361,7 @@ impl Peer {
 }
 
 /// Whether the connection was accepted and then closed.
-fn is_cut(error: &io::Error) -> bool {
+fn is_cut_off(error: &io::Error) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
     matches!(
         error.kind(),
@@ -372,13 +372,13 @@ fn is_cut(error: &io::Error) -> bool {
 /// Whether a reconnect that failed like that says something of the peer. A node that is out of
 /// descriptors, memory or network says it of itself. A paused process or network lets a connect
 /// time out; an unreachable host counts only if the peer had closed the connection.
-fn is_evidence(error: &io::Error, was_closed: bool) -> bool {
+fn suggests_crash(error: &io::Error, was_closed: bool) -> bool {
     use io::ErrorKind::{ConnectionRefused, HostUnreachable, Other};
     match error.kind() {
         ConnectionRefused => true,
         HostUnreachable => was_closed,
         Other => false,
-        _ => is_cut(error),
+        _ => is_cut_off(error),
     }
 }
 
@@ -388,21 +388,24 @@ mod tests {
 
     /// N3.
     #[test]
-    fn what_this_node_lacks_is_no_evidence() {
+    fn local_errors_do_not_suggest_a_crash() {
         const OUT_OF_DESCRIPTORS: i32 = 24;
-        let is_evidence = |error: &io::Error| is_evidence(error, true);
-        assert!(!is_evidence(&io::Error::from_raw_os_error(OUT_OF_DESCRIPTORS)));
-        assert!(!is_evidence(&io::ErrorKind::NetworkUnreachable.into()));
-        assert!(!is_evidence(&io::Error::other("the handshake of TLS failed")));
-        assert!(is_evidence(&io::ErrorKind::ConnectionRefused.into()));
-        assert!(is_evidence(&io::ErrorKind::ConnectionReset.into()));
+        let suggests_crash = |error: &io::Error| suggests_crash(error, true);
+        assert!(!suggests_crash(&io::Error::from_raw_os_error(OUT_OF_DESCRIPTORS)));
+        assert!(!suggests_crash(&io::ErrorKind::NetworkUnreachable.into()));
+        assert!(!suggests_crash(&io::Error::other("the handshake of TLS failed")));
+        assert!(suggests_crash(&io::ErrorKind::ConnectionRefused.into()));
+        assert!(suggests_crash(&io::ErrorKind::ConnectionReset.into()));
     }
 
     #[test]
-    fn what_a_pause_causes_is_no_evidence() {
+    fn errors_caused_by_a_pause_do_not_suggest_a_crash() {
         for was_closed in [false, true] {
-            assert!(!is_evidence(&io::ErrorKind::TimedOut.into(), was_closed));
-            assert_eq!(is_evidence(&io::ErrorKind::HostUnreachable.into(), was_closed), was_closed);
+            assert!(!suggests_crash(&io::ErrorKind::TimedOut.into(), was_closed));
+            assert_eq!(
+                suggests_crash(&io::ErrorKind::HostUnreachable.into(), was_closed),
+                was_closed
+            );
         }
     }
 }

@@ -11,9 +11,9 @@ use tonic::metadata::{Ascii, MetadataValue};
 
 use super::Security;
 use super::link::Target;
-use super::names::Names;
 use super::net::Net;
 use super::peer::Peer;
+use super::resolver::Resolver;
 use super::security::Caller;
 use crate::message::{CallError, Reply, Request};
 use crate::transport::{AddressRule, Inbox, TransportError};
@@ -48,7 +48,7 @@ struct PeerTable {
 struct Entry {
     peer: Arc<Peer>,
     address: String,
-    keeping: Option<AbortHandle>,
+    task: Option<AbortHandle>,
 }
 
 impl Peers {
@@ -63,9 +63,7 @@ impl Peers {
         let mut table = PeerTable::default();
         for (node, text) in list.iter().filter(|(node, _)| *node != context.node) {
             let peer = context.peer(node, text)?;
-            table
-                .entries
-                .insert(node.clone(), Entry { peer, address: text.clone(), keeping: None });
+            table.entries.insert(node.clone(), Entry { peer, address: text.clone(), task: None });
         }
         Ok(Peers { context, listed: list.iter().cloned().collect(), table: Mutex::new(table) })
     }
@@ -92,7 +90,7 @@ impl Peers {
     pub(super) fn connect(&self) {
         let PeerTable { entries, tasks, .. } = &mut *self.table();
         for entry in entries.values_mut() {
-            entry.keeping = Some(tasks.spawn(entry.peer.clone().keep()));
+            entry.task = Some(tasks.spawn(entry.peer.clone().maintain()));
         }
     }
 
@@ -122,7 +120,7 @@ impl Peers {
     }
 
     /// Whether one of the peers has connected; `None` if nothing vouches for it.
-    pub(super) fn list(&self, caller: &Caller) -> Option<bool> {
+    pub(super) fn is_member(&self, caller: &Caller) -> Option<bool> {
         caller.is_one_of(self.table().entries.keys())
     }
 
@@ -138,8 +136,8 @@ impl Peers {
             return Ok(());
         }
         table.drop_entry(node);
-        let keeping = Some(table.tasks.spawn(peer.clone().keep()));
-        table.entries.insert(node.clone(), Entry { peer, address: text.to_owned(), keeping });
+        let task = Some(table.tasks.spawn(peer.clone().maintain()));
+        table.entries.insert(node.clone(), Entry { peer, address: text.to_owned(), task });
         Ok(())
     }
 
@@ -160,7 +158,7 @@ impl Peers {
     }
 
     /// The addresses for requests to carry.
-    pub(super) fn added(&self) -> Option<MetadataValue<Ascii>> {
+    pub(super) fn added_peers(&self) -> Option<MetadataValue<Ascii>> {
         MetadataValue::try_from(self.context.inbox.addresses()?).ok()
     }
 
@@ -171,8 +169,8 @@ impl Peers {
 
 impl PeerTable {
     fn drop_entry(&mut self, node: &NodeId) {
-        if let Some(Entry { keeping: Some(keeping), .. }) = self.entries.remove(node) {
-            keeping.abort();
+        if let Some(Entry { task: Some(task), .. }) = self.entries.remove(node) {
+            task.abort();
         }
         while self.tasks.try_join_next().is_some() {}
     }
@@ -182,9 +180,9 @@ impl PeerContext {
     fn peer(&self, node: &NodeId, text: &str) -> Result<Arc<Peer>, TransportError> {
         let address = self.security.parse_address(text)?;
         let (node, net, security) = (node.clone(), self.net.clone(), self.security.clone());
-        let names = Names::new(address.clone(), net.clone());
+        let resolver = Resolver::new(address.clone(), net.clone());
         let to = Target { node, address, net, security };
-        Ok(Arc::new(Peer::new(to, names, self.backoff_max, self.inbox.clone())))
+        Ok(Arc::new(Peer::new(to, resolver, self.backoff_max, self.inbox.clone())))
     }
 }
 
@@ -216,7 +214,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_is_on_no_list_is_found_by_the_rule() {
+    async fn an_unlisted_peer_is_found_by_the_address_rule() {
         let a = peers("a", &["a", "b"]);
         assert!(a.get(&name("pod-3")).is_none());
         assert!(a.find(&name("pod-3")).is_some() && a.find(&name("x")).is_none());

@@ -54,7 +54,7 @@ mod tests {
 
     /// N7.
     #[tokio::test]
-    async fn an_address_that_swallows_everything_costs_its_head_start() {
+    async fn a_hanging_address_does_not_block_the_others() {
         let connect = |to: SocketAddr| async move {
             match to.port() {
                 1 => pending().await,

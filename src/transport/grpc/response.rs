@@ -7,7 +7,7 @@ pub(super) const JSON: &str = "application/json";
 pub(super) const TEXT: &str = "text/plain; charset=utf-8";
 pub(super) const NO_GROUP: &str = "no such group is here, or this member is starting or leaving";
 
-pub(super) fn say(status: StatusCode, text: impl Into<String>) -> Response<Body> {
+pub(super) fn text_response(status: StatusCode, text: impl Into<String>) -> Response<Body> {
     respond(status, TEXT, text.into())
 }
 

@@ -12,7 +12,7 @@ use tonic::codegen::http::uri::Authority;
 use tonic::codegen::http::{Method, Request, Response, StatusCode, Version};
 
 use super::journal::{self, Downloads, JOURNAL};
-use super::response::{JSON, NO_GROUP, respond, say};
+use super::response::{JSON, NO_GROUP, respond, text_response};
 use super::security::Rights;
 use super::service::election_server::SERVICE_NAME;
 use super::status::{self, GROUP, ORDER, STATUS};
@@ -27,7 +27,7 @@ const LIVE: &str = "/live";
 /// The longest order, in bytes.
 const ORDER_LEN_MAX: usize = 4 * 1024;
 const NO_ROUTE: &str = "no such path: a member serves /leader, /ready, /live, /status and /journal";
-const NO_PAGES: &str = "requests with an Origin header are refused, so that web pages cannot use this port: remove the header";
+const NO_ORIGIN: &str = "requests with an Origin header are refused, so that web pages cannot use this port: remove the header";
 const NO_HTTP1: &str = "admin commands are not accepted over HTTP/1, so that web pages cannot send them: use the `hustings` command, or curl --http2-prior-knowledge";
 const OTHER_HOST: &str = "this member listens on loopback, and the Host header names another host: use localhost or an IP address";
 
@@ -35,7 +35,8 @@ const OTHER_HOST: &str = "this member listens on loopback, and the Host header n
 pub(super) fn is_grpc(request: &Request<Incoming>) -> bool {
     let (path, headers) = (request.uri().path(), request.headers());
     let kind = headers.get(header::CONTENT_TYPE).map_or(&[][..], HeaderValue::as_bytes);
-    let is_service = || health::is_asked(request) || path.split('/').nth(1) == Some(SERVICE_NAME);
+    let is_service =
+        || health::is_health_request(request) || path.split('/').nth(1) == Some(SERVICE_NAME);
     request.version() == Version::HTTP_2
         && request.method() == Method::POST
         && !headers.contains_key(header::ORIGIN)
@@ -90,7 +91,7 @@ async fn route(
     request: Request<Incoming>,
 ) -> Response<Body> {
     if request.headers().contains_key(header::ORIGIN) {
-        return say(StatusCode::FORBIDDEN, NO_PAGES);
+        return text_response(StatusCode::FORBIDDEN, NO_ORIGIN);
     }
     let group = group(&request);
     // HAProxy checks with OPTIONS unless it is told otherwise.
@@ -99,27 +100,29 @@ async fn route(
         ORDER if request.method() != Method::POST => {
             wrong_method("POST", "use POST for admin commands")
         }
-        ORDER if request.version() != Version::HTTP_2 => say(StatusCode::FORBIDDEN, NO_HTTP1),
-        ORDER => carry_out(inbox, rights, group, request.into_body()).await,
+        ORDER if request.version() != Version::HTTP_2 => {
+            text_response(StatusCode::FORBIDDEN, NO_HTTP1)
+        }
+        ORDER => run_admin_command(inbox, rights, group, request.into_body()).await,
         LEADER | READY | LIVE | STATUS | JOURNAL if !reads => {
             wrong_method("GET, HEAD, OPTIONS", "use GET for this path")
         }
         STATUS => status(inbox, rights, group).await,
         JOURNAL => journal::answer(inbox, rights, group.as_deref(), downloads).await,
         path @ (LEADER | READY | LIVE) => {
-            let answer = probe(inbox, path, group.as_deref(), rights.to_ask().is_ok());
+            let answer = probe(inbox, path, group.as_deref(), rights.check_read().is_ok());
             let (is_yes, text) =
                 answer.unwrap_or_else(|| (false, json!({ "error": NO_GROUP }).to_string()));
             let code = if is_yes { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
             respond(code, JSON, text)
         }
-        _ => say(StatusCode::NOT_FOUND, NO_ROUTE),
+        _ => text_response(StatusCode::NOT_FOUND, NO_ROUTE),
     }
 }
 
 async fn status(inbox: &Inbox, rights: &Rights, group: Option<String>) -> Response<Body> {
-    if let Err(reason) = rights.to_ask() {
-        return say(StatusCode::FORBIDDEN, reason);
+    if let Err(reason) = rights.check_read() {
+        return text_response(StatusCode::FORBIDDEN, reason);
     }
     let status = match inbox.reception() {
         Some(reception) => reception.status(group).await,
@@ -127,26 +130,29 @@ async fn status(inbox: &Inbox, rights: &Rights, group: Option<String>) -> Respon
     };
     match status {
         Some(status) => respond(StatusCode::OK, JSON, status.to_string()),
-        None => nobody(),
+        None => no_group(),
     }
 }
 
-async fn carry_out(
+async fn run_admin_command(
     inbox: &Inbox,
     rights: &Rights,
     group: Option<String>,
     body: Incoming,
 ) -> Response<Body> {
-    let operator = match rights.to_order() {
+    let operator = match rights.check_admin() {
         Ok(operator) => operator,
-        Err(reason) => return say(StatusCode::FORBIDDEN, reason),
+        Err(reason) => return text_response(StatusCode::FORBIDDEN, reason),
     };
-    let order = status::read(body, ORDER_LEN_MAX).await;
+    let order = status::read_body(body, ORDER_LEN_MAX).await;
     let order = order.and_then(|text| Ok(serde_json::from_slice::<Order>(&text)?));
     let order = match order {
         Ok(order) => order,
         Err(error) => {
-            return say(StatusCode::BAD_REQUEST, format!("invalid admin command: {error}"));
+            return text_response(
+                StatusCode::BAD_REQUEST,
+                format!("invalid admin command: {error}"),
+            );
         }
     };
     log_order(inbox, operator, group.as_deref(), &order);
@@ -155,23 +161,23 @@ async fn carry_out(
         None => None,
     };
     match done {
-        Some(Ok(done)) => say(StatusCode::OK, done),
-        Some(Err(reason)) => say(StatusCode::CONFLICT, reason),
-        None => nobody(),
+        Some(Ok(done)) => text_response(StatusCode::OK, done),
+        Some(Err(reason)) => text_response(StatusCode::CONFLICT, reason),
+        None => no_group(),
     }
 }
 
 fn log_order(inbox: &Inbox, operator: &str, group: Option<&str>, order: &Order) {
-    let first = inbox.admission().first();
-    let group = group.or(first.as_ref().map(|who| who.group.as_str())).map(str::to_owned);
+    let first = inbox.admission().default_identity();
+    let group = group.or(first.as_ref().map(|identity| identity.group.as_str())).map(str::to_owned);
     let (operator, order) = (operator.to_owned(), order.clone());
     crate::logging::defer(move || {
         tracing::info!(target: "hustings::election", operator, group, ?order, "admin command received");
     });
 }
 
-fn nobody() -> Response<Body> {
-    say(StatusCode::SERVICE_UNAVAILABLE, NO_GROUP)
+fn no_group() -> Response<Body> {
+    text_response(StatusCode::SERVICE_UNAVAILABLE, NO_GROUP)
 }
 
 /// Yes or no, and the JSON for it; `None` if the group is not here. Without `in_detail` it says no more
@@ -191,9 +197,9 @@ fn probe(
             ("leads", leads, detail)
         }
         READY => {
-            let lack = inbox.health().unready();
-            let (reason, message) = (lack.map(Unready::code), lack.map(Unready::sentence));
-            ("ready", lack.is_none(), json!({ "reason": reason, "message": message }))
+            let unready = inbox.health().unready();
+            let (reason, message) = (unready.map(Unready::code), unready.map(Unready::sentence));
+            ("ready", unready.is_none(), json!({ "reason": reason, "message": message }))
         }
         _ => {
             let health = inbox.health().current();
@@ -212,7 +218,7 @@ fn group(request: &Request<Incoming>) -> Option<String> {
 }
 
 fn wrong_method(allowed: &'static str, text: &str) -> Response<Body> {
-    let mut response = say(StatusCode::METHOD_NOT_ALLOWED, text);
+    let mut response = text_response(StatusCode::METHOD_NOT_ALLOWED, text);
     response.headers_mut().insert(header::ALLOW, HeaderValue::from_static(allowed));
     response
 }

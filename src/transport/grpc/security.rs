@@ -9,7 +9,7 @@ use tonic::Status;
 use super::address::Address;
 use super::net::Stream;
 #[cfg(feature = "tls-no-provider")]
-use super::tls::{Certified, Tls};
+use super::tls::{CertificateNames, Tls};
 use crate::transport::TransportError;
 use crate::types::NodeId;
 
@@ -42,10 +42,10 @@ pub(super) enum Caller {
     Unverified,
     /// Somebody without a certificate, who may ask for health alone.
     #[cfg(feature = "tls-no-provider")]
-    Stranger,
+    Anonymous,
     /// The owner of a certificate.
     #[cfg(feature = "tls-no-provider")]
-    Certified(Certified),
+    Certified(CertificateNames),
 }
 
 /// What somebody may do who has connected.
@@ -54,24 +54,24 @@ pub(super) enum Rights {
     /// To get a yes or no from the probes. Says why not more.
     Probe(&'static str),
     /// To ask how the members are. Says why not more.
-    Ask(&'static str),
+    Read(&'static str),
     /// To give orders, too. Holds the operator's name, for the log.
-    Order(Arc<str>),
+    Admin(Arc<str>),
 }
 
 impl Rights {
-    pub(super) fn to_ask(&self) -> Result<(), &'static str> {
+    pub(super) fn check_read(&self) -> Result<(), &'static str> {
         match self {
             Rights::Probe(reason) => Err(reason),
-            Rights::Ask(_) | Rights::Order(_) => Ok(()),
+            Rights::Read(_) | Rights::Admin(_) => Ok(()),
         }
     }
 
     /// Returns the operator.
-    pub(super) fn to_order(&self) -> Result<&str, &'static str> {
+    pub(super) fn check_admin(&self) -> Result<&str, &'static str> {
         match self {
-            Rights::Probe(reason) | Rights::Ask(reason) => Err(reason),
-            Rights::Order(operator) => Ok(operator),
+            Rights::Probe(reason) | Rights::Read(reason) => Err(reason),
+            Rights::Admin(operator) => Ok(operator),
         }
     }
 }
@@ -117,10 +117,14 @@ impl Security {
     }
 
     /// Greets whichever member was dialled.
-    pub(super) async fn greet(&self, stream: Stream, address: &Address) -> io::Result<Stream> {
+    pub(super) async fn connect_any(
+        &self,
+        stream: Stream,
+        address: &Address,
+    ) -> io::Result<Stream> {
         #[cfg(feature = "tls-no-provider")]
         if let Security::Tls(tls) = self {
-            return tls.greet(&address.host, stream).await;
+            return tls.connect_any(&address.host, stream).await;
         }
         let _ = address;
         Ok(stream)
@@ -132,21 +136,21 @@ impl Security {
         let is_local =
             from.is_some_and(|ip| ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST);
         match (self, caller) {
-            (Security::Loopback, _) => Rights::Order("(loopback client)".into()),
-            (Security::Insecure, _) => Rights::Ask(NO_ADMIN),
+            (Security::Loopback, _) => Rights::Admin("(loopback client)".into()),
+            (Security::Insecure, _) => Rights::Read(NO_ADMIN),
             (Security::InsecureLocalAdmin, _) if is_local => {
-                Rights::Order("(loopback client)".into())
+                Rights::Admin("(loopback client)".into())
             }
-            (Security::InsecureLocalAdmin, _) => Rights::Ask(NOT_LOCAL),
+            (Security::InsecureLocalAdmin, _) => Rights::Read(NOT_LOCAL),
             #[cfg(feature = "tls-no-provider")]
-            (Security::Tls(tls), Caller::Certified(named)) => match tls.operator(named) {
-                Some(operator) => Rights::Order(operator.into()),
-                None => Rights::Ask(
+            (Security::Tls(tls), Caller::Certified(names)) => match tls.operator(names) {
+                Some(operator) => Rights::Admin(operator.into()),
+                None => Rights::Read(
                     "this certificate is not authorized for admin commands: list its name in Tls::operators",
                 ),
             },
             #[cfg(feature = "tls-no-provider")]
-            (Security::Tls(_), Caller::Stranger | Caller::Unverified) => {
+            (Security::Tls(_), Caller::Anonymous | Caller::Unverified) => {
                 Rights::Probe(NO_CERTIFICATE)
             }
         }
@@ -157,14 +161,14 @@ impl Security {
         #[cfg(feature = "tls-no-provider")]
         if let Security::Tls(tls) = self {
             if stream.is_plaintext().await? {
-                let is_believed = tls.accepts_plaintext();
+                let is_accepted = tls.accepts_plaintext();
                 return Ok((
                     stream,
-                    if is_believed { Caller::Unverified } else { Caller::Stranger },
+                    if is_accepted { Caller::Unverified } else { Caller::Anonymous },
                 ));
             }
-            let (stream, named) = tls.accept(stream).await?;
-            return Ok((stream, Caller::Certified(named)));
+            let (stream, names) = tls.accept(stream).await?;
+            return Ok((stream, Caller::Certified(names)));
         }
         Ok((stream, Caller::Unverified))
     }
@@ -179,9 +183,9 @@ impl Caller {
         match self {
             Caller::Unverified => None,
             #[cfg(feature = "tls-no-provider")]
-            Caller::Stranger => Some(false),
+            Caller::Anonymous => Some(false),
             #[cfg(feature = "tls-no-provider")]
-            Caller::Certified(named) => Some(nodes.any(|node| named.speaks_for(node))),
+            Caller::Certified(names) => Some(nodes.any(|node| names.identifies(node))),
         }
     }
 
@@ -195,14 +199,14 @@ impl Caller {
         match self {
             Caller::Unverified => Ok(None),
             #[cfg(feature = "tls-no-provider")]
-            Caller::Stranger => {
+            Caller::Anonymous => {
                 Err(Status::unauthenticated("this member requires TLS from its peers"))
             }
             #[cfg(feature = "tls-no-provider")]
-            Caller::Certified(named) if named.speaks_for(claimed) => Ok(Some(claimed.clone())),
+            Caller::Certified(names) if names.identifies(claimed) => Ok(Some(claimed.clone())),
             // The node refuses whoever poses as another, and raises an alarm.
             #[cfg(feature = "tls-no-provider")]
-            Caller::Certified(named) => match named.first() {
+            Caller::Certified(names) => match names.first() {
                 Some(node) => Ok(Some(node.clone())),
                 None => Err(Status::unauthenticated("the certificate names no node")),
             },

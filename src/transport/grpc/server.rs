@@ -1,11 +1,11 @@
 //! The listener: bounded in every direction, because anyone who reaches the port may talk to it.
 
 mod bodies;
+mod client;
 mod connections;
-mod exchange;
-mod refused;
-mod standing;
-mod turns;
+mod frame_server;
+mod handshake_log;
+mod scheduler;
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -19,9 +19,9 @@ use tonic::Status;
 use tonic::codegen::{Service as _, http};
 use tonic::metadata::MetadataMap;
 
+use self::client::{Client, ServerState};
 use self::connections::Connections;
-use self::standing::{Port, Standing};
-use self::turns::Turns;
+use self::scheduler::Scheduler;
 use super::activity::Activity;
 use super::error::status_of_handle;
 use super::frames::{Framed, OFFER, PREFACE};
@@ -41,7 +41,7 @@ use crate::types::{NodeId, TraceContext};
 use crate::wire::FRAME_LEN_MAX;
 
 /// How long a connection may take for the handshake of TLS, and then to say what it speaks.
-const GREETING_MAX: Duration = Duration::from_secs(2);
+const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
 /// How often a connection is asked whether it is still there.
 const KEEPALIVE: Duration = Duration::from_secs(20);
 /// How many requests of one connection may be under way: those of all groups share it, and more of
@@ -58,7 +58,7 @@ const REQUEST_MAX: Duration = Duration::from_secs(60);
 /// messages.
 const REFUSALS_PER_SECOND: u32 = 8;
 /// How long they are held back.
-const HELD_BACK: Duration = Duration::from_secs(1);
+const REFUSAL_DELAY: Duration = Duration::from_secs(1);
 /// The largest list of headers, in bytes.
 const HEADERS_LEN_MAX: u32 = 8 * 1024;
 /// The pause after the system refused to accept: it is out of file descriptors.
@@ -66,24 +66,24 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
 
 /// Accepts for as long as it is polled. Dropping it closes the listener and every connection.
 pub(super) async fn serve(listener: Listener, inbox: Inbox, peers: Arc<Peers>) {
-    let port = Arc::new(Port::new(peers));
+    let server = Arc::new(ServerState::new(peers));
     let mut connections = Connections::new();
-    let turns = Turns::new();
+    let accepts = Scheduler::new();
     loop {
         tokio::select! {
             biased;
             Some(_) = connections.tasks.join_next() => {}
             accepted = listener.accept() => match accepted {
                 Ok(stream) => {
-                    let standing = Arc::new(Standing::new(port.clone(), stream.peer_ip()));
+                    let client = Arc::new(Client::new(server.clone(), stream.peer_ip()));
                     let activity = Arc::new(Activity::new());
                     let serving =
-                        connection(stream, inbox.clone(), standing.clone(), activity.clone());
-                    let admission = async { connections.admit(standing, activity, serving) };
-                    turns::run(|| &turns, admission).await;
+                        connection(stream, inbox.clone(), client.clone(), activity.clone());
+                    let admission = async { connections.admit(client, activity, serving) };
+                    scheduler::run(|| &accepts, admission).await;
                 }
                 Err(_) => {
-                    connections.make_room();
+                    connections.evict_one();
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
             },
@@ -91,51 +91,48 @@ pub(super) async fn serve(listener: Listener, inbox: Inbox, peers: Arc<Peers>) {
     }
 }
 
-async fn connection(
-    stream: Stream,
-    inbox: Inbox,
-    standing: Arc<Standing>,
-    activity: Arc<Activity>,
-) {
+async fn connection(stream: Stream, inbox: Inbox, client: Arc<Client>, activity: Arc<Activity>) {
     let serving = async {
         if stream.set_nodelay().is_err() {
             return;
         }
-        let peers = standing.port().peers().clone();
-        let greeted = tokio::time::timeout(GREETING_MAX, peers.security().accept(stream)).await;
-        let (stream, caller) = match greeted {
-            Ok(Ok(greeted)) => greeted,
-            Ok(Err(error)) => return standing.port().refused.note(standing.address, &error),
+        let peers = client.server().peers().clone();
+        let accepted = tokio::time::timeout(HANDSHAKE_MAX, peers.security().accept(stream)).await;
+        let (stream, caller) = match accepted {
+            Ok(Ok(accepted)) => accepted,
+            Ok(Err(error)) => {
+                return client.server().handshake_log.record_failure(client.address, &error);
+            }
             Err(_) => return,
         };
-        if let Some(is_member) = peers.list(&caller) {
-            standing.set_member(is_member);
+        if let Some(is_member) = peers.is_member(&caller) {
+            client.set_member(is_member);
         }
         let mut framed = Framed::new(MeteredStream::new(stream, activity, inbox.traffic().clone()));
         let session = Session { inbox, peers, caller, refusals: Mutex::default() };
-        match tokio::time::timeout(GREETING_MAX, framed.begins_with(OFFER)).await {
-            Ok(Ok(true)) => exchange::serve(framed, session, standing.clone()).await,
+        match tokio::time::timeout(HANDSHAKE_MAX, framed.begins_with(OFFER)).await {
+            Ok(Ok(true)) => frame_server::serve(framed, session, client.clone()).await,
             Ok(Ok(false)) if framed.unread().starts_with(PREFACE) => {
-                serve_http2(framed.into_stream(), session, standing.clone()).await;
+                serve_http2(framed.into_stream(), session, client.clone()).await;
             }
             Ok(Ok(false)) => {
                 // Boxed, so that the connections of members need no room for it.
-                Box::pin(serve_http1(framed.into_stream(), session, standing.clone())).await;
+                Box::pin(serve_http1(framed.into_stream(), session, client.clone())).await;
             }
             Ok(Err(_)) | Err(_) => {}
         }
     };
-    standing.run(serving).await;
+    client.run(serving).await;
     // `Connections` may hold the standing until the next connection comes.
-    standing.leave_place();
+    client.release_claim();
 }
 
-async fn serve_http1(stream: MeteredStream, session: Session, standing: Arc<Standing>) {
-    let (calls, asked) = (Calls::new(session, standing), Notify::new());
-    let downloads = calls.downloads.clone();
+async fn serve_http1(stream: MeteredStream, session: Session, client: Arc<Client>) {
+    let (router, request_seen) = (Router::new(session, client), Notify::new());
+    let downloads = router.downloads.clone();
     let service = service_fn(|request| {
-        asked.notify_one();
-        calls.clone().answer(request)
+        request_seen.notify_one();
+        router.clone().answer(request)
     });
     let serving = http1::Builder::new()
         .header_read_timeout(None)
@@ -143,11 +140,11 @@ async fn serve_http1(stream: MeteredStream, session: Session, standing: Arc<Stan
         .max_buf_size(HEADERS_LEN_MAX as usize)
         .serve_connection(TokioIo::new(stream), service);
     // One limit for clients that are idle, that send slowly, and that do not read their answers.
-    let silence = async {
+    let idle = async {
         loop {
             tokio::select! {
                 biased;
-                () = asked.notified() => {}
+                () = request_seen.notified() => {}
                 () = downloads.progress.notified() => {}
                 () = tokio::time::sleep(bodies::ARRIVAL_MAX) => return,
             }
@@ -156,15 +153,15 @@ async fn serve_http1(stream: MeteredStream, session: Session, standing: Arc<Stan
     tokio::select! {
         biased;
         _ = serving => {}
-        () = silence => {}
+        () = idle => {}
         () = downloads.overdue.notified() => {}
     }
 }
 
-async fn serve_http2(stream: MeteredStream, session: Session, standing: Arc<Standing>) {
+async fn serve_http2(stream: MeteredStream, session: Session, client: Arc<Client>) {
     let tasks = ConnectionTasks::new();
-    let executor = InTurns { spawner: tasks.spawner(), standing: standing.clone() };
-    let service = Calls::new(session, standing);
+    let executor = ScheduledExecutor { spawner: tasks.spawner(), client: client.clone() };
+    let service = Router::new(session, client);
     let downloads = service.downloads.clone();
     let service = service_fn(move |request| service.clone().answer(request));
     let serving = http2::Builder::new(executor)
@@ -185,69 +182,69 @@ async fn serve_http2(stream: MeteredStream, session: Session, standing: Arc<Stan
 
 /// Runs the tasks of a connection in its turns.
 #[derive(Clone)]
-struct InTurns {
+struct ScheduledExecutor {
     spawner: Spawner,
-    standing: Arc<Standing>,
+    client: Arc<Client>,
 }
 
-impl<F> hyper::rt::Executor<F> for InTurns
+impl<F> hyper::rt::Executor<F> for ScheduledExecutor
 where
     F: Future + Send + 'static,
     F::Output: Send,
 {
     fn execute(&self, task: F) {
-        let standing = self.standing.clone();
+        let client = self.client.clone();
         self.spawner.spawn(async move {
-            standing.run(task).await;
+            client.run(task).await;
         });
     }
 }
 
 /// Answers whatever is asked on one connection.
 #[derive(Clone)]
-struct Calls {
+struct Router {
     inbox: Inbox,
     rights: Rights,
     election: ElectionServer<ElectionService>,
     downloads: Arc<Downloads>,
-    standing: Arc<Standing>,
+    client: Arc<Client>,
 }
 
-impl Calls {
-    fn new(session: Session, standing: Arc<Standing>) -> Calls {
+impl Router {
+    fn new(session: Session, client: Arc<Client>) -> Router {
         let inbox = session.inbox.clone();
-        let rights = session.peers.security().rights(&session.caller, standing.address);
+        let rights = session.peers.security().rights(&session.caller, client.address);
         let election =
             ElectionServer::new(ElectionService(session)).max_decoding_message_size(FRAME_LEN_MAX);
-        let downloads = Arc::new(Downloads::new(standing.port().downloads.clone()));
-        Calls { inbox, rights, election, downloads, standing }
+        let downloads = Arc::new(Downloads::new(client.server().downloads.clone()));
+        Router { inbox, rights, election, downloads, client }
     }
 
     /// Too many requests of strangers are refused before anything is made for them.
     fn answer(
         mut self,
         request: http::Request<Incoming>,
-    ) -> impl Future<Output = Result<http::Response<bodies::Answer>, tokio::time::error::Elapsed>> + Send
+    ) -> impl Future<Output = Result<http::Response<bodies::Response>, tokio::time::error::Elapsed>> + Send
     {
-        self.standing.look_at_address();
+        self.client.identify_by_address();
         let is_grpc = routes::is_grpc(&request);
-        let admitted = self.standing.begin_request().map(|room| (request, room));
+        let admitted = self.client.begin_request().map(|permit| (request, permit));
         if admitted.is_none() {
             self.inbox.driver_gauges().count_turned_away();
         }
-        let answer = admitted.map(|(request, room)| {
+        let answer = admitted.map(|(request, permit)| {
             Box::pin(tokio::time::timeout(REQUEST_MAX, async move {
                 let answer = if !is_grpc {
-                    let security = self.standing.port().peers().security();
+                    let security = self.client.server().peers().security();
                     let rights = routes::rights(self.rights, security, &request);
                     routes::answer(&self.inbox, &rights, &self.downloads, request).await
-                } else if health::is_asked(&request) {
+                } else if health::is_health_request(&request) {
                     health::answer(self.inbox, request).await
                 } else {
-                    let request = request.map(|body| bodies::Request::new(body, &self.standing));
+                    let request = request.map(|body| bodies::Request::new(body, &self.client));
                     self.election.call(request).await.unwrap_or_else(|never| match never {})
                 };
-                answer.map(|body| bodies::Answer { body, _room: Some(room) })
+                answer.map(|body| bodies::Response { body, _permit: Some(permit) })
             }))
         });
         async move {
@@ -258,9 +255,11 @@ impl Calls {
                     // A gRPC error has the HTTP status 200, which on /leader means yes.
                     let busy = match is_grpc {
                         true => Status::resource_exhausted(reason).into_http(),
-                        false => response::say(http::StatusCode::SERVICE_UNAVAILABLE, reason),
+                        false => {
+                            response::text_response(http::StatusCode::SERVICE_UNAVAILABLE, reason)
+                        }
                     };
-                    Ok(busy.map(|body| bodies::Answer { body, _room: None }))
+                    Ok(busy.map(|body| bodies::Response { body, _permit: None }))
                 }
             }
         }
@@ -281,7 +280,7 @@ struct Session {
 
 impl Session {
     /// Whether an answer may leave at once: refusals of nodes that are no members are limited.
-    fn is_quick(&self, reply: Result<&Reply, &HandleError>) -> bool {
+    fn may_reply_now(&self, reply: Result<&Reply, &HandleError>) -> bool {
         let refused = match reply {
             Ok(reply) => matches!(
                 reply.verdict,
@@ -299,13 +298,14 @@ impl Session {
         !refused || refusals.allows(self.inbox.admission().now(), REFUSALS_PER_SECOND)
     }
 
-    async fn ask(
+    async fn handle(
         &self,
         request: tonic::Request<Request>,
         kind: RequestKind,
     ) -> Result<tonic::Response<Reply>, Status> {
         let context = trace_context(request.metadata());
-        let added = request.metadata().get(ADDED_PEERS).and_then(|text| addresses(text.as_bytes()));
+        let added_peers =
+            request.metadata().get(ADDED_PEERS).and_then(|text| addresses(text.as_bytes()));
         let request = request.into_inner();
         if request.body.kind() != kind {
             return Err(Status::invalid_argument(format!(
@@ -313,21 +313,21 @@ impl Session {
                 request.body.kind()
             )));
         }
-        let sender = self.hear(&request)?;
-        let reply = self.inbox.handle_with(request, context, sender, added).await;
-        if !self.is_quick(reply.as_ref()) {
-            tokio::time::sleep(HELD_BACK).await;
+        let sender = self.authenticate(&request)?;
+        let reply = self.inbox.handle_with(request, context, sender, added_peers).await;
+        if !self.may_reply_now(reply.as_ref()) {
+            tokio::time::sleep(REFUSAL_DELAY).await;
         }
         reply.map(tonic::Response::new).map_err(status_of_handle)
     }
 
     /// Notes who speaks. Returns the sender, if it is authenticated.
-    fn hear(&self, request: &Request) -> Result<Option<NodeId>, Status> {
+    fn authenticate(&self, request: &Request) -> Result<Option<NodeId>, Status> {
         let sender = self.caller.authenticate(&request.from.node)?;
         if sender.as_ref().is_none_or(|sender| *sender == request.from.node)
             && let Some(peer) = self.peers.get(&request.from.node)
         {
-            peer.hear();
+            peer.notify_alive();
         }
         Ok(sender)
     }
@@ -339,39 +339,39 @@ impl Election for ElectionService {
         &self,
         request: tonic::Request<Request>,
     ) -> Result<tonic::Response<Reply>, Status> {
-        self.0.ask(request, RequestKind::PreVote).await
+        self.0.handle(request, RequestKind::PreVote).await
     }
     async fn request_vote(
         &self,
         request: tonic::Request<Request>,
     ) -> Result<tonic::Response<Reply>, Status> {
-        self.0.ask(request, RequestKind::RequestVote).await
+        self.0.handle(request, RequestKind::RequestVote).await
     }
     async fn append_entries(
         &self,
         request: tonic::Request<Request>,
     ) -> Result<tonic::Response<Reply>, Status> {
-        self.0.ask(request, RequestKind::AppendEntries).await
+        self.0.handle(request, RequestKind::AppendEntries).await
     }
     async fn timeout_now(
         &self,
         request: tonic::Request<Request>,
     ) -> Result<tonic::Response<Reply>, Status> {
-        self.0.ask(request, RequestKind::TimeoutNow).await
+        self.0.handle(request, RequestKind::TimeoutNow).await
     }
     async fn resign(
         &self,
         request: tonic::Request<Request>,
     ) -> Result<tonic::Response<Reply>, Status> {
-        self.0.ask(request, RequestKind::Resign).await
+        self.0.handle(request, RequestKind::Resign).await
     }
 }
 
 /// The addresses that a request carries, unless they are too long or no text.
 fn addresses(text: &[u8]) -> Option<Arc<str>> {
-    let is_sound =
+    let is_valid =
         (1..=ADDRESSES_LEN_MAX).contains(&text.len()) && text.iter().all(u8::is_ascii_graphic);
-    str::from_utf8(text).ok().filter(|_| is_sound).map(Arc::from)
+    str::from_utf8(text).ok().filter(|_| is_valid).map(Arc::from)
 }
 
 fn trace_context(metadata: &MetadataMap) -> TraceContext {

@@ -15,9 +15,9 @@ use tonic::codegen::http::{HeaderValue, Method, Request, Response, StatusCode, h
 
 use super::address::Address;
 use super::error::connect_error;
-use super::names::Names;
 use super::net::Net;
 use super::race;
+use super::resolver::Resolver;
 use super::response::{JSON, TEXT};
 use super::security::Security;
 use super::tasks::ConnectionTasks;
@@ -31,7 +31,7 @@ pub(super) const GROUP: &str = "group=";
 /// The longest answer, in bytes: a hundred members and as many elections need less.
 const ANSWER_LEN_MAX: usize = 16 * 1024 * 1024;
 
-pub(super) async fn read(mut body: Incoming, len_max: usize) -> io::Result<Vec<u8>> {
+pub(super) async fn read_body(mut body: Incoming, len_max: usize) -> io::Result<Vec<u8>> {
     let mut read = Vec::new();
     while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
         if let Ok(data) = frame.map_err(io::Error::other)?.into_data() {
@@ -55,9 +55,9 @@ pub async fn ask(
     security: &Security,
     limit: Duration,
 ) -> Result<Status, CallError> {
-    let path = about(STATUS, group);
+    let path = path_for_group(STATUS, group);
     let (code, answer) =
-        exchange(address, security, Method::GET, &path, String::new(), limit).await?;
+        round_trip(address, security, Method::GET, &path, String::new(), limit).await?;
     if code != StatusCode::OK {
         return Err(CallError::Malformed(String::from_utf8_lossy(&answer).into_owned()));
     }
@@ -76,8 +76,8 @@ pub async fn order(
     limit: Duration,
 ) -> Result<String, OrderError> {
     let body = serde_json::to_string(order).unwrap_or_default();
-    let path = about(ORDER, group);
-    let (code, answer) = exchange(address, security, Method::POST, &path, body, limit).await?;
+    let path = path_for_group(ORDER, group);
+    let (code, answer) = round_trip(address, security, Method::POST, &path, body, limit).await?;
     match code {
         StatusCode::OK => Ok(String::from_utf8_lossy(&answer).into_owned()),
         _ => Err(OrderError::Refused(String::from_utf8_lossy(&answer).into_owned())),
@@ -97,7 +97,7 @@ pub enum OrderError {
     Refused(String),
 }
 
-fn about(path: &str, group: Option<&GroupId>) -> String {
+fn path_for_group(path: &str, group: Option<&GroupId>) -> String {
     match group {
         Some(group) => {
             format!("{path}?{GROUP}{}", utf8_percent_encode(group.as_str(), NON_ALPHANUMERIC))
@@ -120,7 +120,7 @@ pub(super) fn check_sender(response: &Parts) -> Result<(), CallError> {
     }))
 }
 
-async fn exchange(
+async fn round_trip(
     address: &str,
     security: &Security,
     method: Method,
@@ -132,7 +132,7 @@ async fn exchange(
     let (response, _connection) = send(address, security, method, path, body, limit).await?;
     let (head, body) = response.into_parts();
     let left = limit.saturating_sub(began.elapsed());
-    let answer = tokio::time::timeout(left, read(body, ANSWER_LEN_MAX)).await;
+    let answer = tokio::time::timeout(left, read_body(body, ANSWER_LEN_MAX)).await;
     let answer = answer.map_err(|_| CallError::Timeout)?.map_err(|error| connect_error(&error))?;
     check_sender(&head)?;
     Ok((head.status, answer))
@@ -150,11 +150,11 @@ pub(super) async fn send(
 ) -> Result<(Response<Incoming>, ConnectionTasks), CallError> {
     let address =
         Address::parse(address).map_err(|error| CallError::Unreachable(error.to_string()))?;
-    let exchanged = tokio::time::timeout(limit, async {
-        let names = Names::new(address.clone(), Net::default());
+    let result = tokio::time::timeout(limit, async {
+        let resolver = Resolver::new(address.clone(), Net::default());
         let connect = |to| async move { Net::default().connect(to).await };
-        let stream = race::first(names.addresses(limit).await?, connect).await?;
-        let stream = security.greet(stream, &address).await?;
+        let stream = race::first(resolver.addresses(limit).await?, connect).await?;
+        let stream = security.connect_any(stream, &address).await?;
         let request = Request::builder()
             .method(method)
             .uri(format!("http://{}{path}", address.authority()))
@@ -176,5 +176,5 @@ pub(super) async fn send(
         });
         Ok((response, tasks))
     });
-    exchanged.await.map_err(|_| CallError::Timeout)?.map_err(|error| connect_error(&error))
+    result.await.map_err(|_| CallError::Timeout)?.map_err(|error| connect_error(&error))
 }

@@ -23,10 +23,10 @@
 //! ```
 
 mod chain;
+mod context;
 mod files;
 mod names;
 mod reload;
-mod session;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -34,11 +34,11 @@ use std::{fmt, io};
 
 use tokio_rustls::TlsStream;
 
+pub(super) use self::context::TlsFailure;
 use self::files::Pem;
-pub(super) use self::names::Certified;
+pub(super) use self::names::CertificateNames;
 use self::names::Member;
 use self::reload::Store;
-pub(super) use self::session::TlsFailure;
 use super::net::Stream;
 use crate::observer::DriverGauges;
 use crate::transport::crypto;
@@ -106,7 +106,7 @@ pub enum TlsError {
     NoProvider,
 }
 
-fn wrong(what: &'static str, error: &dyn fmt::Display) -> TlsError {
+fn pem_error(what: &'static str, error: &dyn fmt::Display) -> TlsError {
     TlsError::Pem { what, reason: error.to_string() }
 }
 
@@ -126,7 +126,7 @@ impl Tls {
             certificate: certificate.into(),
             key: key.into(),
         };
-        Tls::of(None, pem)
+        Tls::new(None, pem)
     }
 
     /// From the files `ca.crt`, `tls.crt` and `tls.key`, as a secret of Kubernetes has them.
@@ -140,10 +140,10 @@ impl Tls {
     pub fn from_directory(directory: impl AsRef<Path>) -> Result<Tls, TlsError> {
         let directory = directory.as_ref().to_owned();
         let pem = Pem::read(&directory)?;
-        Tls::of(Some(directory), pem)
+        Tls::new(Some(directory), pem)
     }
 
-    fn of(directory: Option<PathBuf>, pem: Pem) -> Result<Tls, TlsError> {
+    fn new(directory: Option<PathBuf>, pem: Pem) -> Result<Tls, TlsError> {
         Ok(Tls {
             domain: None,
             cluster: None,
@@ -177,8 +177,8 @@ impl Tls {
     }
 
     /// The operator that a certificate names, if it names one.
-    pub(super) fn operator(&self, named: &Certified) -> Option<&str> {
-        self.operators.iter().map(String::as_str).find(|name| named.has_name(name))
+    pub(super) fn operator(&self, names: &CertificateNames) -> Option<&str> {
+        self.operators.iter().map(String::as_str).find(|name| names.has_name(name))
     }
 
     /// What becomes of members that do not speak TLS yet. Default [`Plaintext::Refused`].
@@ -218,41 +218,42 @@ impl Tls {
         stream: Stream,
         peer: &NodeId,
     ) -> io::Result<Stream> {
-        let session = self.store.session_for(peer);
-        let stream = session.connect(host, stream).await.inspect_err(|error| {
+        let context = self.store.context_for(peer);
+        let stream = context.connect(host, stream).await.inspect_err(|error| {
             if error.kind() == io::ErrorKind::InvalidData {
-                self.store.record_mismatch(peer, &session);
+                self.store.record_mismatch(peer, &context);
             }
         })?;
-        let named = self.certified(&stream)?;
-        if !named.speaks_for(peer) {
-            let reason = format!("the certificate there names {named}, and not {peer}");
+        let names = self.certified(&stream)?;
+        if !names.identifies(peer) {
+            let reason = format!("the certificate there names {names}, and not {peer}");
             return Err(io::Error::other(TlsFailure(reason)));
         }
-        self.store.record_match(&session);
+        self.store.record_match(&context);
         Ok(Stream::Tls(Box::new(stream)))
     }
 
     /// The handshake of a client that dials any member. No task reloads a client's files.
-    pub(super) async fn greet(&self, host: &str, stream: Stream) -> io::Result<Stream> {
+    pub(super) async fn connect_any(&self, host: &str, stream: Stream) -> io::Result<Stream> {
         self.store.reload_if_due();
-        Ok(Stream::Tls(Box::new(self.store.session().connect(host, stream).await?)))
+        Ok(Stream::Tls(Box::new(self.store.context().connect(host, stream).await?)))
     }
 
     /// The handshake of a member that was dialled.
-    pub(super) async fn accept(&self, stream: Stream) -> io::Result<(Stream, Certified)> {
-        let stream = self.store.session().accept(stream).await?;
-        let named = self.certified(&stream)?;
-        Ok((Stream::Tls(Box::new(stream)), named))
+    pub(super) async fn accept(&self, stream: Stream) -> io::Result<(Stream, CertificateNames)> {
+        let stream = self.store.context().accept(stream).await?;
+        let names = self.certified(&stream)?;
+        Ok((Stream::Tls(Box::new(stream)), names))
     }
 
     /// The nodes that the certificate of the other end names.
-    fn certified(&self, stream: &TlsStream<Stream>) -> io::Result<Certified> {
-        let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-        let shown = shown.ok_or_else(|| "it presented no certificate".to_owned());
+    fn certified(&self, stream: &TlsStream<Stream>) -> io::Result<CertificateNames> {
+        let leaf = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+        let leaf = leaf.ok_or_else(|| "it presented no certificate".to_owned());
         let (domain, cluster) = (self.domain.as_deref(), self.cluster.as_ref());
-        let named = shown.and_then(|certificate| Certified::read(certificate, domain, cluster));
-        named.map_err(|reason| io::Error::other(TlsFailure(reason)))
+        let names =
+            leaf.and_then(|certificate| CertificateNames::read(certificate, domain, cluster));
+        names.map_err(|reason| io::Error::other(TlsFailure(reason)))
     }
 }
 

@@ -7,16 +7,16 @@ use crate::message::Reply;
 use crate::transport::HandleError;
 
 /// What became of the request with that number.
-pub(crate) type Answered = (u64, Result<Reply, HandleError>);
+pub(crate) type NumberedReply = (u64, Result<Reply, HandleError>);
 
 /// Takes the answer to one request. Dropped before that, it says that there will be none.
 #[derive(Debug)]
-pub(crate) struct Responder(Option<Asker>);
+pub(crate) struct Responder(Option<Destination>);
 
 #[derive(Debug)]
-enum Asker {
-    Alone(oneshot::Sender<Result<Reply, HandleError>>),
-    Numbered(u64, mpsc::UnboundedSender<Answered>),
+enum Destination {
+    Oneshot(oneshot::Sender<Result<Reply, HandleError>>),
+    Numbered(u64, mpsc::UnboundedSender<NumberedReply>),
 }
 
 impl Responder {
@@ -31,24 +31,27 @@ impl Responder {
                 Err(TryRecvError::Closed) => Err(HandleError::Unanswered),
             }
         };
-        (Responder(Some(Asker::Alone(sender))), answer)
+        (Responder(Some(Destination::Oneshot(sender))), answer)
     }
 
     /// For who takes many answers from one channel: nothing is allocated for each.
     #[cfg_attr(not(feature = "grpc"), allow(dead_code, reason = "only a connection has many"))]
-    pub(crate) fn numbered(number: u64, answers: mpsc::UnboundedSender<Answered>) -> Responder {
-        Responder(Some(Asker::Numbered(number, answers)))
+    pub(crate) fn numbered(
+        number: u64,
+        answers: mpsc::UnboundedSender<NumberedReply>,
+    ) -> Responder {
+        Responder(Some(Destination::Numbered(number, answers)))
     }
 
     /// Answers, if anybody still waits.
     pub(crate) fn send(mut self, answer: Result<Reply, HandleError>) {
-        self.tell(answer);
+        self.deliver(answer);
     }
 
-    fn tell(&mut self, answer: Result<Reply, HandleError>) {
+    fn deliver(&mut self, answer: Result<Reply, HandleError>) {
         match self.0.take() {
-            Some(Asker::Alone(sender)) => drop(sender.send(answer)),
-            Some(Asker::Numbered(number, answers)) => drop(answers.send((number, answer))),
+            Some(Destination::Oneshot(sender)) => drop(sender.send(answer)),
+            Some(Destination::Numbered(number, answers)) => drop(answers.send((number, answer))),
             None => {}
         }
     }
@@ -56,6 +59,6 @@ impl Responder {
 
 impl Drop for Responder {
     fn drop(&mut self) {
-        self.tell(Err(HandleError::Unanswered));
+        self.deliver(Err(HandleError::Unanswered));
     }
 }

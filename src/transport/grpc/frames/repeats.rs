@@ -4,8 +4,8 @@
 
 use std::collections::HashMap;
 
-use super::super::codec::Coded;
-use super::{Head, Kind};
+use super::super::codec::WireMessage;
+use super::{Header, Kind};
 use crate::message::{Reply, ReplyBody, Request, RequestId};
 use crate::types::GroupId;
 use crate::wire::{FRAME_LEN_MAX, WireError};
@@ -16,15 +16,15 @@ const SLOTS_MIN: u16 = 4;
 pub(crate) const SLOTS_MAX: u16 = 16_384;
 
 /// A message that may be much like the one before it.
-pub(crate) trait Repeated: Coded + Clone + PartialEq {
+pub(crate) trait Repeatable: WireMessage + Clone + PartialEq {
     /// Its group, if it is a heartbeat or may be the answer to one.
-    fn recurs_in(&self) -> Option<&GroupId>;
+    fn heartbeat_group(&self) -> Option<&GroupId>;
     fn id(&self) -> RequestId;
     fn set_id(&mut self, id: RequestId);
 }
 
-impl Repeated for Request {
-    fn recurs_in(&self) -> Option<&GroupId> {
+impl Repeatable for Request {
+    fn heartbeat_group(&self) -> Option<&GroupId> {
         self.is_heartbeat().then_some(&self.from.group)
     }
     fn id(&self) -> RequestId {
@@ -35,8 +35,8 @@ impl Repeated for Request {
     }
 }
 
-impl Repeated for Reply {
-    fn recurs_in(&self) -> Option<&GroupId> {
+impl Repeatable for Reply {
+    fn heartbeat_group(&self) -> Option<&GroupId> {
         matches!(self.body, ReplyBody::Append { .. }).then_some(&self.from.group)
     }
     fn id(&self) -> RequestId {
@@ -55,7 +55,7 @@ pub(crate) struct Encoder<M> {
     pub(crate) slots_max: u16,
 }
 
-impl<M: Repeated> Encoder<M> {
+impl<M: Repeatable> Encoder<M> {
     pub(crate) fn new() -> Encoder<M> {
         Encoder { slots: HashMap::new(), slots_max: SLOTS_MIN }
     }
@@ -70,11 +70,12 @@ impl<M: Repeated> Encoder<M> {
         message: &M,
         out: &mut Vec<u8>,
     ) -> Result<(), WireError> {
-        if let Some((slot, last)) = message.recurs_in().and_then(|of| self.slots.get_mut(of)) {
+        if let Some((slot, last)) = message.heartbeat_group().and_then(|of| self.slots.get_mut(of))
+        {
             last.set_id(message.id());
             if **last == *message {
-                let head = Head { kind: Kind::REPEAT, slot: *slot, call };
-                head.write(&message.id().0.to_be_bytes(), out);
+                let header = Header { kind: Kind::REPEAT, slot: *slot, call };
+                header.write(&message.id().0.to_be_bytes(), out);
                 return Ok(());
             }
         }
@@ -84,12 +85,12 @@ impl<M: Repeated> Encoder<M> {
             return Err(WireError::FrameTooLong { len: content.len(), max: FRAME_LEN_MAX });
         }
         let slot = self.remember(message).unwrap_or(0);
-        Head { kind: Kind::MESSAGE, slot, call }.write(&content, out);
+        Header { kind: Kind::MESSAGE, slot, call }.write(&content, out);
         Ok(())
     }
 
     fn remember(&mut self, message: &M) -> Option<u16> {
-        let group = message.recurs_in()?;
+        let group = message.heartbeat_group()?;
         let free = u16::try_from(self.slots.len() + 1).ok().filter(|free| *free <= self.slots_max);
         let slot = self.slots.get(group).map(|(slot, _)| *slot).or(free)?;
         self.slots.insert(group.clone(), (slot, Box::new(message.clone())));
@@ -104,7 +105,7 @@ pub(crate) struct Decoder<M> {
     pub(crate) slots_max: u16,
 }
 
-impl<M: Repeated> Decoder<M> {
+impl<M: Repeatable> Decoder<M> {
     pub(crate) fn new() -> Decoder<M> {
         Decoder { slots: Vec::new(), slots_max: SLOTS_MIN }
     }
@@ -113,13 +114,13 @@ impl<M: Repeated> Decoder<M> {
     ///
     /// # Errors
     /// It cannot be read. Neither can its repeats: none is taken for what the slot held before.
-    pub(crate) fn read(&mut self, head: Head, content: &[u8]) -> Result<M, WireError> {
-        let slot = usize::from(head.slot);
-        let no_slot = || WireError::OutOfRange { field: "slot".into(), value: head.slot.into() };
-        if head.slot > self.slots_max {
+    pub(crate) fn read(&mut self, header: Header, content: &[u8]) -> Result<M, WireError> {
+        let slot = usize::from(header.slot);
+        let no_slot = || WireError::OutOfRange { field: "slot".into(), value: header.slot.into() };
+        if header.slot > self.slots_max {
             return Err(no_slot());
         }
-        if head.kind == Kind::REPEAT {
+        if header.kind == Kind::REPEAT {
             let last = self.slots.get(slot).and_then(Option::as_deref).ok_or_else(no_slot)?;
             let id = content.try_into().map_err(|_| WireError::Missing { field: "id".into() })?;
             let mut message = last.clone();
@@ -129,7 +130,8 @@ impl<M: Repeated> Decoder<M> {
         let message = M::decode(content);
         if slot > 0 {
             self.slots.resize(self.slots.len().max(slot + 1), None);
-            let recurring = message.as_ref().ok().filter(|message| message.recurs_in().is_some());
+            let recurring =
+                message.as_ref().ok().filter(|message| message.heartbeat_group().is_some());
             self.slots[slot] = recurring.cloned().map(Box::new);
         }
         message
@@ -144,7 +146,7 @@ mod tests {
     use rand::rngs::Xoshiro256PlusPlus;
     use rand::{RngExt, SeedableRng};
 
-    use super::super::HEAD_LEN;
+    use super::super::HEADER_LEN;
     use super::*;
     use crate::config::Config;
     use crate::message::{ADVERTISED_LEN_MAX, Identity, RequestBody};
@@ -152,19 +154,19 @@ mod tests {
     use crate::types::{ClusterId, DiskId, NodeId, StartId, Term};
 
     /// Of one of twice as many groups as there are slots. Now and then one thing is not as usual.
-    fn drawn(rng: &mut Xoshiro256PlusPlus) -> Request {
+    fn random_request(rng: &mut Xoshiro256PlusPlus) -> Request {
         let to = NodeId::new("a").expect("a name");
         let mut config = Config::new(ClusterId::new("c").expect("a name"), to.clone(), Vec::new());
         let group = rng.random_range(0..2 * SLOTS_MIN);
         config.group = GroupId::new(group.to_string()).expect("a name");
-        let mut seldom = || u64::from(rng.random_ratio(1, 20));
+        let mut rarely = || u64::from(rng.random_ratio(1, 20));
         let state = HardState::new(DiskId(1), Duration::ZERO);
-        let from = Arc::new(Identity::of(&config, &state, StartId(seldom())));
-        let body = match seldom() {
-            0 => RequestBody::heartbeat(Duration::from_secs(seldom())),
+        let from = Arc::new(Identity::of(&config, &state, StartId(rarely())));
+        let body = match rarely() {
+            0 => RequestBody::heartbeat(Duration::from_secs(rarely())),
             _ => RequestBody::Resign,
         };
-        let term = Term(seldom());
+        let term = Term(rarely());
         Request { from, to, id: RequestId(rng.random()), term, body, newer_start: None }
     }
 
@@ -175,15 +177,15 @@ mod tests {
     }
 
     fn read(decoder: &mut Decoder<Request>, frame: &[u8]) -> Result<Request, WireError> {
-        decoder.read(Head::read(frame).expect("a head").0, &frame[HEAD_LEN..])
+        decoder.read(Header::read(frame).expect("a head").0, &frame[HEADER_LEN..])
     }
 
     #[test]
-    fn what_is_read_is_what_was_written() {
+    fn requests_survive_a_round_trip() {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(1);
         let (mut encoder, mut decoder, mut repeats) = (Encoder::new(), Decoder::new(), 0);
         for _ in 0..5_000 {
-            let request = drawn(&mut rng);
+            let request = random_request(&mut rng);
             let frame = frame(&mut encoder, &request);
             repeats += usize::from(frame.len() == 23);
             assert_eq!(read(&mut decoder, &frame), Ok(request));
@@ -192,10 +194,11 @@ mod tests {
     }
 
     #[test]
-    fn the_repeat_of_what_was_unreadable_is_not_an_older_message() {
+    fn a_repeat_of_an_invalid_message_is_invalid_too() {
         let (mut encoder, mut decoder) = (Encoder::new(), Decoder::new());
         let body = RequestBody::heartbeat(Duration::ZERO);
-        let mut request = Request { body, ..drawn(&mut Xoshiro256PlusPlus::seed_from_u64(1)) };
+        let mut request =
+            Request { body, ..random_request(&mut Xoshiro256PlusPlus::seed_from_u64(1)) };
         read(&mut decoder, &frame(&mut encoder, &request)).expect("it is readable");
         if let RequestBody::AppendEntries { advertised, .. } = &mut request.body {
             *advertised = Some("x".repeat(ADVERTISED_LEN_MAX + 1).into());
@@ -210,10 +213,10 @@ mod tests {
         let mut rng = Xoshiro256PlusPlus::seed_from_u64(2);
         let (mut encoder, mut decoder) = (Encoder::new(), Decoder::new());
         for _ in 0..20_000 {
-            let mut frame = frame(&mut encoder, &drawn(&mut rng));
+            let mut frame = frame(&mut encoder, &random_request(&mut rng));
             let at = rng.random_range(0..frame.len());
             frame[at] = rng.random();
-            frame.truncate(rng.random_range(HEAD_LEN..frame.len() * 4));
+            frame.truncate(rng.random_range(HEADER_LEN..frame.len() * 4));
             let _ = read(&mut decoder, &frame);
             assert!(decoder.slots.len() <= usize::from(SLOTS_MIN) + 1);
         }

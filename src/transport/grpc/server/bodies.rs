@@ -9,7 +9,7 @@ use tokio::time::Sleep;
 use tonic::Status;
 use tonic::codegen::StdError;
 
-use super::standing::{Bytes, Room, Standing};
+use super::client::{BytePermit, Client, RequestPermit};
 
 /// How long a request may take to arrive, from its first header to its last byte.
 pub(super) const ARRIVAL_MAX: Duration = Duration::from_secs(10);
@@ -18,14 +18,14 @@ pub(super) const ARRIVAL_MAX: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(super) struct Request {
     body: Incoming,
-    bytes: Bytes,
+    bytes: BytePermit,
     /// Most are here at once, and need none.
-    late: Option<Pin<Box<Sleep>>>,
+    deadline: Option<Pin<Box<Sleep>>>,
 }
 
 impl Request {
-    pub(super) fn new(body: Incoming, standing: &Standing) -> Request {
-        Request { body, bytes: standing.room_for_bytes(), late: None }
+    pub(super) fn new(body: Incoming, client: &Client) -> Request {
+        Request { body, bytes: client.byte_permit(), deadline: None }
     }
 }
 
@@ -38,10 +38,11 @@ impl Body for Request {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<bytes::Bytes>, StdError>>> {
         let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) else {
-            let late = self.late.get_or_insert_with(|| Box::pin(tokio::time::sleep(ARRIVAL_MAX)));
-            ready!(late.as_mut().poll(context));
-            let late = Status::deadline_exceeded("the request body did not arrive in time");
-            return Poll::Ready(Some(Err(late.into())));
+            let deadline =
+                self.deadline.get_or_insert_with(|| Box::pin(tokio::time::sleep(ARRIVAL_MAX)));
+            ready!(deadline.as_mut().poll(context));
+            let status = Status::deadline_exceeded("the request body did not arrive in time");
+            return Poll::Ready(Some(Err(status.into())));
         };
         let len = match &frame {
             Some(Ok(frame)) => frame.data_ref().map_or(0, bytes::Bytes::len),
@@ -65,12 +66,12 @@ impl Body for Request {
 
 /// The body of an answer, with the room that its request has until it has left.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct Response {
     pub(super) body: tonic::body::Body,
-    pub(super) _room: Option<Room>,
+    pub(super) _permit: Option<RequestPermit>,
 }
 
-impl Body for Answer {
+impl Body for Response {
     type Data = bytes::Bytes;
     type Error = Status;
 

@@ -10,86 +10,89 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
 use super::super::activity::Activity;
-use super::standing::Standing;
+use super::client::Client;
 
 /// How many connections strangers may have.
-const STRANGERS_MAX: usize = 128;
+const NON_MEMBERS_MAX: usize = 128;
 /// They may have one in so many of the files that this process may open: the application needs some,
 /// too.
-const PART_OF_FILES: usize = 4;
+const FILE_LIMIT_DIVISOR: usize = 4;
 /// How often it is told that strangers had to make room.
-const TELL: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The tasks of all connections. Dropping it closes them.
 #[derive(Debug)]
 pub(super) struct Connections {
     pub(super) tasks: JoinSet<()>,
     /// The oldest first; among them some that have turned out to be members since.
-    strangers: Vec<Stranger>,
-    strangers_max: usize,
+    non_members: Vec<NonMember>,
+    non_members_max: usize,
     /// How many were closed since that was told.
     closed: u64,
-    told: Option<Instant>,
+    logged_at: Option<Instant>,
 }
 
 #[derive(Debug)]
-struct Stranger {
-    standing: Arc<Standing>,
+struct NonMember {
+    client: Arc<Client>,
     activity: Arc<Activity>,
     task: AbortHandle,
 }
 
 impl Connections {
     pub(super) fn new() -> Connections {
-        let strangers_max = STRANGERS_MAX.min(files_max() / PART_OF_FILES).max(1);
-        let (tasks, strangers) = (JoinSet::new(), Vec::new());
-        Connections { tasks, strangers, strangers_max, closed: 0, told: None }
+        let non_members_max = NON_MEMBERS_MAX.min(files_max() / FILE_LIMIT_DIVISOR).max(1);
+        let (tasks, non_members) = (JoinSet::new(), Vec::new());
+        Connections { tasks, non_members, non_members_max, closed: 0, logged_at: None }
     }
 
     /// Runs a connection. A stranger's takes the place of another one if there is no room.
     pub(super) fn admit(
         &mut self,
-        standing: Arc<Standing>,
+        client: Arc<Client>,
         activity: Arc<Activity>,
         connection: impl Future<Output = ()> + Send + 'static,
     ) {
-        if standing.is_member() {
+        if client.is_member() {
             self.tasks.spawn(connection);
             return;
         }
-        self.strangers
-            .retain(|stranger| !stranger.standing.is_member() && !stranger.task.is_finished());
-        if self.strangers.len() >= self.strangers_max {
-            self.make_room();
+        self.non_members.retain(|entry| !entry.client.is_member() && !entry.task.is_finished());
+        if self.non_members.len() >= self.non_members_max {
+            self.evict_one();
         }
         let task = self.tasks.spawn(connection);
-        self.strangers.push(Stranger { standing, activity, task });
+        self.non_members.push(NonMember { client, activity, task });
     }
 
     /// Closes a stranger's connection: one from where most come, the first of those that have
     /// said least.
-    pub(super) fn make_room(&mut self) {
-        let mut crowds = BTreeMap::<_, usize>::new();
-        for stranger in &self.strangers {
-            *crowds.entry(stranger.network()).or_default() += 1;
+    pub(super) fn evict_one(&mut self) {
+        let mut per_network = BTreeMap::<_, usize>::new();
+        for entry in &self.non_members {
+            *per_network.entry(entry.network()).or_default() += 1;
         }
-        let Some((crowd, _)) = crowds.into_iter().max_by_key(|(_, count)| *count) else { return };
-        let those = self.strangers.iter().enumerate().filter(|(_, one)| one.network() == crowd);
-        if let Some((at, _)) = those.min_by_key(|(_, stranger)| stranger.has_said()) {
-            self.strangers.remove(at).task.abort();
+        let Some((busiest, _)) = per_network.into_iter().max_by_key(|(_, count)| *count) else {
+            return;
+        };
+        let candidates =
+            self.non_members.iter().enumerate().filter(|(_, entry)| entry.network() == busiest);
+        if let Some((at, _)) = candidates.min_by_key(|(_, entry)| entry.activity_rank()) {
+            self.non_members.remove(at).task.abort();
             self.closed += 1;
-            self.tell(crowd);
+            self.log_evictions(busiest);
         }
     }
 
     /// Says so at once, and then once a minute as long as it goes on.
-    fn tell(&mut self, crowd: Option<IpAddr>) {
-        if self.told.is_some_and(|told| told.elapsed() < TELL) {
+    fn log_evictions(&mut self, busiest: Option<IpAddr>) {
+        if self.logged_at.is_some_and(|logged_at| logged_at.elapsed() < LOG_INTERVAL) {
             return;
         }
-        self.told = Some(Instant::now());
-        let (closed, allowed) = (std::mem::take(&mut self.closed), self.strangers_max);
-        let from = crowd.map_or_else(String::new, |crowd| format!(", most of them from {crowd}"));
+        self.logged_at = Some(Instant::now());
+        let (closed, allowed) = (std::mem::take(&mut self.closed), self.non_members_max);
+        let from =
+            busiest.map_or_else(String::new, |busiest| format!(", most of them from {busiest}"));
         crate::logging::defer(move || {
             tracing::warn!(
                 target: "hustings::transport", closed, allowed,
@@ -99,17 +102,17 @@ impl Connections {
     }
 }
 
-impl Stranger {
+impl NonMember {
     /// Where it comes from: whoever has one address of IPv6 has 2^64.
     fn network(&self) -> Option<IpAddr> {
-        self.standing.address.map(|address| match address {
+        self.client.address.map(|address| match address {
             IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
             IpAddr::V4(_) => address,
         })
     }
 
-    fn has_said(&self) -> (bool, bool) {
-        (self.standing.has_asked.load(Ordering::Relaxed), self.activity.is_heard())
+    fn activity_rank(&self) -> (bool, bool) {
+        (self.client.has_requested.load(Ordering::Relaxed), self.activity.has_received())
     }
 }
 
@@ -129,46 +132,47 @@ mod tests {
     use std::net::Ipv4Addr;
 
     use super::super::super::peers::Peers;
-    use super::super::standing::Port;
+    use super::super::client::ServerState;
     use super::*;
 
-    struct Crowd(Connections, Arc<Port>);
+    struct Fixture(Connections, Arc<ServerState>);
 
-    impl Crowd {
-        fn come(&mut self, from: u8) -> (Arc<Standing>, Arc<Activity>) {
+    impl Fixture {
+        fn connect(&mut self, from: u8) -> (Arc<Client>, Arc<Activity>) {
             let address = Ipv4Addr::new(192, 0, 2, from).into();
-            let standing = Arc::new(Standing::new(self.1.clone(), Some(address)));
+            let client = Arc::new(Client::new(self.1.clone(), Some(address)));
             let activity = Arc::new(Activity::new());
-            self.0.admit(standing.clone(), activity.clone(), std::future::pending());
-            (standing, activity)
+            self.0.admit(client.clone(), activity.clone(), std::future::pending());
+            (client, activity)
         }
 
-        fn has(&self, standing: &Arc<Standing>) -> bool {
-            self.0.strangers.iter().any(|stranger| Arc::ptr_eq(&stranger.standing, standing))
+        fn has(&self, client: &Arc<Client>) -> bool {
+            self.0.non_members.iter().any(|entry| Arc::ptr_eq(&entry.client, client))
         }
     }
 
     #[tokio::test]
-    async fn who_has_said_least_makes_room_where_most_come_from() {
-        let mut crowd = Crowd(Connections::new(), Arc::new(Port::new(Arc::new(Peers::none()))));
-        let (alone, _) = crowd.come(1);
-        let (greeted, activity) = crowd.come(2);
-        activity.note_heard();
-        let (silent, _) = crowd.come(2);
-        while crowd.0.strangers.len() < crowd.0.strangers_max {
-            crowd.come(2);
+    async fn the_least_active_connection_of_the_busiest_network_is_evicted() {
+        let mut fixture =
+            Fixture(Connections::new(), Arc::new(ServerState::new(Arc::new(Peers::none()))));
+        let (alone, _) = fixture.connect(1);
+        let (active, activity) = fixture.connect(2);
+        activity.record_received();
+        let (silent, _) = fixture.connect(2);
+        while fixture.0.non_members.len() < fixture.0.non_members_max {
+            fixture.connect(2);
         }
-        crowd.come(2);
-        assert_eq!(crowd.0.strangers.len(), crowd.0.strangers_max);
-        assert!(!crowd.has(&silent), "the oldest that is silent");
-        for _ in 0..2 * STRANGERS_MAX {
-            crowd.come(2);
+        fixture.connect(2);
+        assert_eq!(fixture.0.non_members.len(), fixture.0.non_members_max);
+        assert!(!fixture.has(&silent), "the oldest that is silent");
+        for _ in 0..2 * NON_MEMBERS_MAX {
+            fixture.connect(2);
         }
-        assert!(crowd.has(&alone) && crowd.has(&greeted));
+        assert!(fixture.has(&alone) && fixture.has(&active));
         // Who turns out to be a member needs no room.
-        greeted.set_member(true);
-        crowd.come(2);
-        assert!(!crowd.has(&greeted));
-        crowd.0.tasks.join_next().await.expect("a task").expect_err("one was closed");
+        active.set_member(true);
+        fixture.connect(2);
+        assert!(!fixture.has(&active));
+        fixture.0.tasks.join_next().await.expect("a task").expect_err("one was closed");
     }
 }

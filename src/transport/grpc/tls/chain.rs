@@ -8,16 +8,16 @@ use tokio_rustls::rustls::crypto::WebPkiSupportedAlgorithms;
 use tokio_rustls::rustls::pki_types::{CertificateDer, UnixTime};
 use webpki::{EndEntityCert, Error, KeyUsage, VerifiedPath};
 
-use super::{AUTHORITIES, TlsError, wrong};
+use super::{AUTHORITIES, TlsError, pem_error};
 
 const DAY: u64 = 24 * 3600;
 /// A certificate is near its expiry in the last quarter of its lifetime: cert-manager renews with a
 /// third left.
-const NEAR_DIVISOR: u64 = 4;
+const WARNING_DIVISOR: u64 = 4;
 /// However long it lives, it is not near before this many seconds are left.
-const NEAR_MAX: u64 = 14 * DAY;
+const WARNING_LEAD_MAX: u64 = 14 * DAY;
 /// The first second of the year 10,000: no certificate lasts so long.
-const FAR: u64 = 253_402_300_800;
+const FAR_FUTURE: u64 = 253_402_300_800;
 
 /// The CAs that a node trusts.
 #[derive(Debug)]
@@ -30,13 +30,13 @@ pub(super) struct Authorities {
 
 /// When the certificates from a leaf up to its CA expire.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Expiry(Vec<Link>);
+pub(super) struct Expiry(Vec<Entry>);
 
 /// One certificate of a chain. Times are Unix seconds.
 #[derive(Debug, Clone, Copy)]
-struct Link {
+struct Entry {
     name: &'static str,
-    near: u64,
+    warn_at: u64,
     end: u64,
 }
 
@@ -49,7 +49,7 @@ impl Authorities {
         for (number, certificate) in (1..).zip(&certificates) {
             roots.add(certificate.clone()).map_err(|_| {
                 let reason = format!("certificate {number} in ca.crt is damaged: copy it again");
-                wrong(AUTHORITIES, &reason)
+                pem_error(AUTHORITIES, &reason)
             })?;
         }
         Ok(Authorities { roots, algorithms, certificates })
@@ -84,7 +84,7 @@ impl Authorities {
         paths
             .into_inner()
             .into_iter()
-            .max_by_key(|path| (path.end(), path.near()))
+            .max_by_key(|path| (path.end(), path.warn_at()))
             .unwrap_or_default()
     }
 
@@ -105,19 +105,23 @@ impl Authorities {
         let leaf = validity(&path.end_entity().der());
         let lifetime = |(begin, end): (u64, u64)| end.saturating_sub(begin);
         // Renewals follow the leaf's lifetime, so an issuer needs at least as much notice.
-        let link = |name, dates: Option<(u64, u64)>| {
+        let entry = |name, dates: Option<(u64, u64)>| {
             let (end, longer) = (dates?.1, lifetime(dates?).max(leaf.map_or(0, lifetime)));
-            Some(Link { name, near: end.saturating_sub(NEAR_MAX.min(longer / NEAR_DIVISOR)), end })
+            Some(Entry {
+                name,
+                warn_at: end.saturating_sub(WARNING_LEAD_MAX.min(longer / WARNING_DIVISOR)),
+                end,
+            })
         };
         let intermediates = path
             .intermediate_certificates()
-            .map(|issuer| link("an intermediate certificate in tls.crt", validity(&issuer.der())));
+            .map(|issuer| entry("an intermediate certificate in tls.crt", validity(&issuer.der())));
         let roots = self.roots.roots.iter().zip(&self.certificates);
         let roots = roots.filter(|(root, _)| *root == path.anchor());
         let root = roots.filter_map(|(_, root)| validity(root)).max_by_key(|(_, end)| *end);
         let ends = [
-            link("the certificate of this node", leaf),
-            link("the CA certificate in ca.crt", root),
+            entry("the certificate of this node", leaf),
+            entry("the CA certificate in ca.crt", root),
         ];
         Expiry(ends.into_iter().chain(intermediates).flatten().collect())
     }
@@ -131,7 +135,7 @@ fn validity(certificate: &CertificateDer<'_>) -> Option<(u64, u64)> {
         let time = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
         certificate.verify_for_usage(&[], &[], &[], time, KeyUsage::client_auth(), None, None).err()
     };
-    let Some(Error::CertExpired { not_after, .. }) = error_at(FAR) else { return None };
+    let Some(Error::CertExpired { not_after, .. }) = error_at(FAR_FUTURE) else { return None };
     let begin = match error_at(0) {
         Some(Error::CertNotValidYet { not_before, .. }) => not_before.as_secs(),
         _ => 0,
@@ -141,11 +145,11 @@ fn validity(certificate: &CertificateDer<'_>) -> Option<(u64, u64)> {
 
 impl Expiry {
     fn end(&self) -> u64 {
-        self.0.iter().map(|link| link.end).min().unwrap_or(FAR)
+        self.0.iter().map(|entry| entry.end).min().unwrap_or(FAR_FUTURE)
     }
 
-    fn near(&self) -> u64 {
-        self.0.iter().map(|link| link.near).min().unwrap_or(FAR)
+    fn warn_at(&self) -> u64 {
+        self.0.iter().map(|entry| entry.warn_at).min().unwrap_or(FAR_FUTURE)
     }
 
     /// The time until the first certificate expires.
@@ -155,16 +159,16 @@ impl Expiry {
 
     /// There is a [warning](Expiry::warning) once less than this [remains](Expiry::remaining).
     pub(super) fn threshold(&self) -> Duration {
-        Duration::from_secs(self.end().saturating_sub(self.near()))
+        Duration::from_secs(self.end().saturating_sub(self.warn_at()))
     }
 
     /// Which certificate is near its expiry, if one is.
     pub(super) fn warning(&self) -> Option<String> {
         let now = since_epoch().as_secs();
-        let near = self.0.iter().filter(|link| link.near <= now);
-        let Link { name, end, .. } = near.min_by_key(|link| link.end)?;
+        let due = self.0.iter().filter(|entry| entry.warn_at <= now);
+        let Entry { name, end, .. } = due.min_by_key(|entry| entry.end)?;
         Some(match end.checked_sub(now) {
-            Some(left) => format!("{name} expires in {}: replace it", roughly(left)),
+            Some(left) => format!("{name} expires in {}: replace it", format_duration(left)),
             None => format!("{name} has expired: replace it"),
         })
     }
@@ -175,7 +179,7 @@ fn since_epoch() -> Duration {
 }
 
 /// In the largest unit of which there are two. A condition is logged again when its text changes.
-fn roughly(seconds: u64) -> String {
+fn format_duration(seconds: u64) -> String {
     let units = [(DAY, "days"), (3600, "hours"), (60, "minutes")];
     match units.into_iter().find(|(unit, _)| seconds >= 2 * unit) {
         Some((unit, name)) => format!("{} {name}", seconds / unit),
@@ -188,7 +192,7 @@ pub(super) fn explain(error: &Error) -> String {
     let text = match error {
         Error::CertExpired { .. } => "it has expired: renew it",
         Error::CertNotValidYet { time, not_before } => {
-            let wait = roughly(not_before.as_secs().saturating_sub(time.as_secs()));
+            let wait = format_duration(not_before.as_secs().saturating_sub(time.as_secs()));
             return format!("it is not valid yet: wait {wait}, or correct this host's clock");
         }
         Error::UnknownIssuer | Error::InvalidSignatureForPublicKey => {

@@ -9,7 +9,7 @@ use tokio_rustls::rustls::sign::CertifiedKey;
 use webpki::EndEntityCert;
 
 use super::chain::explain;
-use super::{AUTHORITIES, CERTIFICATE, KEY, TlsError, wrong};
+use super::{AUTHORITIES, CERTIFICATE, KEY, TlsError, pem_error};
 use crate::transport::crypto::pem::PemFile;
 
 /// PEM texts.
@@ -43,20 +43,20 @@ impl Pem {
 
     pub(super) fn authorities(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let found = PemFile::parse(&self.authorities).and_then(|file| file.certificates());
-        found.map_err(|reason| wrong(AUTHORITIES, &format_args!("ca.crt {reason}")))
+        found.map_err(|reason| pem_error(AUTHORITIES, &format_args!("ca.crt {reason}")))
     }
 
     /// The key with its chain. The key's own certificate comes first, wherever the file has it.
     pub(super) fn identity(&self, provider: &CryptoProvider) -> Result<CertifiedKey, TlsError> {
         let chain = PemFile::parse(&self.certificate).and_then(|file| file.certificates());
         let mut chain =
-            chain.map_err(|reason| wrong(CERTIFICATE, &format_args!("tls.crt {reason}")))?;
+            chain.map_err(|reason| pem_error(CERTIFICATE, &format_args!("tls.crt {reason}")))?;
         let key = PemFile::parse(&self.key).and_then(|file| file.key());
-        let key = key.map_err(|reason| wrong(KEY, &format_args!("tls.key {reason}")))?;
+        let key = key.map_err(|reason| pem_error(KEY, &format_args!("tls.key {reason}")))?;
         let key = provider.key_provider.load_private_key(key).map_err(|_| {
             let reason = "tls.key is damaged or of an unsupported type: use ECDSA with the named \
                           curve P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits";
-            wrong(KEY, &reason)
+            pem_error(KEY, &reason)
         })?;
         if let Some(public) = key.public_key() {
             let own = position_of(&public, &chain)?;
@@ -77,8 +77,8 @@ fn position_of(public: &[u8], chain: &[CertificateDer<'_>]) -> Result<usize, Tls
         }
     }
     Err(match unreadable {
-        Some(error) => wrong(CERTIFICATE, &explain(&error)),
-        None => wrong(
+        Some(error) => pem_error(CERTIFICATE, &explain(&error)),
+        None => pem_error(
             "the certificate and its key",
             &"tls.key does not match any certificate in tls.crt: replace both files together",
         ),

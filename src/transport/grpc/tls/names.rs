@@ -18,7 +18,7 @@ pub(super) struct Member {
 
 /// The nodes for which the owner of a certificate may speak.
 #[derive(Debug, Clone)]
-pub(in crate::transport::grpc) struct Certified {
+pub(in crate::transport::grpc) struct CertificateNames {
     /// Named by DNS names, in which case does not matter.
     by_dns: BTreeSet<NodeId>,
     by_uri: BTreeSet<NodeId>,
@@ -30,8 +30,9 @@ pub(in crate::transport::grpc) struct Certified {
 impl Member {
     /// Whether the certificate names this member; if not, what it names and what it needs.
     pub(super) fn check_name(&self, certificate: &[u8]) -> Result<(), String> {
-        let named = Certified::read(certificate, self.domain.as_deref(), self.cluster.as_ref())?;
-        if named.speaks_for(&self.node) {
+        let named =
+            CertificateNames::read(certificate, self.domain.as_deref(), self.cluster.as_ref())?;
+        if named.identifies(&self.node) {
             return Ok(());
         }
         let node = self.node.as_str();
@@ -48,12 +49,12 @@ impl Member {
     }
 }
 
-impl Certified {
+impl CertificateNames {
     pub(super) fn read(
         certificate: &[u8],
         domain: Option<&str>,
         cluster: Option<&ClusterId>,
-    ) -> Result<Certified, String> {
+    ) -> Result<CertificateNames, String> {
         let certificate = CertificateDer::from(certificate);
         let certificate = EndEntityCert::try_from(&certificate).map_err(|e| e.to_string())?;
         let dns_names: Vec<String> = certificate.valid_dns_names().map(str::to_owned).collect();
@@ -62,10 +63,10 @@ impl Certified {
         let names = dns_names.iter().map(String::as_str).chain(labels);
         let by_dns = names.filter_map(|name| NodeId::new(name).ok()).collect();
         let by_uri = uris.iter().filter_map(|uri| of_spiffe(uri, cluster)).collect();
-        Ok(Certified { by_dns, by_uri, dns_names, uris })
+        Ok(CertificateNames { by_dns, by_uri, dns_names, uris })
     }
 
-    pub(in crate::transport::grpc) fn speaks_for(&self, node: &NodeId) -> bool {
+    pub(in crate::transport::grpc) fn identifies(&self, node: &NodeId) -> bool {
         let is_same = |named: &NodeId| named.as_str().eq_ignore_ascii_case(node.as_str());
         self.by_dns.iter().any(is_same) || self.by_uri.contains(node)
     }
@@ -94,7 +95,7 @@ fn of_spiffe(uri: &str, cluster: Option<&ClusterId>) -> Option<NodeId> {
     NodeId::new(node).ok().filter(|_| cluster.is_some_and(|cluster| cluster.as_str() == of))
 }
 
-impl fmt::Display for Certified {
+impl fmt::Display for CertificateNames {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<&str> =
             self.dns_names.iter().chain(&self.uris).map(String::as_str).collect();

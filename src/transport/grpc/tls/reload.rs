@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::TlsError;
+use super::context::TlsContext;
 use super::files::Pem;
 use super::names::Member;
-use super::session::Session;
 use crate::clock;
 use crate::observer::DriverGauges;
 use crate::observer::condition::CertificateReport;
@@ -28,14 +28,14 @@ pub(super) struct Store {
 }
 
 struct State {
-    session: Arc<Session>,
+    context: Arc<TlsContext>,
     /// Who has started with these certificates. New ones must be valid for each.
     members: Vec<Member>,
     read_at: Instant,
     /// Why the files are not in use.
     rejected: Option<String>,
     /// Valid files of an unrelated CA. They are used once a peer turns out to have that CA.
-    pending: Option<Arc<Session>>,
+    pending: Option<Arc<TlsContext>>,
     /// The peers to dial with `pending` next, since a handshake with `session` failed.
     mismatched: BTreeSet<NodeId>,
 }
@@ -43,7 +43,7 @@ struct State {
 impl Store {
     pub(super) fn new(directory: Option<PathBuf>, pem: Pem) -> Result<Store, TlsError> {
         let state = State {
-            session: Arc::new(Session::new(pem)?),
+            context: Arc::new(TlsContext::new(pem)?),
             members: Vec::new(),
             read_at: Instant::now(),
             rejected: None,
@@ -57,15 +57,15 @@ impl Store {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn session(&self) -> Arc<Session> {
-        self.state().session.clone()
+    pub(super) fn context(&self) -> Arc<TlsContext> {
+        self.state().context.clone()
     }
 
     /// Validates the certificates for a member that starts, and later ones for it too.
     pub(super) fn start(&self, member: Member) -> Result<(), TlsError> {
         self.reload_if_due();
         let mut state = self.state();
-        state.session.validate(&member)?;
+        state.context.validate(&member)?;
         if !state.members.contains(&member) {
             state.members.push(member);
         }
@@ -73,23 +73,23 @@ impl Store {
     }
 
     /// The certificates to dial that peer with.
-    pub(super) fn session_for(&self, peer: &NodeId) -> Arc<Session> {
+    pub(super) fn context_for(&self, peer: &NodeId) -> Arc<TlsContext> {
         let mut state = self.state();
         let is_mismatched = state.mismatched.remove(peer);
-        state.pending.as_ref().filter(|_| is_mismatched).unwrap_or(&state.session).clone()
+        state.pending.as_ref().filter(|_| is_mismatched).unwrap_or(&state.context).clone()
     }
 
     /// TLS itself refused a handshake with that peer.
-    pub(super) fn record_mismatch(&self, peer: &NodeId, used: &Arc<Session>) {
+    pub(super) fn record_mismatch(&self, peer: &NodeId, used: &Arc<TlsContext>) {
         let mut state = self.state();
-        if state.pending.is_some() && Arc::ptr_eq(used, &state.session) {
+        if state.pending.is_some() && Arc::ptr_eq(used, &state.context) {
             state.mismatched.insert(peer.clone());
         }
     }
 
     /// A peer has proved its name under these certificates.
-    pub(super) fn record_match(&self, used: &Arc<Session>) {
-        let is_pending = self.state().pending.as_ref().is_some_and(|it| it.pem == used.pem);
+    pub(super) fn record_match(&self, used: &Arc<TlsContext>) {
+        let is_pending = self.state().pending.as_ref().is_some_and(|new| new.pem == used.pem);
         if is_pending {
             self.adopt(used.clone());
         }
@@ -98,11 +98,11 @@ impl Store {
     /// Reloads the files and publishes the state of the certificates, for as long as a member runs.
     pub(super) async fn watch(self: Arc<Store>, gauges: Arc<DriverGauges>) {
         loop {
-            let (session, rejected) = {
+            let (context, rejected) = {
                 let state = self.state();
-                (state.session.clone(), state.rejected.clone())
+                (state.context.clone(), state.rejected.clone())
             };
-            let expiry = session.expiry();
+            let expiry = context.expiry();
             gauges.set_certificate_threshold(expiry.threshold());
             gauges.set_certificate_end(clock::now() + expiry.remaining());
             gauges.report_certificate(CertificateReport { rejected, expiring: expiry.warning() });
@@ -128,14 +128,14 @@ impl Store {
         let (current, members) = {
             let mut state = self.state();
             state.read_at = Instant::now();
-            (state.session.clone(), state.members.clone())
+            (state.context.clone(), state.members.clone())
         };
         match load(directory, &current, &members) {
             Ok(None) => {
                 let mut state = self.state();
                 (state.rejected, state.pending) = (None, None);
             }
-            Ok(Some(new)) if !members.is_empty() && current.is_cut_off_by(&new) => {
+            Ok(Some(new)) if !members.is_empty() && current.has_unrelated_ca(&new) => {
                 self.reject(UNRELATED_CA, Some(Arc::new(new)));
             }
             Ok(Some(new)) => self.adopt(Arc::new(new)),
@@ -143,9 +143,9 @@ impl Store {
         }
     }
 
-    fn adopt(&self, session: Arc<Session>) {
+    fn adopt(&self, context: Arc<TlsContext>) {
         let mut state = self.state();
-        (state.session, state.rejected, state.pending) = (session, None, None);
+        (state.context, state.rejected, state.pending) = (context, None, None);
         state.mismatched.clear();
         drop(state);
         let directory =
@@ -155,7 +155,7 @@ impl Store {
         });
     }
 
-    fn reject(&self, error: &str, pending: Option<Arc<Session>>) {
+    fn reject(&self, error: &str, pending: Option<Arc<TlsContext>>) {
         let mut state = self.state();
         let is_new = state.rejected.as_deref() != Some(error);
         (state.rejected, state.pending) = (Some(error.to_owned()), pending);
@@ -172,14 +172,14 @@ impl Store {
 /// The files, validated; `None` if they are those in use.
 fn load(
     directory: &Path,
-    current: &Session,
+    current: &TlsContext,
     members: &[Member],
-) -> Result<Option<Session>, TlsError> {
+) -> Result<Option<TlsContext>, TlsError> {
     let pem = Pem::read(directory)?;
     if pem == current.pem {
         return Ok(None);
     }
-    let new = Session::new(pem)?;
+    let new = TlsContext::new(pem)?;
     members.iter().try_for_each(|member| new.validate(member))?;
     // A client need not trust its own CA. One that did must go on doing so.
     if members.is_empty() && current.validate_client().is_ok() {

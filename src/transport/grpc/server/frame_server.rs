@@ -17,11 +17,11 @@ use tokio::time::{Instant, Sleep};
 use tonic::Status;
 
 use super::super::error::{status_of_handle, status_of_wire};
-use super::super::frames::{ACCEPT, Decoder, Encoder, Framed, Head, Kind, SLOTS_MAX};
-use super::standing::{Bytes, Room, Standing};
-use super::{HELD_BACK, KEEPALIVE, Session, addresses};
+use super::super::frames::{ACCEPT, Decoder, Encoder, Framed, Header, Kind, SLOTS_MAX};
+use super::client::{BytePermit, Client, RequestPermit};
+use super::{KEEPALIVE, REFUSAL_DELAY, Session, addresses};
 use crate::message::{Reply, Request};
-use crate::transport::inbox::{Answered, Responder};
+use crate::transport::inbox::{NumberedReply, Responder};
 use crate::types::TraceContext;
 use crate::wire::WireError;
 
@@ -29,53 +29,53 @@ use crate::wire::WireError;
 const OUTGOING_LEN_MAX: usize = 16 * 1024;
 /// How many refusals may be held back. Further ones are never sent: a member's other groups must not
 /// wait for those that are refused.
-const HELD_BACK_MAX: usize = 256;
+const DELAYED_MAX: usize = 256;
 
 /// Accepts an offer of frames, and serves until the connection ends.
-pub(super) async fn serve(mut framed: Framed, session: Session, standing: Arc<Standing>) {
+pub(super) async fn serve(mut framed: Framed, session: Session, client: Arc<Client>) {
     framed.outgoing.extend(ACCEPT);
     let (responder, answers) = mpsc::unbounded_channel();
-    let mut exchange = Exchange {
+    let mut server = FrameServer {
         framed,
         session,
-        standing,
+        client,
         decoder: Decoder::new(),
         encoder: Encoder::new(),
         context: TraceContext::NONE,
-        added: None,
+        added_peers: None,
         responder,
         answers,
-        rooms: Vec::new(),
+        permits: Vec::new(),
         unfinished: None,
-        held_back: VecDeque::new(),
+        delayed: VecDeque::new(),
         keepalive: Box::pin(tokio::time::sleep(KEEPALIVE)),
         is_pinged: false,
     };
-    let _ = poll_fn(|context| exchange.poll(context)).await;
+    let _ = poll_fn(|context| server.poll(context)).await;
 }
 
-struct Exchange {
+struct FrameServer {
     framed: Framed,
     session: Session,
-    standing: Arc<Standing>,
+    client: Arc<Client>,
     decoder: Decoder<Request>,
     encoder: Encoder<Reply>,
     /// Of the next request.
     context: TraceContext,
-    added: Option<Arc<str>>,
-    responder: mpsc::UnboundedSender<Answered>,
-    answers: mpsc::UnboundedReceiver<Answered>,
+    added_peers: Option<Arc<str>>,
+    responder: mpsc::UnboundedSender<NumberedReply>,
+    answers: mpsc::UnboundedReceiver<NumberedReply>,
     /// One for each request that is not answered yet.
-    rooms: Vec<Room>,
+    permits: Vec<RequestPermit>,
     /// What the frame occupies that has not ended.
-    unfinished: Option<Bytes>,
-    held_back: VecDeque<(Pin<Box<Sleep>>, Answered)>,
+    unfinished: Option<BytePermit>,
+    delayed: VecDeque<(Pin<Box<Sleep>>, NumberedReply)>,
     keepalive: Pin<Box<Sleep>>,
     /// No whole frame has come since the last ping.
     is_pinged: bool,
 }
 
-impl Exchange {
+impl FrameServer {
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Infallible>> {
         self.keep_alive(context)?;
         self.welcome();
@@ -99,7 +99,7 @@ impl Exchange {
             if std::mem::replace(&mut self.is_pinged, true) {
                 return Err(io::ErrorKind::TimedOut.into());
             }
-            Head::of(Kind::PING).write(&[], &mut self.framed.outgoing);
+            Header::of(Kind::PING).write(&[], &mut self.framed.outgoing);
             self.keepalive.as_mut().reset(Instant::now() + KEEPALIVE);
         }
         Ok(())
@@ -107,25 +107,25 @@ impl Exchange {
 
     /// Tells who has turned out to be a member.
     fn welcome(&mut self) {
-        self.standing.look_at_address();
-        if self.decoder.slots_max < SLOTS_MAX && self.standing.is_member() {
+        self.client.identify_by_address();
+        if self.decoder.slots_max < SLOTS_MAX && self.client.is_member() {
             (self.decoder.slots_max, self.encoder.slots_max) = (SLOTS_MAX, SLOTS_MAX);
-            Head::of(Kind::WELCOME).write(&[], &mut self.framed.outgoing);
+            Header::of(Kind::WELCOME).write(&[], &mut self.framed.outgoing);
         }
     }
 
     fn read_requests(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         // Without room some answers are still to come, and each wakes this task.
-        while !self.is_full() && self.standing.has_room() {
-            let Poll::Ready((head, content)) = self.framed.poll_frame(context)? else {
+        while !self.is_full() && self.client.has_capacity() {
+            let Poll::Ready((header, content)) = self.framed.poll_frame(context)? else {
                 return self.count_unfinished();
             };
             self.is_pinged = false;
-            match head.kind {
+            match header.kind {
                 Kind::MESSAGE | Kind::REPEAT => {
-                    let request = self.decoder.read(head, content);
-                    if let Err(status) = self.receive(head.call, request) {
-                        self.write_failure(head.call, &status);
+                    let request = self.decoder.read(header, content);
+                    if let Err(status) = self.receive(header.call, request) {
+                        self.write_failure(header.call, &status);
                     }
                 }
                 Kind::CONTEXT => {
@@ -133,7 +133,7 @@ impl Exchange {
                     self.context =
                         text.and_then(TraceContext::from_traceparent).unwrap_or_default();
                 }
-                Kind::ADDED => self.added = addresses(content),
+                Kind::ADDED => self.added_peers = addresses(content),
                 _ => {}
             }
         }
@@ -142,7 +142,7 @@ impl Exchange {
 
     fn count_unfinished(&mut self) -> io::Result<()> {
         self.unfinished = None;
-        let bytes = self.unfinished.insert(self.standing.room_for_bytes());
+        let bytes = self.unfinished.insert(self.client.byte_permit());
         match bytes.take(self.framed.unread().len()) {
             true => Ok(()),
             false => Err(io::ErrorKind::OutOfMemory.into()),
@@ -152,10 +152,10 @@ impl Exchange {
     fn receive(&mut self, call: u64, request: Result<Request, WireError>) -> Result<(), Status> {
         let context = std::mem::take(&mut self.context);
         let request = request.map_err(|error| status_of_wire(&error))?;
-        let sender = self.session.hear(&request)?;
-        self.rooms.push(self.standing.take_room());
+        let sender = self.session.authenticate(&request)?;
+        self.permits.push(self.client.take_permit());
         let responder = Responder::numbered(call, self.responder.clone());
-        self.session.inbox.enqueue(request, context, sender, self.added.clone(), responder);
+        self.session.inbox.enqueue(request, context, sender, self.added_peers.clone(), responder);
         Ok(())
     }
 
@@ -163,24 +163,25 @@ impl Exchange {
         while !self.is_full()
             && let Poll::Ready(Some((call, reply))) = self.answers.poll_recv(context)
         {
-            if self.session.is_quick(reply.as_ref()) {
+            if self.session.may_reply_now(reply.as_ref()) {
                 self.write_answer((call, reply));
-            } else if self.held_back.len() < HELD_BACK_MAX {
-                self.held_back.push_back((Box::pin(tokio::time::sleep(HELD_BACK)), (call, reply)));
+            } else if self.delayed.len() < DELAYED_MAX {
+                self.delayed
+                    .push_back((Box::pin(tokio::time::sleep(REFUSAL_DELAY)), (call, reply)));
             } else {
-                self.rooms.pop();
+                self.permits.pop();
             }
         }
-        while let Some((pause, _)) = self.held_back.front_mut()
+        while let Some((pause, _)) = self.delayed.front_mut()
             && pause.as_mut().poll(context).is_ready()
-            && let Some((_, answered)) = self.held_back.pop_front()
+            && let Some((_, answered)) = self.delayed.pop_front()
         {
             self.write_answer(answered);
         }
     }
 
-    fn write_answer(&mut self, (call, reply): Answered) {
-        self.rooms.pop();
+    fn write_answer(&mut self, (call, reply): NumberedReply) {
+        self.permits.pop();
         let written = reply.map_err(status_of_handle).and_then(|reply| {
             let written = self.encoder.write(call, &reply, &mut self.framed.outgoing);
             written.map_err(|error| status_of_wire(&error))
@@ -192,6 +193,6 @@ impl Exchange {
 
     fn write_failure(&mut self, call: u64, status: &Status) {
         let content = [&[status.code() as u8], status.message().as_bytes()].concat();
-        Head { call, ..Head::of(Kind::FAILURE) }.write(&content, &mut self.framed.outgoing);
+        Header { call, ..Header::of(Kind::FAILURE) }.write(&content, &mut self.framed.outgoing);
     }
 }

@@ -9,20 +9,20 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::address::Address;
-use super::net::{Found, Net};
+use super::net::{LookupResult, Net};
 
 /// How long an answer of the name server serves further attempts: a peer that is away is tried many
 /// times a second.
-const FRESH: Duration = Duration::from_millis(200);
+const CACHE_TTL: Duration = Duration::from_millis(200);
 /// How long a question may go unanswered before it is asked again: what was lost with a name server
 /// that is back stays lost, and the system repeats it after five seconds at best. Each next question
 /// has twice as long.
-const PATIENCE: Duration = Duration::from_secs(1);
+const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Looks up the addresses of one peer. Attempts share a question, so that a silent name server costs a
 /// few threads for each peer, and not one for each attempt.
 #[derive(Debug)]
-pub(super) struct Names {
+pub(super) struct Resolver {
     address: Address,
     net: Net,
     state: Mutex<State>,
@@ -31,7 +31,7 @@ pub(super) struct Names {
 #[derive(Debug, Default)]
 struct State {
     /// The newest question: when it was asked, and its answer.
-    asked: Option<(Instant, watch::Receiver<Option<Found>>)>,
+    lookup: Option<(Instant, watch::Receiver<Option<LookupResult>>)>,
     /// How many questions before that one went unanswered.
     unanswered: u32,
     /// Where the peer was reached last.
@@ -40,9 +40,9 @@ struct State {
     avoided: Option<SocketAddr>,
 }
 
-impl Names {
-    pub(super) fn new(address: Address, net: Net) -> Names {
-        Names { address, net, state: Mutex::default() }
+impl Resolver {
+    pub(super) fn new(address: Address, net: Net) -> Resolver {
+        Resolver { address, net, state: Mutex::default() }
     }
 
     /// The addresses, the most promising one first.
@@ -50,13 +50,13 @@ impl Names {
         if let Ok(ip) = self.address.host.parse::<IpAddr>() {
             return Ok(vec![SocketAddr::new(ip, self.address.port)]);
         }
-        let mut answer = self.ask();
+        let mut answer = self.current_lookup();
         let found = match timeout(limit, answer.wait_for(Option::is_some)).await {
             Ok(Ok(found)) => found.clone(),
             _ => None,
         };
-        let silence = "failed to lookup address information: no name server answers";
-        let found = found.unwrap_or_else(|| Err((io::ErrorKind::TimedOut, silence.to_owned())));
+        let message = "failed to lookup address information: no name server answers";
+        let found = found.unwrap_or_else(|| Err((io::ErrorKind::TimedOut, message.to_owned())));
         let mut addresses = found.map_err(|(kind, text)| io::Error::new(kind, text))?;
         let state = self.lock();
         let (known, avoided) = (state.known, state.avoided);
@@ -64,33 +64,33 @@ impl Names {
         Ok(addresses)
     }
 
-    fn ask(&self) -> watch::Receiver<Option<Found>> {
+    fn current_lookup(&self) -> watch::Receiver<Option<LookupResult>> {
         let mut state = self.lock();
         let mut unanswered = 0;
-        if let Some((at, answer)) = &state.asked {
+        if let Some((at, answer)) = &state.lookup {
             let is_answered = answer.borrow().is_some();
             // A question whose thread is gone gets no answer any more.
             let is_open = !is_answered && answer.has_changed().is_ok();
-            let serves = match (is_answered, is_open) {
-                (true, _) => FRESH,
-                (false, true) => PATIENCE * (1 << state.unanswered.min(16)),
+            let reuse_for = match (is_answered, is_open) {
+                (true, _) => CACHE_TTL,
+                (false, true) => RETRY_AFTER * (1 << state.unanswered.min(16)),
                 (false, false) => Duration::ZERO,
             };
-            if at.elapsed() < serves {
+            if at.elapsed() < reuse_for {
                 return answer.clone();
             }
             unanswered = if is_open { state.unanswered + 1 } else { 0 };
         }
         let answer = self.net.look_up(&self.address.host, self.address.port);
-        state.asked = Some((Instant::now(), answer.clone()));
+        state.lookup = Some((Instant::now(), answer.clone()));
         state.unanswered = unanswered;
         answer
     }
 
     /// The peer has moved, perhaps: the next attempt asks again.
-    pub(super) fn forget_answer(&self) {
+    pub(super) fn clear_cache(&self) {
         let mut state = self.lock();
-        state.asked.take_if(|(_, answer)| answer.borrow().is_some());
+        state.lookup.take_if(|(_, answer)| answer.borrow().is_some());
     }
 
     /// Where the peer was reached last. Somebody else may be there now, or something that cuts each
@@ -120,67 +120,67 @@ impl Names {
 mod tests {
     use super::*;
 
-    fn names(host: &str) -> Names {
-        Names::new(Address { host: host.to_owned(), port: 7300 }, Net::default())
+    fn resolver(host: &str) -> Resolver {
+        Resolver::new(Address { host: host.to_owned(), port: 7300 }, Net::default())
     }
 
     const LIMIT: Duration = Duration::from_secs(60);
 
     #[tokio::test]
-    async fn where_the_peer_was_comes_first_and_where_it_was_not_last() {
-        let names = names("planner-0");
+    async fn the_last_good_address_is_first_and_a_wrong_one_last() {
+        let resolver = resolver("planner-0");
         let [a, b, c] = [1, 2, 3].map(|n| SocketAddr::from(([10, 0, 0, n], 7300)));
         let answer = watch::channel(Some(Ok(vec![a, b, c]))).1;
-        names.lock().asked = Some((Instant::now(), answer));
-        names.remember(c);
-        assert_eq!(names.addresses(LIMIT).await.expect("an answer"), [c, a, b]);
-        names.avoid(a);
-        assert_eq!(names.addresses(LIMIT).await.expect("an answer"), [c, b, a]);
-        names.avoid(c);
-        assert_eq!(names.known(), Some(c), "no better one is known");
-        assert_eq!(names.addresses(LIMIT).await.expect("an answer"), [a, b, c]);
+        resolver.lock().lookup = Some((Instant::now(), answer));
+        resolver.remember(c);
+        assert_eq!(resolver.addresses(LIMIT).await.expect("an answer"), [c, a, b]);
+        resolver.avoid(a);
+        assert_eq!(resolver.addresses(LIMIT).await.expect("an answer"), [c, b, a]);
+        resolver.avoid(c);
+        assert_eq!(resolver.known(), Some(c), "no better one is known");
+        assert_eq!(resolver.addresses(LIMIT).await.expect("an answer"), [a, b, c]);
     }
 
     /// N4: however many attempts there are, a name server that never answers has one question.
     #[tokio::test]
-    async fn a_silent_name_server_is_asked_once() {
-        let names = names("planner-0");
-        let (asked, answer) = watch::channel(None);
-        names.lock().asked = Some((Instant::now(), answer));
+    async fn attempts_share_one_pending_lookup() {
+        let resolver = resolver("planner-0");
+        let (sender, answer) = watch::channel(None);
+        resolver.lock().lookup = Some((Instant::now(), answer));
         for _ in 0..3 {
-            let error = names.addresses(Duration::from_millis(1)).await.expect_err("silence");
+            let error = resolver.addresses(Duration::from_millis(1)).await.expect_err("silence");
             assert!(error.to_string().contains("no name server answers"), "{error}");
         }
-        assert_eq!(asked.receiver_count(), 1, "nobody waits any more, and the question stands");
-        asked.send(Some(Ok(vec![SocketAddr::from(([10, 0, 0, 1], 7300))]))).expect("it stands");
-        assert_eq!(names.addresses(LIMIT).await.expect("the late answer").len(), 1);
+        assert_eq!(sender.receiver_count(), 1, "nobody waits any more, and the question stands");
+        sender.send(Some(Ok(vec![SocketAddr::from(([10, 0, 0, 1], 7300))]))).expect("it stands");
+        assert_eq!(resolver.addresses(LIMIT).await.expect("the late answer").len(), 1);
     }
 
     /// What was asked while the name server was away is lost.
     #[tokio::test]
-    async fn a_question_without_an_answer_is_asked_again_less_and_less_often() {
-        let names = names("localhost");
-        let ask_after_ten_seconds = |unanswered: u32| {
-            let (asked, answer) = watch::channel(None);
+    async fn an_unanswered_lookup_is_retried_with_backoff() {
+        let resolver = resolver("localhost");
+        let retry_after_ten_seconds = |unanswered: u32| {
+            let (sender, answer) = watch::channel(None);
             let before = Instant::now().checked_sub(Duration::from_secs(10)).expect("the past");
-            let mut state = names.lock();
-            (state.asked, state.unanswered) = (Some((before, answer)), unanswered);
+            let mut state = resolver.lock();
+            (state.lookup, state.unanswered) = (Some((before, answer)), unanswered);
             drop(state);
-            drop(names.ask());
-            (asked.receiver_count() == 0, names.lock().unanswered)
+            drop(resolver.current_lookup());
+            (sender.receiver_count() == 0, resolver.lock().unanswered)
         };
-        assert_eq!(ask_after_ten_seconds(0), (true, 1), "another question took its place");
-        assert_eq!(ask_after_ten_seconds(1), (true, 2));
+        assert_eq!(retry_after_ten_seconds(0), (true, 1), "another question took its place");
+        assert_eq!(retry_after_ten_seconds(1), (true, 2));
         assert_eq!(
-            ask_after_ten_seconds(10),
+            retry_after_ten_seconds(10),
             (false, 10),
             "this one may take a quarter of an hour"
         );
     }
 
     #[tokio::test]
-    async fn an_address_needs_no_name_server() {
-        let found = names("::1").addresses(Duration::ZERO).await.expect("no question");
+    async fn an_ip_address_needs_no_lookup() {
+        let found = resolver("::1").addresses(Duration::ZERO).await.expect("no question");
         assert_eq!(found, [SocketAddr::from(([0, 0, 0, 0, 0, 0, 0, 1], 7300))]);
     }
 }

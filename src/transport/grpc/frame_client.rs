@@ -19,56 +19,56 @@ use tonic::{Code, Status};
 
 use super::activity::Activity;
 use super::error::call_error;
-use super::frames::{Decoder, Encoder, Framed, Head, Kind, SLOTS_MAX};
+use super::frames::{Decoder, Encoder, Framed, Header, Kind, SLOTS_MAX};
 use crate::message::{CallError, Reply, Request};
 use crate::transport::PendingHeartbeat;
 use crate::types::TraceContext;
 
 /// How much may wait for a peer that does not read, in bytes: a request of each of many groups.
-const DUE_LEN_MAX: usize = 4 * 1024 * 1024;
+const SEND_BUFFER_MAX: usize = 4 * 1024 * 1024;
 
 type Outcome = Result<Reply, CallError>;
 
 /// Asks on one connection.
 #[derive(Debug, Clone)]
-pub(super) struct Exchange(Arc<Mutex<Calls>>);
+pub(super) struct FrameClient(Arc<Mutex<Calls>>);
 
 #[derive(Debug)]
 struct Calls {
     is_closed: bool,
     /// The number of the newest.
-    newest: u64,
+    last_call: u64,
     encoder: Encoder<Request>,
     /// What the peer was told of added members.
-    added: Option<MetadataValue<Ascii>>,
+    added_peers: Option<MetadataValue<Ascii>>,
     /// What leaves with the next write, and who writes it.
-    due: Vec<u8>,
+    send_buffer: Vec<u8>,
     writer: Option<Waker>,
     /// By their numbers, each with the end of its time.
     heartbeats: VecDeque<(u64, Instant, PendingHeartbeat)>,
-    awaited: BTreeMap<u64, oneshot::Sender<Outcome>>,
+    waiters: BTreeMap<u64, oneshot::Sender<Outcome>>,
 }
 
-impl Exchange {
+impl FrameClient {
     /// The exchange, and what must be polled to carry it: that ends with the connection, and every
     /// call ends when it is dropped.
-    pub(super) fn on(
+    pub(super) fn new(
         framed: Framed,
         activity: Arc<Activity>,
-    ) -> (Exchange, impl Future<Output = ()> + Send) {
-        let exchange = Exchange(Arc::new(Mutex::new(Calls {
+    ) -> (FrameClient, impl Future<Output = ()> + Send) {
+        let client = FrameClient(Arc::new(Mutex::new(Calls {
             is_closed: false,
-            newest: 0,
+            last_call: 0,
             encoder: Encoder::new(),
-            added: None,
-            due: Vec::new(),
+            added_peers: None,
+            send_buffer: Vec::new(),
             writer: None,
             heartbeats: VecDeque::new(),
-            awaited: BTreeMap::new(),
+            waiters: BTreeMap::new(),
         })));
         let decoder = Decoder::new();
-        let mut carrier = Carrier { exchange: exchange.clone(), framed, decoder, activity };
-        (exchange, poll_fn(move |context| carrier.poll(context).map(drop)))
+        let mut io = FrameIo { client: client.clone(), framed, decoder, activity };
+        (client, poll_fn(move |context| io.poll(context).map(drop)))
     }
 
     /// Asks, and waits for the answer for as long as it is polled.
@@ -76,14 +76,14 @@ impl Exchange {
         &self,
         request: &Request,
         context: TraceContext,
-        added: Option<&MetadataValue<Ascii>>,
+        added_peers: Option<&MetadataValue<Ascii>>,
     ) -> Outcome {
         let (sender, outcome) = oneshot::channel();
-        let _awaited = {
+        let _guard = {
             let mut calls = self.lock();
-            let call = calls.send(request, context, added)?;
-            calls.awaited.insert(call, sender);
-            Awaited { exchange: self, call }
+            let call = calls.send(request, context, added_peers)?;
+            calls.waiters.insert(call, sender);
+            CallGuard { client: self, call }
         };
         outcome.await.unwrap_or(Err(CallError::Closed))
     }
@@ -92,13 +92,13 @@ impl Exchange {
     pub(super) fn send_heartbeat(
         &self,
         heartbeat: PendingHeartbeat,
-        added: Option<&MetadataValue<Ascii>>,
+        added_peers: Option<&MetadataValue<Ascii>>,
         now: Instant,
         deadline: Duration,
     ) {
         let mut calls = self.lock();
-        calls.give_up_heartbeats(now);
-        match calls.send(heartbeat.request(), TraceContext::NONE, added) {
+        calls.expire_heartbeats(now);
+        match calls.send(heartbeat.request(), TraceContext::NONE, added_peers) {
             Ok(call) => calls.heartbeats.push_back((call, now + deadline, heartbeat)),
             Err(error) => heartbeat.end(Err(error)),
         }
@@ -115,29 +115,30 @@ impl Calls {
         &mut self,
         request: &Request,
         context: TraceContext,
-        added: Option<&MetadataValue<Ascii>>,
+        added_peers: Option<&MetadataValue<Ascii>>,
     ) -> Result<u64, CallError> {
         if self.is_closed {
             return Err(CallError::Closed);
         }
-        if self.due.len() > DUE_LEN_MAX {
+        if self.send_buffer.len() > SEND_BUFFER_MAX {
             return Err(CallError::Unreachable("it does not read what it is sent".to_owned()));
         }
-        if self.added.as_ref() != added {
-            self.added = added.cloned();
-            Head::of(Kind::ADDED).write(added.map_or(&[], MetadataValue::as_bytes), &mut self.due);
+        if self.added_peers.as_ref() != added_peers {
+            self.added_peers = added_peers.cloned();
+            Header::of(Kind::ADDED)
+                .write(added_peers.map_or(&[], MetadataValue::as_bytes), &mut self.send_buffer);
         }
-        let before = self.due.len();
+        let before = self.send_buffer.len();
         if let Some(traceparent) = context.to_traceparent() {
-            Head::of(Kind::CONTEXT).write(traceparent.as_bytes(), &mut self.due);
+            Header::of(Kind::CONTEXT).write(traceparent.as_bytes(), &mut self.send_buffer);
         }
-        self.newest += 1;
-        if let Err(error) = self.encoder.write(self.newest, request, &mut self.due) {
-            self.due.truncate(before);
+        self.last_call += 1;
+        if let Err(error) = self.encoder.write(self.last_call, request, &mut self.send_buffer) {
+            self.send_buffer.truncate(before);
             return Err(CallError::Malformed(error.to_string()));
         }
         self.wake_writer();
-        Ok(self.newest)
+        Ok(self.last_call)
     }
 
     fn wake_writer(&mut self) {
@@ -147,8 +148,8 @@ impl Calls {
     }
 
     /// Gives up the oldest whose time is over.
-    fn give_up_heartbeats(&mut self, now: Instant) {
-        while self.heartbeats.front().is_some_and(|(_, until, _)| *until <= now)
+    fn expire_heartbeats(&mut self, now: Instant) {
+        while self.heartbeats.front().is_some_and(|(_, expires_at, _)| *expires_at <= now)
             && let Some((.., heartbeat)) = self.heartbeats.pop_front()
         {
             heartbeat.end(Err(CallError::Timeout));
@@ -156,13 +157,13 @@ impl Calls {
     }
 
     /// What a peer says of other calls than the waiting ones is nothing.
-    fn settle(&mut self, call: u64, outcome: Outcome, activity: &Activity) {
-        if let Some(awaited) = self.awaited.remove(&call) {
-            let _ = awaited.send(outcome);
+    fn complete(&mut self, call: u64, outcome: Outcome, activity: &Activity) {
+        if let Some(waiters) = self.waiters.remove(&call) {
+            let _ = waiters.send(outcome);
         } else if let Some(heartbeat) = self.take_heartbeat(call) {
             if let Ok(reply) = &outcome {
                 let Request { from, to, .. } = heartbeat.request();
-                activity.judge(from, to, reply);
+                activity.check_responder(from, to, reply);
             }
             heartbeat.end(outcome);
         }
@@ -177,51 +178,51 @@ impl Calls {
 }
 
 /// A call that is forgotten once nobody waits for it.
-struct Awaited<'a> {
-    exchange: &'a Exchange,
+struct CallGuard<'a> {
+    client: &'a FrameClient,
     call: u64,
 }
 
-impl Drop for Awaited<'_> {
+impl Drop for CallGuard<'_> {
     fn drop(&mut self) {
-        self.exchange.lock().awaited.remove(&self.call);
+        self.client.lock().waiters.remove(&self.call);
     }
 }
 
 /// Writes the requests, and reads the answers.
-struct Carrier {
-    exchange: Exchange,
+struct FrameIo {
+    client: FrameClient,
     framed: Framed,
     decoder: Decoder<Reply>,
     activity: Arc<Activity>,
 }
 
-impl Carrier {
+impl FrameIo {
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Infallible>> {
         while self.framed.poll_flush(context)?.is_ready() {
-            let mut calls = self.exchange.lock();
-            if calls.due.is_empty() {
+            let mut calls = self.client.lock();
+            if calls.send_buffer.is_empty() {
                 calls.writer = Some(context.waker().clone());
                 break;
             }
-            std::mem::swap(&mut calls.due, &mut self.framed.outgoing);
+            std::mem::swap(&mut calls.send_buffer, &mut self.framed.outgoing);
         }
         loop {
-            let (head, content) = ready!(self.framed.poll_frame(context))?;
-            let mut calls = self.exchange.lock();
-            match head.kind {
+            let (header, content) = ready!(self.framed.poll_frame(context))?;
+            let mut calls = self.client.lock();
+            match header.kind {
                 Kind::MESSAGE | Kind::REPEAT => {
-                    let reply = self.decoder.read(head, content);
+                    let reply = self.decoder.read(header, content);
                     let reply = reply.map_err(|error| CallError::Malformed(error.to_string()));
-                    calls.settle(head.call, reply, &self.activity);
+                    calls.complete(header.call, reply, &self.activity);
                 }
-                Kind::FAILURE => calls.settle(head.call, Err(failure(content)), &self.activity),
+                Kind::FAILURE => calls.complete(header.call, Err(failure(content)), &self.activity),
                 Kind::WELCOME => {
                     (calls.encoder.slots_max, self.decoder.slots_max) = (SLOTS_MAX, SLOTS_MAX);
                 }
                 // Anything else that is due answers as well.
-                Kind::PING if calls.due.is_empty() => {
-                    Head::of(Kind::PING).write(&[], &mut calls.due);
+                Kind::PING if calls.send_buffer.is_empty() => {
+                    Header::of(Kind::PING).write(&[], &mut calls.send_buffer);
                     calls.wake_writer();
                 }
                 _ => {}
@@ -230,12 +231,12 @@ impl Carrier {
     }
 }
 
-impl Drop for Carrier {
+impl Drop for FrameIo {
     fn drop(&mut self) {
-        let mut calls = self.exchange.lock();
+        let mut calls = self.client.lock();
         calls.is_closed = true;
         calls.heartbeats.clear();
-        calls.awaited.clear();
+        calls.waiters.clear();
     }
 }
 

@@ -13,91 +13,94 @@ use tokio::time::Instant;
 
 /// After so many turns the other tasks of the thread have theirs, and the runtime looks at its
 /// sockets. Where time is limited, that is so after each.
-const IN_A_ROW: usize = 8;
+const SLICES_PER_YIELD: usize = 8;
 /// Those whose time is limited have one part in so many of it.
-const PART: u32 = 4;
+const SHARE_DIVISOR: u32 = 4;
 /// How far ahead of their part they may be before they pause.
-const AHEAD_MAX: Duration = Duration::from_millis(16);
+const BURST_MAX: Duration = Duration::from_millis(16);
 /// A longer turn was a pause of the whole process, which must not keep probes and peers waiting.
-const TURN_MAX: Duration = Duration::from_millis(50);
+const SLICE_MAX: Duration = Duration::from_millis(50);
 
 /// Lets one task at a time run until it waits for something; next is who has waited longest.
 #[derive(Debug)]
-pub(super) struct Turns {
+pub(super) struct Scheduler {
     next: Semaphore,
     begun: AtomicUsize,
     /// `None` without a limit.
-    pace: Option<Mutex<Pace>>,
+    budget: Option<Mutex<Budget>>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Pace {
+struct Budget {
     /// When the time that was used will have been their part.
-    earned_at: Instant,
+    repaid_at: Instant,
     /// When the last turn ended.
     ended_at: Instant,
 }
 
 /// A turn, until it is dropped.
-struct Turn<'a> {
-    turns: &'a Turns,
+struct Slice<'a> {
+    scheduler: &'a Scheduler,
     begun: Instant,
     _permit: Option<SemaphorePermit<'a>>,
 }
 
-impl Turns {
+impl Scheduler {
     /// Turns without a limit to their time.
-    pub(super) fn new() -> Turns {
-        Turns { next: Semaphore::new(1), begun: AtomicUsize::new(0), pace: None }
+    pub(super) fn new() -> Scheduler {
+        Scheduler { next: Semaphore::new(1), begun: AtomicUsize::new(0), budget: None }
     }
 
     /// Turns that together take at most a quarter of a thread's time.
-    pub(super) fn limited() -> Turns {
+    pub(super) fn limited() -> Scheduler {
         let now = Instant::now();
-        let pace = Some(Mutex::new(Pace { earned_at: now, ended_at: now }));
-        Turns { pace, ..Turns::new() }
+        let budget = Some(Mutex::new(Budget { repaid_at: now, ended_at: now }));
+        Scheduler { budget, ..Scheduler::new() }
     }
 
-    async fn begin(&self) -> Turn<'_> {
+    async fn begin(&self) -> Slice<'_> {
         let mut begun = Instant::now();
         // It is never closed.
         let permit = self.next.acquire().await.ok();
-        let in_a_row = if self.pace.is_some() { 1 } else { IN_A_ROW };
-        if self.begun.fetch_add(1, Ordering::Relaxed) % in_a_row == in_a_row - 1 {
+        let per_yield = if self.budget.is_some() { 1 } else { SLICES_PER_YIELD };
+        if self.begun.fetch_add(1, Ordering::Relaxed) % per_yield == per_yield - 1 {
             // Meanwhile everyone else waits for this turn.
             tokio::task::yield_now().await;
         }
-        if let Some(pace) = &self.pace {
-            let Pace { earned_at, ended_at } = *lock(pace);
+        if let Some(budget) = &self.budget {
+            let Budget { repaid_at, ended_at } = *lock(budget);
             // To change from one to the next costs time, too.
             begun = begun.max(ended_at);
-            if earned_at > Instant::now() + AHEAD_MAX {
-                tokio::time::sleep_until(earned_at).await;
+            if repaid_at > Instant::now() + BURST_MAX {
+                tokio::time::sleep_until(repaid_at).await;
                 begun = Instant::now();
             }
         }
-        Turn { turns: self, begun, _permit: permit }
+        Slice { scheduler: self, begun, _permit: permit }
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for Slice<'_> {
     fn drop(&mut self) {
-        if let Some(pace) = &self.turns.pace {
-            let (mut pace, now) = (lock(pace), Instant::now());
-            pace.earned_at =
-                pace.earned_at.max(self.begun) + (now - self.begun).min(TURN_MAX) * PART;
-            pace.ended_at = now;
+        if let Some(budget) = &self.scheduler.budget {
+            let (mut budget, now) = (lock(budget), Instant::now());
+            budget.repaid_at = budget.repaid_at.max(self.begun)
+                + (now - self.begun).min(SLICE_MAX) * SHARE_DIVISOR;
+            budget.ended_at = now;
         }
     }
 }
 
 /// Runs a task to its end, each time that it is woken in a turn of those that are `turns` then.
-pub(super) async fn run<'a, F: Future>(turns: impl Fn() -> &'a Turns, task: F) -> F::Output {
+pub(super) async fn run<'a, F: Future>(
+    scheduler: impl Fn() -> &'a Scheduler,
+    task: F,
+) -> F::Output {
     let mut task = pin!(task);
     loop {
-        let turn = turns().begin().await;
+        let slice = scheduler().begin().await;
         let polled = poll_fn(|context| Poll::Ready(task.as_mut().poll(context))).await;
-        drop(turn);
+        drop(slice);
         if let Poll::Ready(output) = polled {
             return output;
         }
@@ -115,8 +118,8 @@ async fn woken() {
     .await;
 }
 
-fn lock(pace: &Mutex<Pace>) -> MutexGuard<'_, Pace> {
-    pace.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(budget: &Mutex<Budget>) -> MutexGuard<'_, Budget> {
+    budget.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -128,55 +131,55 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_pause_of_the_process_during_a_turn_does_not_delay_the_next_turn() {
-        let turns = Turns::limited();
-        let turn = turns.begin().await;
+    async fn a_process_pause_during_a_slice_does_not_delay_the_next_slice() {
+        let scheduler = Scheduler::limited();
+        let slice = scheduler.begin().await;
         tokio::time::advance(Duration::from_secs(7)).await;
-        drop(turn);
+        drop(slice);
         let resumed = Instant::now();
-        drop(turns.begin().await);
-        assert!(resumed.elapsed() <= TURN_MAX * PART, "{:?}", resumed.elapsed());
+        drop(scheduler.begin().await);
+        assert!(resumed.elapsed() <= SLICE_MAX * SHARE_DIVISOR, "{:?}", resumed.elapsed());
     }
 
     /// However many are ready, whoever takes no part waits for a few of them.
     #[tokio::test]
-    async fn a_crowd_is_in_the_way_as_a_few_tasks_are() {
-        const CROWD: usize = 500;
-        const OWN_TURNS: usize = 100;
-        let (turns, ran) = (Arc::new(Turns::new()), Arc::new(AtomicUsize::new(0)));
-        let mut crowd = JoinSet::new();
-        for _ in 0..CROWD {
-            let (turns, ran) = (turns.clone(), ran.clone());
-            crowd.spawn(async move {
+    async fn an_outside_task_waits_for_only_a_few_scheduled_tasks() {
+        const TASKS: usize = 500;
+        const YIELDS: usize = 100;
+        let (scheduler, ran) = (Arc::new(Scheduler::new()), Arc::new(AtomicUsize::new(0)));
+        let mut tasks = JoinSet::new();
+        for _ in 0..TASKS {
+            let (scheduler, ran) = (scheduler.clone(), ran.clone());
+            tasks.spawn(async move {
                 let busy = async {
                     for _ in 0..20 {
                         ran.fetch_add(1, Ordering::Relaxed);
                         yield_now().await;
                     }
                 };
-                run(|| &turns, busy).await;
+                run(|| &scheduler, busy).await;
             });
         }
         // All wait for their first turn.
         yield_now().await;
         let before = ran.load(Ordering::Relaxed);
-        for _ in 0..OWN_TURNS {
+        for _ in 0..YIELDS {
             yield_now().await;
         }
         let meanwhile = ran.load(Ordering::Relaxed) - before;
-        let few = OWN_TURNS * IN_A_ROW * 2;
-        assert!((1..few).contains(&meanwhile), "{meanwhile} ran in {OWN_TURNS} turns of another");
-        while crowd.join_next().await.is_some() {}
-        assert_eq!(ran.load(Ordering::Relaxed), 20 * CROWD, "and all had theirs");
+        let few = YIELDS * SLICES_PER_YIELD * 2;
+        assert!((1..few).contains(&meanwhile), "{meanwhile} ran in {YIELDS} turns of another");
+        while tasks.join_next().await.is_some() {}
+        assert_eq!(ran.load(Ordering::Relaxed), 20 * TASKS, "and all had theirs");
     }
 
     #[tokio::test]
-    async fn those_with_a_limit_pause() {
-        let turns = Turns::limited();
+    async fn a_limited_scheduler_keeps_to_its_share() {
+        let scheduler = Scheduler::limited();
         let begun = Instant::now();
         let mut worked = Duration::ZERO;
         let busy = async {
-            while worked < AHEAD_MAX * 2 {
+            while worked < BURST_MAX * 2 {
                 let begun = Instant::now();
                 while begun.elapsed() < Duration::from_millis(1) {
                     std::hint::spin_loop();
@@ -185,7 +188,11 @@ mod tests {
                 yield_now().await;
             }
         };
-        run(|| &turns, busy).await;
-        assert!(begun.elapsed() > worked * (PART - 1), "{:?} for {worked:?}", begun.elapsed());
+        run(|| &scheduler, busy).await;
+        assert!(
+            begun.elapsed() > worked * (SHARE_DIVISOR - 1),
+            "{:?} for {worked:?}",
+            begun.elapsed()
+        );
     }
 }

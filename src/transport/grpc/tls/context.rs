@@ -27,11 +27,11 @@ use webpki::KeyUsage;
 use super::chain::{Authorities, Expiry};
 use super::files::Pem;
 use super::names::Member;
-use super::{AUTHORITIES, CERTIFICATE, TlsError, wrong};
+use super::{AUTHORITIES, CERTIFICATE, TlsError, pem_error};
 use crate::transport::crypto;
 
 /// The certificates of one moment, ready for connections.
-pub(in crate::transport::grpc) struct Session {
+pub(in crate::transport::grpc) struct TlsContext {
     pub(super) pem: Pem,
     client: Arc<ClientConfig>,
     server: Arc<ServerConfig>,
@@ -41,15 +41,15 @@ pub(in crate::transport::grpc) struct Session {
     expiry: OnceLock<Expiry>,
 }
 
-impl Session {
-    pub(super) fn new(pem: Pem) -> Result<Session, TlsError> {
+impl TlsContext {
+    pub(super) fn new(pem: Pem) -> Result<TlsContext, TlsError> {
         let provider = crypto::provider().ok_or(TlsError::NoProvider)?;
         let algorithms = provider.signature_verification_algorithms;
         let authorities = Arc::new(Authorities::new(pem.authorities()?, algorithms)?);
         let own = Arc::new(pem.identity(&provider)?);
         let server = Arc::new(server(&provider, &authorities, &own)?);
         let client = Arc::new(client(&provider, &authorities, &own)?);
-        Ok(Session { pem, client, server, own, authorities, expiry: OnceLock::new() })
+        Ok(TlsContext { pem, client, server, own, authorities, expiry: OnceLock::new() })
     }
 
     /// Checks all that a peer with the same CAs will check, whichever side dials. Start and reload
@@ -60,21 +60,21 @@ impl Session {
             self.authorities.verify(&self.own.cert, usage).map_err(own)?;
         }
         member.check_name(&self.own.cert[0]).map_err(own)?;
-        self.rehearse()
+        self.test_handshake()
             .map_err(|error| own(format!("a test handshake with it failed: {error}")))?;
         self.expiry.get_or_init(|| self.authorities.expiry(&self.own.cert));
         Ok(())
     }
 
-    /// The part of [`Session::validate`] that concerns a client that is no member.
+    /// The part of [`TlsContext::validate`] that concerns a client that is no member.
     pub(super) fn validate_client(&self) -> Result<(), TlsError> {
         let verified = self.authorities.verify(&self.own.cert, KeyUsage::client_auth());
-        verified.map_err(|reason| wrong(CERTIFICATE, &reason))
+        verified.map_err(|reason| pem_error(CERTIFICATE, &reason))
     }
 
     /// A handshake with itself, in memory. It finds what the chain does not show, such as a key
     /// that cannot sign in TLS 1.3.
-    fn rehearse(&self) -> Result<(), Box<dyn Error>> {
+    fn test_handshake(&self) -> Result<(), Box<dyn Error>> {
         let client = ClientConnection::new(self.client.clone(), "localhost".try_into()?)?;
         let mut from = Connection::from(client);
         let mut to = Connection::from(ServerConnection::new(self.server.clone())?);
@@ -94,14 +94,14 @@ impl Session {
     }
 
     /// Whether these certificates still work, and neither they nor `new` trust the other's CA.
-    pub(super) fn is_cut_off_by(&self, new: &Session) -> bool {
-        let trusts = |one: &Session, other: &Session| {
+    pub(super) fn has_unrelated_ca(&self, new: &TlsContext) -> bool {
+        let trusts = |one: &TlsContext, other: &TlsContext| {
             one.authorities.verify(&other.own.cert, KeyUsage::client_auth()).is_ok()
         };
         trusts(self, self) && !trusts(self, new) && !trusts(new, self)
     }
 
-    /// When the chain expires that was [validated](Session::validate).
+    /// When the chain expires that was [validated](TlsContext::validate).
     pub(super) fn expiry(&self) -> Expiry {
         self.expiry.get().cloned().unwrap_or_default()
     }
@@ -116,8 +116,8 @@ impl Session {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        let greeted = TlsConnector::from(self.client.clone()).connect(name, stream).await;
-        greeted.map(Into::into).map_err(|error| TlsFailure::wrap(&error))
+        let handshake = TlsConnector::from(self.client.clone()).connect(name, stream).await;
+        handshake.map(Into::into).map_err(|error| TlsFailure::wrap(&error))
     }
 
     /// Greets whoever has connected.
@@ -125,8 +125,8 @@ impl Session {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let greeted = TlsAcceptor::from(self.server.clone()).accept(stream).await;
-        greeted.map(Into::into).map_err(|error| TlsFailure::wrap(&error))
+        let handshake = TlsAcceptor::from(self.server.clone()).accept(stream).await;
+        handshake.map(Into::into).map_err(|error| TlsFailure::wrap(&error))
     }
 }
 
@@ -138,10 +138,10 @@ fn server(
     let roots = Arc::new(authorities.roots.clone());
     let members = WebPkiClientVerifier::builder_with_provider(roots, provider.clone())
         .build()
-        .map_err(|error| wrong(AUTHORITIES, &error))?;
+        .map_err(|error| pem_error(AUTHORITIES, &error))?;
     let mut server = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&TLS13])
-        .map_err(|error| wrong(CERTIFICATE, &error))?
+        .map_err(|error| pem_error(CERTIFICATE, &error))?
         .with_client_cert_verifier(members)
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(own.clone())));
     server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec(), b"http/1.0".to_vec()];
@@ -156,7 +156,7 @@ fn client(
 ) -> Result<ClientConfig, TlsError> {
     let mut client = ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&TLS13])
-        .map_err(|error| wrong(CERTIFICATE, &error))?
+        .map_err(|error| pem_error(CERTIFICATE, &error))?
         .dangerous()
         .with_custom_certificate_verifier(authorities.clone())
         .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(own.clone())));
@@ -222,7 +222,7 @@ impl TlsFailure {
             return Some(reason.clone());
         }
         if let Some(error) = error.downcast_ref::<rustls::Error>() {
-            return Some(sentence(error));
+            return Some(describe(error));
         }
         // What an I/O error wraps is none of its sources.
         let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
@@ -239,7 +239,7 @@ impl fmt::Display for TlsFailure {
 
 impl Error for TlsFailure {}
 
-fn sentence(error: &rustls::Error) -> String {
+fn describe(error: &rustls::Error) -> String {
     use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage};
     let known = match error {
         InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {

@@ -1,0 +1,266 @@
+//! Whether a connection is a member's, and what those of strangers may use together.
+//!
+//! A member is known by its certificate; without one by its address, if this node has reached a
+//! member there. Everybody else is a stranger, also a member behind a translation of addresses: it
+//! is served like the others, and shares what they share.
+
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use tokio::sync::Semaphore;
+
+use super::super::journal::DOWNLOADS_MAX;
+use super::super::peers::Peers;
+use super::handshake_log::HandshakeLog;
+use super::scheduler::{self, Scheduler};
+
+/// How many requests of strangers may be under way, together.
+const REQUESTS_MAX: usize = 256;
+/// So many may be on each connection in any case.
+const RESERVED_REQUESTS: usize = 8;
+/// How many bytes of unfinished requests strangers may have here, together.
+const BYTES_MAX: usize = 4 * 1024 * 1024;
+/// So many may be of each request in any case: most are shorter.
+const RESERVED_BYTES: usize = 1024;
+
+/// What all connections share.
+#[derive(Debug)]
+pub(super) struct ServerState {
+    peers: Arc<Peers>,
+    shared_scheduler: Scheduler,
+    requests: AtomicUsize,
+    bytes: AtomicUsize,
+    /// How many connections from an address count as those of the members there.
+    claims: Mutex<BTreeMap<IpAddr, usize>>,
+    pub(super) handshake_log: HandshakeLog,
+    /// A permit for each download of the journal.
+    pub(super) downloads: Arc<Semaphore>,
+}
+
+impl ServerState {
+    pub(super) fn new(peers: Arc<Peers>) -> ServerState {
+        let (requests, bytes, claims, handshake_log) = Default::default();
+        let downloads = Arc::new(Semaphore::new(DOWNLOADS_MAX));
+        ServerState {
+            peers,
+            shared_scheduler: Scheduler::limited(),
+            requests,
+            bytes,
+            claims,
+            handshake_log,
+            downloads,
+        }
+    }
+
+    pub(super) fn peers(&self) -> &Arc<Peers> {
+        &self.peers
+    }
+}
+
+/// Who is at the other end of a connection, as far as it is known.
+#[derive(Debug)]
+pub(super) struct Client {
+    server: Arc<ServerState>,
+    /// `None` in a simulation.
+    pub(super) address: Option<IpAddr>,
+    is_member: AtomicBool,
+    /// It is one because of its address.
+    has_claim: AtomicBool,
+    /// It has asked something.
+    pub(super) has_requested: AtomicBool,
+    requests: AtomicUsize,
+    own_scheduler: Scheduler,
+}
+
+impl Client {
+    pub(super) fn new(server: Arc<ServerState>, address: Option<IpAddr>) -> Client {
+        let (is_member, has_claim, has_requested, requests) = Default::default();
+        let own_scheduler = Scheduler::new();
+        let client = Client {
+            server,
+            address,
+            is_member,
+            has_claim,
+            has_requested,
+            requests,
+            own_scheduler,
+        };
+        client.identify_by_address();
+        client
+    }
+
+    pub(super) fn server(&self) -> &ServerState {
+        &self.server
+    }
+
+    pub(super) fn is_member(&self) -> bool {
+        self.is_member.load(Ordering::Relaxed)
+    }
+
+    /// Takes it for a member's if one lives at its address, and has no other connection.
+    pub(super) fn identify_by_address(&self) {
+        let Some(address) = self.address.filter(|_| !self.is_member()) else { return };
+        let members = self.server.peers.count_at(address);
+        if members == 0 {
+            return;
+        }
+        let mut claims = self.server.claims.lock().unwrap_or_else(PoisonError::into_inner);
+        let taken = claims.entry(address).or_default();
+        if *taken < members {
+            *taken += 1;
+            self.has_claim.store(true, Ordering::Relaxed);
+            self.is_member.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// A certificate, or the lack of one, has told who it is.
+    pub(super) fn set_member(&self, is_member: bool) {
+        self.release_claim();
+        self.is_member.store(is_member, Ordering::Relaxed);
+    }
+
+    pub(super) fn release_claim(&self) {
+        let Some(address) = self.address.filter(|_| self.has_claim.swap(false, Ordering::Relaxed))
+        else {
+            return;
+        };
+        let mut claims = self.server.claims.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(taken) = claims.get_mut(&address) {
+            *taken -= 1;
+            if *taken == 0 {
+                claims.remove(&address);
+            }
+        }
+    }
+
+    /// Runs something for this connection: in turns with the rest of it, or with that of all
+    /// strangers.
+    pub(super) async fn run<F: Future>(&self, task: F) -> F::Output {
+        let current =
+            || if self.is_member() { &self.own_scheduler } else { &self.server.shared_scheduler };
+        scheduler::run(current, task).await
+    }
+
+    /// Room for one more request; `None` if strangers have too many.
+    pub(super) fn begin_request(self: &Arc<Client>) -> Option<RequestPermit> {
+        self.has_capacity().then(|| self.take_permit())
+    }
+
+    /// Whether there is room for one more request. If not, some of this connection are under way.
+    pub(super) fn has_capacity(&self) -> bool {
+        self.is_member()
+            || self.requests.load(Ordering::Relaxed) < RESERVED_REQUESTS
+            || self.server.requests.load(Ordering::Relaxed) < REQUESTS_MAX
+    }
+
+    pub(super) fn take_permit(self: &Arc<Client>) -> RequestPermit {
+        self.has_requested.store(true, Ordering::Relaxed);
+        let is_limited = !self.is_member();
+        if is_limited {
+            self.requests.fetch_add(1, Ordering::Relaxed);
+            self.server.requests.fetch_add(1, Ordering::Relaxed);
+        }
+        RequestPermit { client: self.clone(), is_limited }
+    }
+
+    /// Room for a request that has not ended.
+    pub(super) fn byte_permit(&self) -> BytePermit {
+        BytePermit { server: (!self.is_member()).then(|| self.server.clone()), taken: 0 }
+    }
+}
+
+impl Drop for Client {
+    fn drop(&mut self) {
+        self.release_claim();
+    }
+}
+
+/// What a request occupies, until its answer has left.
+#[derive(Debug)]
+pub(super) struct RequestPermit {
+    client: Arc<Client>,
+    is_limited: bool,
+}
+
+impl Drop for RequestPermit {
+    fn drop(&mut self) {
+        if self.is_limited {
+            self.client.requests.fetch_sub(1, Ordering::Relaxed);
+            self.client.server.requests.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+}
+
+/// The bytes of a request that has not ended.
+#[derive(Debug)]
+pub(super) struct BytePermit {
+    /// `None` if nobody counts them.
+    server: Option<Arc<ServerState>>,
+    taken: usize,
+}
+
+impl BytePermit {
+    /// Takes room for some more. Returns whether there was any.
+    pub(super) fn take(&mut self, len: usize) -> bool {
+        let Some(server) = &self.server else { return true };
+        self.taken += len;
+        let all = server.bytes.fetch_add(len, Ordering::Relaxed) + len;
+        self.taken <= RESERVED_BYTES || all <= BYTES_MAX
+    }
+}
+
+impl Drop for BytePermit {
+    fn drop(&mut self) {
+        if let Some(server) = &self.server {
+            server.bytes.fetch_sub(self.taken, Ordering::Relaxed);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    fn non_member(server: &Arc<ServerState>) -> Arc<Client> {
+        Arc::new(Client::new(server.clone(), Some(Ipv4Addr::new(192, 0, 2, 7).into())))
+    }
+
+    fn server() -> Arc<ServerState> {
+        Arc::new(ServerState::new(Arc::new(Peers::none())))
+    }
+
+    #[tokio::test]
+    async fn non_members_share_a_request_limit_beyond_their_reserve() {
+        let server = server();
+        let greedy = non_member(&server);
+        let held: Vec<RequestPermit> = (0..1000).filter_map(|_| greedy.begin_request()).collect();
+        assert_eq!(held.len(), REQUESTS_MAX);
+        let late = non_member(&server);
+        let few: Vec<RequestPermit> = (0..1000).filter_map(|_| late.begin_request()).collect();
+        assert_eq!(few.len(), RESERVED_REQUESTS);
+        drop(held);
+        assert!(greedy.begin_request().is_some(), "what has ended makes room");
+        late.set_member(true);
+        let many: Vec<RequestPermit> = (0..1000).filter_map(|_| late.begin_request()).collect();
+        assert_eq!(many.len(), 1000, "a member's are not counted");
+        drop((few, many));
+        assert_eq!(server.requests.load(Ordering::Relaxed), 0);
+    }
+
+    #[tokio::test]
+    async fn non_members_share_a_byte_limit_beyond_their_reserve() {
+        let server = server();
+        let mut large = non_member(&server).byte_permit();
+        while large.take(RESERVED_BYTES) {}
+        assert!(large.taken > BYTES_MAX, "{}", large.taken);
+        let mut small = non_member(&server).byte_permit();
+        assert!(small.take(RESERVED_BYTES) && !small.take(1), "a short one has its room");
+        drop((large, small));
+        assert_eq!(server.bytes.load(Ordering::Relaxed), 0);
+    }
+}
