@@ -163,8 +163,6 @@ pub fn now() -> Time {
 #[must_use]
 #[cfg(not(target_os = "linux"))]
 pub fn now() -> Time {
-    use std::sync::OnceLock;
-    use std::time::Instant;
     static ORIGIN: OnceLock<Instant> = OnceLock::new();
     Time(1) + ORIGIN.get_or_init(Instant::now).elapsed()
 }

@@ -1,6 +1,5 @@
 //! How messages travel: [`Transport::call`] sends requests, and the [`Inbox`] receives them.
 
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;

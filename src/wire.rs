@@ -43,7 +43,8 @@ pub fn encode_reply(reply: &Reply, buffer: &mut Vec<u8>) {
 /// to answer `unsupported`.
 pub fn decode_request(bytes: &[u8]) -> Result<Request, WireError> {
     check(bytes, limits::REQUEST)?;
-    proto::Request::decode(bytes).map_err(malformed)?.try_into()
+    let request = proto::Request::decode(bytes).map_err(malformed)?;
+    convert::read_request(request).map_err(|error| error.within("request"))
 }
 
 /// Reads a reply.
@@ -52,7 +53,8 @@ pub fn decode_request(bytes: &[u8]) -> Result<Request, WireError> {
 /// [`WireError`] names the field at fault.
 pub fn decode_reply(bytes: &[u8]) -> Result<Reply, WireError> {
     check(bytes, limits::REPLY)?;
-    proto::Reply::decode(bytes).map_err(malformed)?.try_into()
+    let reply = proto::Reply::decode(bytes).map_err(malformed)?;
+    convert::read_reply(reply).map_err(|error| error.within("reply"))
 }
 
 /// Why bytes are not a message. Nothing was changed.

@@ -4,7 +4,6 @@
 //! Each check panics with a sentence when the transport breaks its promise. They run in real time
 //! and wait for conditions, with [`PATIENCE`] as their limit.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -66,11 +65,7 @@ pub async fn check_all<C: Cluster>(cluster: &mut C) {
 pub async fn a_call_is_answered<C: Cluster>(cluster: &mut C) {
     let (a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
     a.wait_for(&b).await;
-    let calls = (100..132).map(|id| a.call(&b, id));
-    let mut in_flight = Vec::new();
-    for call in calls {
-        in_flight.push(Box::pin(call));
-    }
+    let in_flight: Vec<_> = (100..132).map(|id| Box::pin(a.call(&b, id))).collect();
     for (call, id) in in_flight.into_iter().zip(100..) {
         let reply = call.await.expect("a live peer answers");
         assert_eq!(reply.id, RequestId(id), "a call got the reply of another");

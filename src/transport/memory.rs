@@ -6,7 +6,6 @@
 //! under one seed and not identical.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -21,8 +20,7 @@ use crate::message::{CallError, Reply, Request};
 use crate::node::Input;
 use crate::observer::Traffic;
 use crate::types::{NodeId, TraceContext};
-
-mod codec;
+use crate::wire::{self, WireError};
 
 /// One direction between two nodes.
 #[derive(Debug, Clone, PartialEq)]
@@ -254,7 +252,8 @@ impl MemoryTransport {
         context: TraceContext,
     ) -> Result<Reply, CallError> {
         let to = request.to.clone();
-        let frame = codec::encode_request(&request);
+        let mut frame = Vec::new();
+        wire::encode_request(&request, &mut frame);
         let traffic = self.network.lock().traffic(&self.node);
         traffic.count_sent(frame.len());
         let (listener, outbound) = {
@@ -296,7 +295,7 @@ impl MemoryTransport {
         }
         let arrived = || {
             listener.inbox.traffic().count_received(frame.len());
-            codec::decode_request(frame).map_err(CallError::Malformed)
+            wire::decode_request(frame).map_err(|error| malformed(&error))
         };
         if outbound.is_duplicated {
             let (inbox, request, peer) = (listener.inbox.clone(), arrived()?, self.node.clone());
@@ -312,7 +311,11 @@ impl MemoryTransport {
             .handle_with(arrived()?, context, Some(self.node.clone()), addresses)
             .await
         {
-            Ok(reply) => Ok(codec::encode_reply(&reply)),
+            Ok(reply) => {
+                let mut frame = Vec::new();
+                wire::encode_reply(&reply, &mut frame);
+                Ok(frame)
+            }
             // A request that nobody answers is silence for the asker, as it would be on a stream
             // that stays open.
             Err(_) => no_reply().await,
@@ -336,8 +339,12 @@ impl MemoryTransport {
             return no_reply().await;
         }
         traffic.count_received(frame.len());
-        codec::decode_reply(&frame).map_err(CallError::Malformed)
+        wire::decode_reply(&frame).map_err(|error| malformed(&error))
     }
+}
+
+fn malformed(error: &WireError) -> CallError {
+    CallError::Malformed(error.to_string())
 }
 
 async fn no_reply<T>() -> T {

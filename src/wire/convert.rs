@@ -62,15 +62,7 @@ impl From<&Request> for proto::Request {
     }
 }
 
-impl TryFrom<proto::Request> for Request {
-    type Error = WireError;
-
-    fn try_from(request: proto::Request) -> Result<Self, WireError> {
-        read_request(request).map_err(|error| error.within("request"))
-    }
-}
-
-fn read_request(request: proto::Request) -> Result<Request, WireError> {
+pub(super) fn read_request(request: proto::Request) -> Result<Request, WireError> {
     let from =
         read_identity(&required(request.from, "from")?).map_err(|error| error.within("from"))?;
     let to = node(&request.to, "to")?;
@@ -187,15 +179,7 @@ impl From<&Reply> for proto::Reply {
     }
 }
 
-impl TryFrom<proto::Reply> for Reply {
-    type Error = WireError;
-
-    fn try_from(reply: proto::Reply) -> Result<Self, WireError> {
-        read_reply(reply).map_err(|error| error.within("reply"))
-    }
-}
-
-fn read_reply(reply: proto::Reply) -> Result<Reply, WireError> {
+pub(super) fn read_reply(reply: proto::Reply) -> Result<Reply, WireError> {
     let from =
         read_identity(&required(reply.from, "from")?).map_err(|error| error.within("from"))?;
     Ok(Reply {

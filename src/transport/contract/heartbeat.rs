@@ -1,6 +1,5 @@
 //! Heartbeats that no task waits for.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -70,16 +70,7 @@ impl Peers {
 
     #[cfg(test)]
     pub(super) fn none() -> Peers {
-        let node = NodeId::new("a").expect("a name");
-        let context = PeerContext {
-            node,
-            security: Security::Loopback,
-            backoff_max: Duration::from_secs(1),
-            rule: None,
-            net: Net::default(),
-            inbox: crate::transport::contract::inbox().0,
-        };
-        Peers { context, listed: BTreeMap::new(), table: Mutex::default() }
+        tests::peers("a", &[])
     }
 
     pub(super) fn security(&self) -> &Security {
@@ -194,7 +185,7 @@ mod tests {
         NodeId::new(name).expect("a name")
     }
 
-    fn peers(node: &str, list: &[&str]) -> Peers {
+    pub(super) fn peers(node: &str, list: &[&str]) -> Peers {
         let context = PeerContext {
             node: name(node),
             security: Security::Loopback,
