@@ -1,8 +1,8 @@
 //! The protocol's monotonic clock, which on Linux keeps counting while the machine is suspended.
 //!
 //! On Linux it is `CLOCK_BOOTTIME`. `std::time::Instant` stops while a machine sleeps, so a lease
-//! measured with it would outlast the followers' promises. Elsewhere it is `Instant`, which counts
-//! sleep on Windows, according to Microsoft, but not on macOS.
+//! measured with it would outlast the followers' lease grants. Elsewhere it is `Instant`, which
+//! counts sleep on Windows, according to Microsoft, but not on macOS.
 //!
 //! A hypervisor can stop every clock of a guest: QEMU/KVM does while a virtual machine is paused,
 //! including the pause of a migration. A leader whose clock was stopped considers its lease valid
@@ -29,34 +29,32 @@ pub(crate) use timer::Timer;
 
 use crate::types::Time;
 
-/// The clock of one node, with its timers and its chance: the machine's own, or one that a
-/// simulation keeps.
+/// A node's source of time, timers, tasks and randomness: the machine's, or a simulation's.
 ///
-/// Everything that runs for a node asks this, and never the global [`now`], so that a simulation
-/// can give each node a clock of its own. Without the feature `testing` it is nothing at all,
-/// and asking it is asking the machine.
+/// Node code uses this and never the global [`now`], so that a simulation can give each node its
+/// own clock. Without the feature `testing` it is zero-sized and always uses the machine.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Clock {
     #[cfg(feature = "testing")]
     simulated: Option<std::sync::Arc<dyn Simulated>>,
 }
 
-/// A task of a node.
+/// A boxed task or wait of a simulated node.
 #[cfg(feature = "testing")]
 pub(crate) type Errand = std::pin::Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The interface by which a simulation replaces the machine's clock, randomness, tasks and threads.
 #[cfg(feature = "testing")]
 pub(crate) trait Simulated: std::fmt::Debug + Send + Sync {
-    /// Now, by the clock of this node.
+    /// The current time on this node's clock.
     fn now(&self) -> Time;
     /// Returns at `at` of this node's clock, or soon after.
     fn until(&self, at: Time) -> Errand;
-    /// A number from the seed.
+    /// A random number derived from the seed.
     fn random(&self) -> u64;
-    /// A task beside the one that runs, on the thread that it runs on.
+    /// Spawns a task on the current simulated thread.
     fn spawn(&self, task: Errand);
-    /// A thread of this node. Tasks that it has spawned end with it.
+    /// Spawns a simulated thread. The tasks that it spawns end with it.
     fn thread(&self, name: &'static str, body: Errand);
     /// Returns once the blocking call that was just made would have returned.
     fn caught_up(&self) -> Errand;
@@ -78,14 +76,13 @@ pub(crate) fn wall() -> SystemTime {
 }
 
 impl Clock {
-    /// A clock that a simulation keeps.
     #[cfg(feature = "testing")]
     pub(crate) fn simulated(by: std::sync::Arc<dyn Simulated>) -> Clock {
         Clock { simulated: Some(by) }
     }
 
-    /// The clock for what belongs to no node, such as a gate: that of a test cluster that runs on
-    /// this thread, or else the machine's.
+    /// The clock for objects that belong to no node, such as a gate: that of a test cluster on this
+    /// thread, or else the machine's.
     pub(crate) fn ambient() -> Clock {
         Clock {
             #[cfg(feature = "testing")]
@@ -93,7 +90,6 @@ impl Clock {
         }
     }
 
-    /// Now, on the clock of the protocol.
     pub(crate) fn now(&self) -> Time {
         #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {
@@ -112,7 +108,7 @@ impl Clock {
         Timer::new()
     }
 
-    /// Whether it is the machine's, so that a thread can wait by it.
+    /// Whether this is the machine's clock, on which a thread can block.
     pub(crate) fn is_real(&self) -> bool {
         #[cfg(feature = "testing")]
         return self.simulated.is_none();
@@ -120,7 +116,7 @@ impl Clock {
         true
     }
 
-    /// The wall clock. A simulation's stands at the protocol's.
+    /// The wall clock, as the time since the Unix epoch. In a simulation it equals [`Clock::now`].
     pub(crate) fn since_epoch(&self) -> Duration {
         #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {
@@ -139,7 +135,6 @@ impl Clock {
         Some(self.since_epoch())
     }
 
-    /// An unpredictable number.
     pub(crate) fn random(&self) -> u64 {
         #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {

@@ -74,7 +74,7 @@ impl Gauges {
         self.driver_gauges()
     }
 
-    /// How many heartbeat gaps each peer had, for the peers that had any.
+    /// Returns the number of heartbeat gaps of each peer that had any.
     #[deprecated(note = "use `peers` and `PeerGauges::gaps`")]
     pub fn gaps(&self) -> Vec<(NodeId, u64)> {
         let all = self.peers().known().into_iter().map(|(node, peer)| (node, peer.gaps()));

@@ -10,14 +10,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// The most that one queue holds.
 const QUEUE_BYTES_MAX: usize = 1 << 20;
-/// The size that a deferred call counts for.
+/// The nominal size of a deferred call, for the queue's limit.
 const CALL_BYTES: usize = 1024;
-/// How long a caller waits for its own line, so that a working log stays in order with the caller's
-/// other output, and has the line even if the process exits next.
+/// The time that a caller waits for its own line. This keeps a working log in order with the
+/// caller's other output, and saves the line if the process exits next.
 const LINE_WAIT: Duration = Duration::from_millis(20);
-/// How long an exit waits for the queued lines.
+/// The time that [`flush`] waits for each queue.
 const FLUSH_WAIT: Duration = Duration::from_secs(1);
 
 /// Calls of the application's `tracing` subscriber, which may block.
@@ -45,12 +44,11 @@ fn call(line: impl FnOnce() + Send + 'static) -> Entry {
     Entry { bytes: CALL_BYTES, write: Box::new(write) }
 }
 
-/// The number of lines that this process has dropped.
 pub(crate) fn lines_dropped() -> u64 {
     DROPPED.load(Ordering::Relaxed)
 }
 
-/// Waits a moment for the queued lines. Call it before the process exits.
+/// Waits up to a second per queue for pending lines to be written. Call it before exiting.
 pub fn flush() {
     for queue in [&CALLS, &STDERR] {
         queue.wait_until_empty(queue.state(), FLUSH_WAIT);

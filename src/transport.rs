@@ -1,4 +1,4 @@
-//! How messages travel: [`Transport::call`] sends requests, and the [`Inbox`] receives them.
+//! The network layer: [`Transport::call`] sends requests, and the [`Inbox`] receives them.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -31,21 +31,22 @@ pub use readiness::Unready;
 
 /// Carries requests between members. One transport serves every group of a process.
 ///
-/// **Contract** (checked by [`contract`]): a call ends by its deadline whatever the peer does; a
-/// dead peer delays no call to a live one; a peer that returns is reached within the longest
-/// backoff; an error tells [`CallError::Refused`] from [`CallError::Closed`] from
-/// [`CallError::Timeout`]; and when an established connection to a peer ends, the inbox hears
-/// [`Inbox::peer_closed`], then whether an immediate reconnect worked, also when no call is in
-/// flight.
+/// **Contract** (checked by [`contract`]):
+/// - A call ends by its deadline, whatever the peer does.
+/// - A dead peer delays no call to a live one.
+/// - A peer that restarts is reached within the longest backoff.
+/// - Errors distinguish [`CallError::Refused`], [`CallError::Closed`] and [`CallError::Timeout`].
+/// - When an established connection ends, even an idle one, the transport calls
+///   [`Inbox::peer_closed`], and then reports whether an immediate reconnect worked.
 ///
-/// A panic of a transport fails that one call, and the election goes on. The process's panic hook
-/// runs on the thread that keeps the lease, though: the usual one with `RUST_BACKTRACE=1` reads the
-/// symbols of the whole program at first, for some 300 ms, and a leader can lose its lease by that.
+/// A panic in a transport fails only that call. However, the panic hook runs on the thread that
+/// renews the lease. With `RUST_BACKTRACE=1` the default hook first loads the program's symbols,
+/// for about 300 ms, which can cost a leader its lease.
 pub trait Transport: Send + Sync + 'static {
-    /// Begins to listen and to connect. Returns when it listens, and never waits for a peer.
+    /// Starts listening and connecting. Returns once it listens, without waiting for any peer.
     fn start(&self, inbox: Inbox) -> impl Future<Output = Result<(), TransportError>> + Send;
 
-    /// Asks a member, and waits for its answer for at most `deadline`.
+    /// Sends a request to the member `request.to`, and waits at most `deadline` for the reply.
     fn call(
         &self,
         request: Request,
@@ -53,11 +54,11 @@ pub trait Transport: Send + Sync + 'static {
         deadline: Duration,
     ) -> impl Future<Output = Result<Reply, CallError>> + Send;
 
-    /// Sends a heartbeat, and waits for nothing: its sender hears what became of it, at the latest
-    /// when the first one after `deadline` is sent. Heartbeats are most of what members send, and so
-    /// none of them needs a task and timers.
+    /// Sends a heartbeat without waiting, which saves a task and timers per heartbeat. Report the
+    /// outcome with [`PendingHeartbeat::end`], at the latest when the first heartbeat after
+    /// `deadline` is sent.
     ///
-    /// A transport that does not know this drops it, and each goes by [`Transport::call`].
+    /// The default drops the heartbeat, which resends it through [`Transport::call`].
     fn send_heartbeat(&self, heartbeat: PendingHeartbeat, deadline: Duration) {
         let _ = (heartbeat, deadline);
     }
@@ -65,24 +66,25 @@ pub trait Transport: Send + Sync + 'static {
     /// Closes the listener and every connection.
     fn stop(&self) -> impl Future<Output = ()> + Send;
 
-    /// Uses this address for a node from now on, whatever it was configured with: the node is being
-    /// added, or has moved. A transport that needs no addresses ignores it.
+    /// Sets the address of a node that is being added or has moved, overriding the configured one.
+    /// A transport that needs no addresses ignores the call.
     ///
     /// # Errors
-    /// [`TransportError`]: that is no address to connect to. Nothing was changed.
+    /// [`TransportError`] if the address is unusable. Nothing was changed.
     fn reach(&self, node: &NodeId, address: &str) -> Result<(), TransportError> {
         let _ = (node, address);
         Ok(())
     }
 
-    /// Forgets what [`Transport::reach`] said of a node that is no member any more.
+    /// Discards the address that [`Transport::reach`] set for a node that is no longer a member.
     fn forget(&self, node: &NodeId) {
         let _ = node;
     }
 
-    /// Sends one request to that address, and changes nothing: a member's address is changed only
-    /// after the member has answered at the new one. A transport that cannot do that keeps the
-    /// default, `None`. Its members move by being removed and added again.
+    /// Sends one request to `address`, to verify a member's new address before it is adopted.
+    ///
+    /// The default returns `None`, for unsupported: a member then moves by being removed and added
+    /// again.
     fn call_at(
         &self,
         address: &str,
@@ -96,7 +98,7 @@ pub trait Transport: Send + Sync + 'static {
 
 pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A [`Transport`] without its type, so that its owner needs no type parameter.
+/// An object-safe [`Transport`], so that its owner needs no type parameter.
 pub(crate) trait AnyTransport: Send + Sync + 'static {
     fn start(&self, inbox: Inbox) -> Boxed<'_, Result<(), TransportError>>;
     fn call(
@@ -151,19 +153,19 @@ impl<T: Transport> AnyTransport for T {
     }
 }
 
-/// Answers outsiders for whoever runs the member behind an [`Inbox`]; `None` once nobody does. Whoever
-/// names no group means the first one.
+/// Handles probes, status requests and admin commands for the member behind an [`Inbox`]. Methods
+/// return `None` once the elector is gone. A `group` of `None` means the first group.
 #[cfg_attr(not(feature = "grpc"), allow(dead_code, reason = "only a port has outsiders"))]
 pub(crate) trait Reception: Send + Sync + 'static {
-    /// Whether work may act as leader of that group here; `None` if it is not here.
+    /// Whether this member's work may act as leader of `group`; `None` for an unknown group.
     fn leads(&self, group: Option<&str>) -> Option<bool>;
-    /// The same, with a JSON object that says who leads. Never from a cache.
+    /// Like `leads`, with a JSON object that describes the leader. Never cached.
     fn leader(&self, group: Option<&str>) -> Option<(bool, serde_json::Value)>;
     /// The [`Status`](crate::status::Status) as JSON.
     fn status(&self, group: Option<String>) -> Boxed<'_, Option<Arc<str>>>;
     /// The journal of all groups, if the member keeps one.
     fn journal(&self) -> Option<crate::observer::journal::Source>;
-    /// Has the member do something for an operator, and says what has come of it.
+    /// Runs an admin command, and returns its success or error message.
     fn carry_out(
         &self,
         group: Option<String>,
@@ -175,56 +177,55 @@ pub(crate) trait Reception: Send + Sync + 'static {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HandleError {
-    /// Too many requests wait. This one was not seen.
+    /// The request queue is full. The request was not processed.
     #[error("too many requests are queued")]
     Overloaded,
-    /// The sender is not authenticated. The request was not seen.
+    /// The sender is not authenticated. The request was not processed.
     #[error(
         "the sender is not authenticated, so anyone could impersonate a member: pass its authenticated name as `peer`, or write .insecure()"
     )]
     Unauthenticated,
-    /// The node has stopped. The request was not seen.
+    /// The node has stopped. The request was not processed.
     #[error("the node has stopped")]
     Stopped,
-    /// The request was taken and will not be answered: its round is over, or the node stopped
-    /// meanwhile.
+    /// The request was accepted but gets no reply: its round ended, or the node stopped.
     #[error("the request was dropped unanswered")]
     Unanswered,
 }
 
-/// Why a transport cannot start. Nothing listens.
+/// Why a transport cannot start or use an address. After a failed start, nothing listens.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransportError {
     /// The address cannot be listened on.
     #[error("cannot listen on {address}: {source}{}", listening_advice(source))]
     Listen {
-        /// The address.
+        /// The configured listen address.
         address: String,
         /// The system's error.
         source: std::io::Error,
     },
-    /// Plaintext beyond loopback was not asked for.
+    /// A plaintext address is not on loopback, and insecure mode is off.
     #[error(
         "{address} is not a loopback address, and anyone who reaches it can vote: give certificates with .tls(..) (feature `tls`), or write .insecure() where only members reach it"
     )]
     Insecure {
-        /// The address.
+        /// The rejected address.
         address: String,
     },
     /// The certificate of this node cannot be used.
     #[cfg(feature = "tls-no-provider")]
     #[error(transparent)]
     Tls(#[from] grpc::tls::TlsError),
-    /// An address cannot be understood.
+    /// An address cannot be parsed.
     #[error("{} is not an address: {reason}", address.escape_debug())]
     Address {
-        /// The address.
+        /// The rejected text.
         address: String,
-        /// Why.
+        /// The syntax error.
         reason: String,
     },
-    /// A transport of the user's own failed.
+    /// Any other failure, such as that of a custom transport.
     #[error("{0}")]
     Other(String),
 }
@@ -239,6 +240,6 @@ fn listening_advice(source: &std::io::Error) -> &'static str {
     }
 }
 
-/// How many requests may wait for the driver.
+/// The capacity of the inbox's queue of requests from members.
 #[deprecated(note = "the inbox applies its limits itself")]
 pub const INBOX_CAPACITY: usize = inbox::CAPACITY;

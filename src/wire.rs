@@ -1,9 +1,8 @@
-//! Messages as bytes: protobuf, with every limit checked before anything is allocated.
+//! The protobuf encoding of requests and replies, with limits checked before any allocation.
 //!
-//! Bytes from the network are untrusted. Decoding never panics, allocates in proportion to the
-//! limits and not to what a sender claims, and names the field that is wrong. Unknown fields are
-//! ignored, so that the next version may add some; an unknown verdict is a refusal, never a yes.
-//! The description is `hustings.proto` beside this file.
+//! Input is untrusted. Decoding never panics, never allocates by a length that the sender merely
+//! claims, and names the invalid field. Unknown fields are ignored for forward compatibility, and
+//! an unknown verdict is a refusal. The schema is `src/wire/hustings.proto`.
 
 use bytes::BufMut;
 use prost::Message as _;
@@ -19,24 +18,23 @@ mod limits;
 #[allow(missing_docs, unreachable_pub, clippy::all)]
 pub(crate) mod proto;
 
-/// The most that a record may need on the wire, in bytes.
+/// The maximum encoded length of a membership record, in bytes.
 pub const RECORD_LEN_MAX: usize = PROCLAIMED_LEN_MAX + MEMBERS_MAX * (NAME_LEN_MAX + 64) + 1024;
-/// The longest message, in bytes: a record, and 64 KiB for what goes with it.
+/// The maximum encoded length of a message, in bytes: a record, plus 64 KiB for the other fields.
 pub const FRAME_LEN_MAX: usize = 64 * 1024 + RECORD_LEN_MAX;
 
-/// Appends a request's bytes to `buffer`.
+/// Encodes a request, and appends it to `buffer`.
 pub fn encode_request(request: &Request, buffer: &mut Vec<u8>) {
     append(&proto::Request::from(request), buffer);
 }
 
-/// Appends a reply's bytes to `buffer`.
+/// Encodes a reply, and appends it to `buffer`.
 pub fn encode_reply(reply: &Reply, buffer: &mut Vec<u8>) {
     append(&proto::Reply::from(reply), buffer);
 }
 
-/// Reads a request. A protocol version newer than
-/// [`PROTOCOL_VERSION`](crate::message::PROTOCOL_VERSION) is read as far as it is understood;
-/// whether to deal with its sender is for the core to decide.
+/// Decodes a request. A version newer than [`PROTOCOL_VERSION`](crate::message::PROTOCOL_VERSION)
+/// is decoded as far as it is understood, and the core decides whether to accept it.
 ///
 /// # Errors
 /// [`WireError`] names the field at fault. [`WireError::UnknownKind`] carries enough of the request
@@ -47,7 +45,7 @@ pub fn decode_request(bytes: &[u8]) -> Result<Request, WireError> {
     convert::read_request(request).map_err(|error| error.within("request"))
 }
 
-/// Reads a reply.
+/// Decodes a reply.
 ///
 /// # Errors
 /// [`WireError`] names the field at fault.
@@ -57,62 +55,62 @@ pub fn decode_reply(bytes: &[u8]) -> Result<Reply, WireError> {
     convert::read_reply(reply).map_err(|error| error.within("reply"))
 }
 
-/// Why bytes are not a message. Nothing was changed.
+/// Why a message cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WireError {
-    /// The message is too long to be read.
+    /// The message is longer than [`FRAME_LEN_MAX`].
     #[error("a message of {len} bytes is longer than {max}")]
     FrameTooLong {
-        /// How long it is, in bytes.
+        /// The actual length, in bytes.
         len: usize,
-        /// How long it may be, in bytes.
+        /// The maximum length, in bytes.
         max: usize,
     },
-    /// The bytes are not protobuf, or not that of a message between nodes.
+    /// The bytes are not valid protobuf, or do not match the schema.
     #[error("malformed: {reason}")]
     Malformed {
-        /// The fault, with the field if it is known.
+        /// The decoder's error, with the field if it is known.
         reason: String,
     },
-    /// A field that must be there is not.
+    /// A required field is missing.
     #[error("{field} is missing")]
     Missing {
-        /// The field.
+        /// The path of the field.
         field: String,
     },
     /// A field is too long.
     #[error("{field} of {len} bytes is longer than {max}")]
     TooLong {
-        /// The field.
+        /// The path of the field.
         field: String,
-        /// How long it is, in bytes.
+        /// The actual length, in bytes.
         len: usize,
-        /// How long it may be, in bytes.
+        /// The maximum length, in bytes.
         max: usize,
     },
     /// A field occurs too often.
     #[error("{field} occurs more than {max} times")]
     TooMany {
-        /// The field.
+        /// The path of the field.
         field: String,
-        /// How often it may occur.
+        /// The maximum number of occurrences.
         max: usize,
     },
-    /// A name cannot be one.
+    /// A node, cluster or group name is invalid.
     #[error("{field}: {reason}")]
     Name {
-        /// The field.
+        /// The path of the field.
         field: String,
-        /// The fault.
+        /// The naming rule that it breaks.
         reason: NameError,
     },
-    /// A number has no meaning in its field.
+    /// A number is out of range for its field.
     #[error("{field} cannot be {value}")]
     OutOfRange {
-        /// The field.
+        /// The path of the field.
         field: String,
-        /// The number.
+        /// The rejected value.
         value: u64,
     },
     /// A request of a kind that this release does not know: the answer is
@@ -128,9 +126,9 @@ pub struct UnknownRequest {
     pub from: Identity,
     /// The receiver.
     pub to: NodeId,
-    /// The number of the request.
+    /// The request's id, which the reply must repeat.
     pub id: RequestId,
-    /// The term of the asker.
+    /// The request's term.
     pub term: Term,
 }
 
@@ -148,8 +146,8 @@ codes! {
 }
 
 impl WireError {
-    /// The field at fault, from the message down to it: `request.from.node`. `None` where the
-    /// message as a whole is.
+    /// Returns the path of the invalid field, such as `request.from.node`, or `None` if the error
+    /// concerns the whole message.
     #[must_use]
     pub fn field(&self) -> Option<&str> {
         match self {
@@ -164,7 +162,7 @@ impl WireError {
         }
     }
 
-    /// The same error, of a field that lies within `outer`.
+    /// Prefixes the error's field path with `outer`.
     fn within(mut self, outer: &str) -> WireError {
         match &mut self {
             WireError::Missing { field }

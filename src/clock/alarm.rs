@@ -1,9 +1,7 @@
-//! An alarm for a thread: it sleeps until a point on the protocol's clock, which another thread may
-//! move.
+//! A blocking timer: a thread sleeps until a deadline that another thread may move.
 //!
-//! On Linux a `CLOCK_BOOTTIME` timerfd that is read by a system call that blocks, so that it needs
-//! no runtime and rings right after suspend. Elsewhere, and where the kernel gives no timerfd, a
-//! condition variable with a timeout.
+//! On Linux it is a blocking read of a `CLOCK_BOOTTIME` timerfd, which needs no runtime and fires
+//! right after a suspend. Without timerfd it is a condition variable with a timeout.
 
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
@@ -11,16 +9,16 @@ use std::time::Duration;
 use crate::clock;
 use crate::types::Time;
 
-/// The longest sleep at once: far below the limit of any system call, far above every deadline.
+/// The longest single sleep: far below any system call's limit, and far above every deadline.
 const SLEEP_MAX: Duration = Duration::from_secs(3600);
 
-/// Rings at one point in time. One thread waits; any may set it.
+/// Fires at one deadline on the protocol's clock. One thread waits; any thread may set it.
 #[derive(Debug)]
 pub(crate) enum Alarm {
-    /// Precise.
+    /// A timerfd.
     #[cfg(target_os = "linux")]
     Descriptor(std::os::fd::OwnedFd),
-    /// To about a millisecond.
+    /// The fallback, precise to about a millisecond.
     Condition(Mutex<Time>, Condvar),
 }
 
@@ -39,7 +37,7 @@ impl Alarm {
         Alarm::Condition(Mutex::new(Time::NEVER), Condvar::new())
     }
 
-    /// Rings at `at` and no earlier, whatever was set before. A point that is over rings at once.
+    /// Replaces the deadline. A deadline in the past fires at once.
     pub(crate) fn set(&self, at: Time) {
         match self {
             #[cfg(target_os = "linux")]
@@ -58,13 +56,13 @@ impl Alarm {
         }
     }
 
-    /// Blocks until it rings. It may ring early: the caller checks the clock.
+    /// Blocks until the alarm fires. May return early, so the caller must check the clock.
     pub(crate) fn wait(&self) {
         match self {
             #[cfg(target_os = "linux")]
             Alarm::Descriptor(descriptor) => {
                 if rustix::io::read(descriptor, &mut [0_u8; 8]).is_err() {
-                    // A signal, or worse: whatever it is, no thread spins.
+                    // Interrupted or failed: sleep, so that the caller's loop does not spin.
                     std::thread::sleep(Duration::from_millis(1));
                 }
             }
@@ -73,7 +71,7 @@ impl Alarm {
                 loop {
                     let left = point.since(clock::now());
                     if left.is_zero() {
-                        // Once is enough for one point.
+                        // Each deadline fires once.
                         *point = Time::NEVER;
                         return;
                     }

@@ -1,5 +1,5 @@
-//! The clocks of the test clusters that were started on this thread. Tokio pauses time only on a
-//! runtime with one thread, so that this reaches every task for which it makes a difference.
+//! The clocks of the test clusters that were started on this thread. A thread-local is enough,
+//! because tokio pauses time only on a single-threaded runtime.
 
 use std::cell::RefCell;
 use std::sync::{Arc, Weak};
@@ -8,7 +8,7 @@ use super::Simulated;
 
 thread_local!(static CLOCKS: RefCell<Vec<Weak<dyn Simulated>>> = const { RefCell::new(Vec::new()) });
 
-/// Makes it the ambient clock of this thread until it is dropped.
+/// Makes `clock` the ambient clock of this thread until the clock is dropped.
 pub(crate) fn set(clock: Weak<dyn Simulated>) {
     CLOCKS.with_borrow_mut(|clocks| {
         clocks.retain(|clock| clock.strong_count() > 0);

@@ -1,5 +1,4 @@
-//! The machine's clock at another rate, for tests with real members: what the bound on drift is
-//! worth, and what lies beyond it.
+//! A clock that runs faster or slower than the machine's, to test clock drift with real members.
 
 use std::sync::Arc;
 
@@ -8,19 +7,17 @@ use crate::types::Time;
 
 const MILLION: u128 = 1_000_000;
 
-/// Runs by the machine's clock and timers, with real tasks and threads; only the length of a second
-/// differs.
+/// Scales the machine's clock. Timers, tasks and threads are real.
 #[derive(Debug)]
 pub(super) struct ScaledClock {
-    /// Where both clocks show the same.
+    /// The time at which this clock and the machine's agree.
     origin: Time,
-    /// How much of a million true nanoseconds this clock counts.
+    /// The nanoseconds that this clock counts per million real ones.
     rate: u128,
 }
 
 impl Clock {
-    /// The machine's clock, which counts `rate` nanoseconds in each million true ones; at least
-    /// one.
+    /// A clock that counts `rate` nanoseconds (at least 1) per million real ones.
     pub(crate) fn rated(rate: u32) -> Clock {
         Clock::simulated(Arc::new(ScaledClock {
             origin: super::now(),
@@ -35,7 +32,7 @@ impl ScaledClock {
         Time(self.origin.0.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX)))
     }
 
-    /// The first moment at which this clock shows `at`.
+    /// The first real time at which this clock reads `at`.
     fn real(&self, at: Time) -> Time {
         let passes = (u128::from(at.0.saturating_sub(self.origin.0)) * MILLION).div_ceil(self.rate);
         Time(self.origin.0.saturating_add(u64::try_from(passes).unwrap_or(u64::MAX)))

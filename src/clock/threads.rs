@@ -1,5 +1,4 @@
-//! Tasks, threads and waits of a node: the runtime's and the machine's own, or those that a
-//! simulation keeps.
+//! Spawns a node's tasks and threads, and runs its timeouts, on tokio or in a simulation.
 
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
@@ -13,7 +12,7 @@ use std::time::{Duration, Instant};
 use super::Clock;
 
 impl Clock {
-    /// Runs a task beside the one that runs, on the same runtime.
+    /// Spawns a task on the current runtime.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {
@@ -58,7 +57,6 @@ impl Clock {
         thread::Builder::new().name(name.into()).spawn(run).map(drop)
     }
 
-    /// Waits for so long.
     pub(crate) async fn sleep(&self, wait: Duration) {
         #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {
@@ -67,7 +65,7 @@ impl Clock {
         tokio::time::sleep(wait).await;
     }
 
-    /// The output of a future, unless it takes longer than `limit`: then it is dropped.
+    /// Returns the future's output, or drops the future and returns `None` after `limit`.
     pub(crate) async fn timeout<T>(
         &self,
         limit: Duration,
@@ -84,8 +82,8 @@ impl Clock {
         tokio::time::timeout(limit, future).await.ok()
     }
 
-    /// As [`Clock::timeout`], on a thread of [`Clock::thread`], which has no runtime that could
-    /// keep time: it does so itself, roughly, and not while the machine sleeps.
+    /// Like [`Clock::timeout`], for a [`Clock::thread`], which has no runtime. The timeout is
+    /// approximate, and does not count time in suspend.
     pub(crate) async fn timeout_on_thread<T>(
         &self,
         limit: Duration,
@@ -107,8 +105,8 @@ impl Clock {
         .await
     }
 
-    /// To be awaited after each call that may block its thread: in a simulation such a call returns
-    /// at once, and this waits for the time that it would have taken.
+    /// Await this after each blocking call. In a simulation such a call returns at once, and this
+    /// waits for the time that it would have taken.
     pub(crate) async fn caught_up(&self) {
         #[cfg(feature = "testing")]
         if let Some(simulated) = &self.simulated {
@@ -117,7 +115,7 @@ impl Clock {
     }
 }
 
-/// Runs a call that may block for good, such as a DNS lookup, on a thread of its own.
+/// Runs a DNS lookup, which may block forever, on its own thread.
 #[cfg(feature = "grpc")]
 pub(crate) fn spawn_lookup(call: impl FnOnce() + Send + 'static) {
     // If no thread can be started, there is no way left to report it.
@@ -125,11 +123,10 @@ pub(crate) fn spawn_lookup(call: impl FnOnce() + Send + 'static) {
 }
 
 thread_local! {
-    /// When the future of this thread is polled again without being woken.
+    /// The time at which `block_on` polls this thread's future again, even without a wake-up.
     static WAKE_AT: Cell<Option<Instant>> = const { Cell::new(None) };
 }
 
-/// Runs a future to its end on this thread.
 fn block_on(future: impl Future<Output = ()>) {
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
     let mut future = pin!(future);

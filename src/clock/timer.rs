@@ -1,27 +1,24 @@
-//! A timer for deadlines on the protocol's clock.
+//! An async timer for deadlines on the protocol's clock.
 //!
-//! On Linux a `CLOCK_BOOTTIME` timerfd, since the wheel of tokio has ticks of a millisecond and
-//! stands still in suspend. Elsewhere, and where the kernel gives no timerfd, tokio's sleep: late
-//! by up to about a millisecond, and by however long the machine slept.
+//! On Linux it is a `CLOCK_BOOTTIME` timerfd, because tokio's timer has 1 ms ticks and stops during
+//! suspend. Without timerfd it is tokio's sleep, late by up to about 1 ms plus any time in suspend.
 
 use std::time::Duration;
 
 use crate::clock;
 use crate::types::Time;
 
-/// The longest that tokio's sleep is asked for at once: far below its limit, far above every
-/// deadline.
+/// The longest single tokio sleep: far below its limit, and far above every deadline.
 const SLEEP_MAX: Duration = Duration::from_secs(3600);
 
-/// Waits for points in time. Holds one deadline at a time.
+/// Waits for one deadline at a time.
 #[derive(Debug)]
 pub(crate) enum Timer {
-    /// Precise.
+    /// A timerfd.
     #[cfg(target_os = "linux")]
     Descriptor(descriptor::Descriptor),
-    /// To the millisecond.
+    /// The fallback, precise to a millisecond.
     Sleep,
-    /// Kept by a simulation.
     #[cfg(feature = "testing")]
     Simulated(std::sync::Arc<dyn super::Simulated>),
 }
@@ -37,7 +34,7 @@ impl Timer {
         Timer::Sleep
     }
 
-    /// Returns at `at` or soon after. May be dropped and called again with another point.
+    /// Returns at `at` or soon after. Cancel-safe.
     pub(crate) async fn until(&mut self, at: Time) {
         #[cfg(feature = "testing")]
         if let Timer::Simulated(simulated) = self {
@@ -82,9 +79,8 @@ mod descriptor {
     use crate::clock;
     use crate::types::Time;
 
-    /// A timerfd and the point that it is armed for. It is awaited through tokio's pipe, the one safe
-    /// door for a descriptor that is neither a socket nor a file: `AsyncFd` can be had only by
-    /// `unsafe`.
+    /// A timerfd and the deadline that it is armed for. It is wrapped in tokio's pipe type, because
+    /// `AsyncFd` would need `unsafe`.
     #[derive(Debug)]
     pub(crate) struct Descriptor {
         fd: pipe::Receiver,
@@ -100,22 +96,22 @@ mod descriptor {
 
         pub(super) async fn until(&mut self, at: Time) -> io::Result<()> {
             while clock::now() < at {
-                // Also for a later point: to wake up for nothing costs a hundred times more.
+                // Rearm for a later deadline too: a needless wake-up costs a hundred times more.
                 if self.armed != Some(at) {
                     arm(self.fd.as_fd(), at)?;
                     self.armed = Some(at);
                 }
                 self.fd.readable().await?;
-                // Nothing is read: to arm it again clears it, and its next expiry is a new event.
+                // No read is needed: rearming clears it, and the next expiry is a new event.
                 let _ = self.fd.try_io(|| io::Result::<()>::Err(io::ErrorKind::WouldBlock.into()));
             }
             Ok(())
         }
     }
 
-    /// Sets a timerfd to a point in time; one that is over is due at once.
+    /// Arms a timerfd for an absolute time. A time in the past fires at once.
     pub(in crate::clock) fn arm(descriptor: impl AsFd, at: Time) -> io::Result<()> {
-        // A point at zero would disarm it.
+        // A time of zero would disarm the timerfd.
         let at_least = at.0.max(1);
         let value = Timespec {
             tv_sec: i64::try_from(at_least / 1_000_000_000).unwrap_or(i64::MAX),

@@ -1,4 +1,4 @@
-//! Where nodes are that are on no list.
+//! Derives the addresses of unlisted nodes from their names.
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use crate::types::NodeId;
 
-/// How long the addresses may be that go with a request, in bytes.
+/// The maximum length of the address list that a request carries, in bytes.
 pub(crate) const ADDRESSES_LEN_MAX: usize = 4096;
 
 type AddressFn = dyn Fn(&NodeId) -> Option<String> + Send + Sync;
 
-/// Knows by its name where a node is reached. It may be the user's.
+/// A function from a node's name to its address, possibly supplied by the application.
 #[derive(Clone)]
 pub(crate) struct AddressRule(Arc<AddressFn>);
 

@@ -1,8 +1,7 @@
-//! The contract of every transport, as a suite to run on a custom one: `contract::check_all(&mut
-//! cluster).await`.
+//! Conformance tests for a custom transport: `contract::check_all(&mut cluster).await`.
 //!
-//! Each check panics with a sentence when the transport breaks its promise. They run in real time
-//! and wait for conditions, with [`PATIENCE`] as their limit.
+//! Each check panics if the transport breaks the contract of [`Transport`]. The checks run in real
+//! time, and wait at most [`PATIENCE`] for each condition.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,19 +25,18 @@ use crate::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
 };
 
-/// How long a check waits for something that must happen.
+/// The timeout for each event that a check expects.
 pub const PATIENCE: Duration = Duration::from_secs(20);
 /// The names of the nodes that the checks use.
 pub const NODES: [&str; 3] = ["a", "b", "c"];
 
-/// Makes the transports of a small cluster.
+/// A factory for the transports of a three-node test cluster.
 pub trait Cluster: Send {
     /// The transport under test.
     type Transport: Transport;
 
-    /// A transport for one of [`NODES`], not started, that knows the addresses of all three. Asked
-    /// again after that node's transport was stopped, and then with the same address: the node has
-    /// returned.
+    /// Returns an unstarted transport for one of [`NODES`] that knows the addresses of all three. A
+    /// later call for a stopped node simulates a restart, and must use the same address.
     fn transport(&mut self, node: &NodeId) -> impl Future<Output = Self::Transport> + Send;
 }
 
@@ -58,7 +56,7 @@ pub async fn check_all<C: Cluster>(cluster: &mut C) {
     a_heartbeat_is_answered_or_given_back(cluster).await;
 }
 
-/// A call is answered with its own reply, also when many are under way.
+/// Checks that each call gets its own reply, also when many are in flight.
 ///
 /// # Panics
 /// When the transport breaks its contract.
@@ -74,7 +72,7 @@ pub async fn a_call_is_answered<C: Cluster>(cluster: &mut C) {
     stop([a, b]).await;
 }
 
-/// The trace context arrives as it was sent, and its absence as absence.
+/// Checks that the trace context, including [`TraceContext::NONE`], arrives unchanged.
 ///
 /// # Panics
 /// When the transport breaks its contract.
@@ -96,7 +94,7 @@ pub async fn the_context_arrives<C: Cluster>(cluster: &mut C) {
     stop([a, b]).await;
 }
 
-/// A peer that takes a request and never answers costs no more than the deadline.
+/// Checks that a call times out if the peer accepts the request and never replies.
 ///
 /// # Panics
 /// When the transport breaks its contract.
@@ -115,7 +113,7 @@ pub async fn an_unanswered_call_ends_by_its_deadline<C: Cluster>(cluster: &mut C
     stop([a, b]).await;
 }
 
-/// Nobody listens: the call is refused at once, and does not time out.
+/// Checks that a call to a stopped peer fails with [`CallError::Refused`], not a timeout.
 ///
 /// # Panics
 /// When the transport breaks its contract.
@@ -135,7 +133,7 @@ pub async fn nobody_listening_is_refused<C: Cluster>(cluster: &mut C) {
     stop([a]).await;
 }
 
-/// A peer that dies while it works on a call ends the call at once, typed.
+/// Checks that a call fails with [`CallError::Closed`] if the peer stops while handling it.
 ///
 /// # Panics
 /// When the transport breaks its contract.
@@ -156,7 +154,7 @@ pub async fn a_death_in_a_call_is_not_a_timeout<C: Cluster>(cluster: &mut C) {
     stop([a]).await;
 }
 
-/// Calls to a peer that is silent, or gone, delay no call to a live one.
+/// Checks that calls to an unresponsive peer do not delay calls to a live one.
 ///
 /// # Panics
 /// When the transport breaks its contract.
@@ -191,7 +189,7 @@ pub async fn a_dead_peer_delays_no_live_one<C: Cluster>(cluster: &mut C) {
     stop([a, b, c]).await;
 }
 
-/// A peer that was away is reached again, without any help.
+/// Checks that the transport reconnects by itself to a peer that restarts.
 ///
 /// # Panics
 /// When the transport breaks its contract.
@@ -204,8 +202,8 @@ pub async fn a_peer_that_returns_is_reached<C: Cluster>(cluster: &mut C) {
     stop([a, b]).await;
 }
 
-/// An idle peer dies: the inbox hears that its connection closed and then that a reconnect was
-/// refused, without a call.
+/// Checks that when an idle peer stops, the transport reports the closed connection and then a
+/// refused reconnect to the inbox.
 ///
 /// # Panics
 /// When the transport breaks its contract.
@@ -227,7 +225,7 @@ pub async fn the_death_of_an_idle_peer_is_reported<C: Cluster>(cluster: &mut C) 
     stop([a]).await;
 }
 
-/// A started transport and a little responder behind its inbox.
+/// A started transport, and a task that replies to the requests in its inbox.
 struct Peer<T> {
     node: NodeId,
     transport: T,
@@ -269,7 +267,7 @@ impl<T: Transport> Peer<T> {
         Peer { node, transport, requests, connections, holding }
     }
 
-    /// From now on requests are taken and not answered.
+    /// Sets whether new requests are left unanswered.
     fn hold(&self, hold: bool) {
         self.holding.store(hold, Ordering::SeqCst);
     }
@@ -283,7 +281,7 @@ impl<T: Transport> Peer<T> {
         .await
     }
 
-    /// Calls until the peer answers: the first connection takes its time.
+    /// Calls until the peer replies, since the first connection takes time.
     async fn wait_for(&self, to: &Peer<T>) {
         wait_until("a live peer is reached", async || {
             let call = self.transport.call(

@@ -1,4 +1,4 @@
-//! What TLS between members and TLS to a collector share: the crypto provider and the PEM reader.
+//! The crypto provider and PEM reader, shared by TLS between members and TLS to a collector.
 
 use std::sync::Arc;
 

@@ -1,24 +1,28 @@
-//! gRPC: a port of its own, and exactly one connection to each peer, opened eagerly and kept up.
+//! The gRPC transport: one listening port, and one eager, persistent connection to each peer.
 //!
-//! Members that reach each other directly agree on plain frames for that connection, with or without
-//! TLS: the same messages without HTTP/2 around them, and a heartbeat in 23 bytes. With an earlier
-//! release, and through a proxy that speaks HTTP/2, each request is a call of gRPC.
+//! Directly connected members negotiate a compact framing, with or without TLS: the same messages
+//! without HTTP/2, and 23 bytes per heartbeat. With an earlier release, or through an HTTP/2 proxy,
+//! each request is a gRPC call.
 //!
-//! The same port answers `grpc.health.v1.Health`. The services `readiness`, `hustings.v1.Election`
-//! and the empty name are `SERVING` while the member is ready ([`Unready`](super::Unready) lists
-//! what may be lacking), whatever its role: a rollout that is paced by it, `readinessProbe: {grpc:
-//! {port: 7300}}`, does not go on over a member without a vote. The service `liveness` is `SERVING`
-//! while the member is alive ([`Health::is_alive`](super::Health::is_alive)): `livenessProbe:
-//! {grpc: {port: 7300, service: liveness}}`, and never without that name, since no restart cures
-//! what readiness waits for. The service `leader` is `SERVING` while work may act as leader here, and
-//! `leader/GROUP` while it may in that group: for proxies that route by health. A kubelet asks in
-//! plaintext, at the address of the pod, so that the member must listen there.
+//! The port also serves `grpc.health.v1.Health`:
 //!
-//! It also answers `/leader`, `/ready`, `/live`, `/status` and `/journal` over HTTP/1.1 and HTTP/2: see
-//! [the guide](crate::guide::http). [`status`] is a client for the status and for admin commands.
+//! | service | `SERVING` while |
+//! |---|---|
+//! | `readiness`, `hustings.v1.Election`, empty | the member is ready, in any role |
+//! | `liveness` | the member is [alive](super::Health::is_alive) |
+//! | `leader`, `leader/GROUP` | work may act as leader here; for proxies that route by health |
 //!
-//! The trace context travels as `traceparent`. `tracestate` is ignored: it has no fixed
-//! size, and nothing here depends on it.
+//! [`Unready`](super::Unready) defines readiness. `readinessProbe: {grpc: {port: 7300}}` keeps a
+//! rollout from proceeding past a member without a vote.
+//! `livenessProbe: {grpc: {port: 7300, service: liveness}}` must name its service, because a
+//! restart does not fix unreadiness. The kubelet probes the pod's address in plaintext, so the
+//! member must listen there.
+//!
+//! The port serves `/leader`, `/ready`, `/live`, `/status` and `/journal` over HTTP/1.1 and HTTP/2:
+//! see [the guide](crate::guide::http). [`status`] is a client for the status and admin commands.
+//!
+//! The trace context travels as `traceparent`. `tracestate` is ignored: it has no fixed size, and
+//! nothing here depends on it.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -67,31 +71,31 @@ pub use security::Security;
 #[cfg(feature = "tls-no-provider")]
 pub use tls::Tls;
 
-/// The metadata key of the trace context.
 const TRACEPARENT: &str = "traceparent";
 /// The metadata key of the addresses of members that were added or moved.
 const ADDED_PEERS: &str = "hustings-peers";
 
-/// Where this node listens and where its peers are.
+/// The configuration of a [`GrpcTransport`].
 #[derive(Debug, Clone)]
 pub struct GrpcConfig {
-    /// This node: its own entry among the peers is passed over.
+    /// This node's name. Its own entry in `peers` is ignored.
     pub node: NodeId,
-    /// Where to listen: `host:port`. Port 0 takes a free one, see [`GrpcTransport::local_addr`].
+    /// The listen address, `host:port`. Port 0 picks a free port: see
+    /// [`GrpcTransport::local_addr`].
     pub listen: String,
-    /// Where the members are: `host:port`, with or without `http://`. A name is looked up again for
-    /// each new connection, and its addresses are tried side by side.
+    /// The members' addresses: `host:port`, with or without `http://`. A name is resolved again for
+    /// each new connection, and its addresses are tried concurrently.
     pub peers: Vec<(NodeId, String)>,
-    /// How connections are protected.
+    /// The encryption and authentication of connections.
     pub security: Security,
-    /// The longest pause between two attempts to reach a peer: less than half an election timeout,
-    /// so that a peer that returns hears from a leader before it campaigns.
+    /// The maximum delay between connection attempts. Keep it below half an election timeout, so
+    /// that a restarted peer gets a heartbeat before it campaigns.
     pub backoff_max: Duration,
 }
 
-/// A [`Transport`] by gRPC.
+/// A [`Transport`] over gRPC.
 ///
-/// Made and started within a tokio runtime, whose tasks carry it. Dropping it stops it.
+/// Create and start it within a tokio runtime, which runs its tasks. Dropping it stops it.
 #[derive(Debug)]
 pub struct GrpcTransport {
     config: GrpcConfig,
@@ -109,33 +113,33 @@ struct Running {
 }
 
 impl GrpcTransport {
-    /// A transport that has not started: nothing listens and nothing connects.
+    /// Creates a transport, which neither listens nor connects until it is started.
     #[must_use]
     pub fn new(config: GrpcConfig) -> GrpcTransport {
         GrpcTransport::on(Net::default(), config)
     }
 
-    /// The same on sockets that a simulation may keep.
+    /// Like [`GrpcTransport::new`], on a network that may be simulated.
     pub(crate) fn on(net: Net, config: GrpcConfig) -> GrpcTransport {
         let (listener, running) = (Mutex::new(None), Mutex::new(None));
         GrpcTransport { config, rule: None, net, listener, running }
     }
 
-    /// Finds peers by this rule that are not on the list.
+    /// Sets the rule that finds the addresses of unlisted peers.
     pub(crate) fn with_rule(mut self, rule: Option<AddressRule>) -> GrpcTransport {
         self.rule = rule;
         self
     }
 
-    /// Takes a socket that listens already, instead of `listen`: from a service manager, or a test
-    /// that must know its port beforehand.
+    /// Uses an already listening socket instead of binding [`GrpcConfig::listen`]: one from a
+    /// service manager, or from a test that must know its port in advance.
     #[must_use]
     pub fn with_listener(self, listener: std::net::TcpListener) -> GrpcTransport {
         *self.listener.lock().unwrap_or_else(PoisonError::into_inner) = Some(listener);
         self
     }
 
-    /// Where it listens; `None` unless it has started.
+    /// Returns the bound address, or `None` if the transport is not running.
     #[must_use]
     pub fn local_addr(&self) -> Option<SocketAddr> {
         self.running().as_ref().map(|running| running.address)

@@ -13,38 +13,37 @@ use crate::clock::Clock;
 use crate::codes::codes;
 use crate::types::{Time, nanos};
 
-/// Whether a member works as it should.
+/// The health of a member, for liveness probes.
 ///
-/// A member that follows is healthy, and so is one that waits: for the other members at the first
-/// start, for an election, for a majority that cannot be reached. A restart would improve none of
-/// that, and cost the quarantine after a restart.
+/// A follower is healthy, and so is a member that waits for its peers at the first start, for an
+/// election, or for an unreachable quorum. A restart would fix none of that, and would add the
+/// restart quarantine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Health {
-    /// It takes part, whatever its role.
+    /// The member takes part in elections, in any role.
     Serving,
-    /// The driver's loop is late by more than the longest election timeout: the process was
-    /// suspended, its machine is starved, or a transport of the user's blocks the loop. It may
-    /// serve again.
+    /// The driver's loop is late by more than the maximum election timeout: the process was
+    /// suspended or starved, or a custom transport blocks the loop. The member may recover.
     Stalled,
-    /// A write failed, so that the content of the disk is unknown. The member does not vote until
-    /// its storage has started over, which is tried again and again.
+    /// A write failed, so the disk's content is unknown. The member does not vote until its storage
+    /// has been rewritten, which it keeps retrying.
     StorageFailed,
-    /// It is leaving: work ends, and leadership is handed over.
+    /// The member is shutting down: its work ends, and it hands leadership over.
     Stopping,
-    /// It has left.
+    /// The member has shut down.
     Stopped,
 }
 
 impl Health {
-    /// Whether it works as it should.
+    /// Whether this is [`Health::Serving`].
     #[must_use]
     pub fn is_serving(self) -> bool {
         self == Health::Serving
     }
 
-    /// For a liveness probe: `false` if a restart could help. A storage that failed starts over by
-    /// itself.
+    /// The result for a liveness probe: `false` if a restart could help. Failed storage recovers
+    /// without a restart.
     #[must_use]
     pub fn is_alive(self) -> bool {
         matches!(self, Health::Serving | Health::StorageFailed)
@@ -67,14 +66,14 @@ impl fmt::Display for Health {
     }
 }
 
-/// The health that the driver reports, and what it lacks to be ready. Health gets worse only, but
-/// for a stall that is over and a storage that has healed.
+/// The health and readiness that the driver reports. Health only gets worse, except that a stall
+/// can end and storage can recover.
 #[derive(Debug)]
 pub(crate) struct Condition {
     state: watch::Sender<State>,
-    /// When the loop must come round next, in nanoseconds; written by the driver at each turn.
+    /// The time by which the driver's loop must run again, in nanoseconds. Set at each iteration.
     due: AtomicU64,
-    /// By how much it may be late.
+    /// The lateness above which the loop counts as stalled, in nanoseconds.
     lateness_max: AtomicU64,
     clock: Clock,
 }
@@ -82,15 +81,14 @@ pub(crate) struct Condition {
 #[derive(Debug)]
 struct State {
     health: Health,
-    /// What each group lacks.
+    /// The reason of each unready group.
     unready: BTreeMap<usize, Unready>,
     /// Groups whose work panicked, and was not started again.
     panicked: BTreeSet<usize>,
-    /// The groups that lack nothing.
     ready: BTreeSet<usize>,
     /// Groups that wait for a rollout. They do not count once another group is ready.
     waived: BTreeSet<usize>,
-    /// Whether any group has spoken: before that nothing is known.
+    /// Whether any group has reported its readiness yet.
     known: bool,
 }
 
@@ -125,7 +123,7 @@ impl Condition {
         });
     }
 
-    /// The storage has healed. A member that is leaving continues to leave.
+    /// Clears a storage failure. Has no effect on a member that is stopping.
     pub(crate) fn heal(&self) {
         self.state.send_if_modified(|state| {
             let failed = state.health == Health::StorageFailed;
@@ -136,7 +134,7 @@ impl Condition {
         });
     }
 
-    /// Sets what a group lacks to be ready; `None` if nothing.
+    /// Sets why a group is not ready; `None` if it is ready.
     pub(crate) fn lack(&self, group: usize, reason: Option<Unready>) {
         self.state.send_if_modified(|state| {
             let known = std::mem::replace(&mut state.known, true);
@@ -159,7 +157,7 @@ impl Condition {
         self.state.send_if_modified(|state| set_contains(&mut state.waived, group, is_waived));
     }
 
-    /// A group has left, and counts no longer.
+    /// Stops counting a group that has shut down.
     pub(crate) fn leave(&self, group: usize) {
         self.state.send_modify(|state| {
             state.unready.remove(&group);
@@ -167,7 +165,7 @@ impl Condition {
         });
     }
 
-    /// The loop waits until `due` at the latest, and may be late by `patience`.
+    /// Sets the time by which the driver's loop must run again.
     pub(crate) fn due(&self, due: Time) {
         self.due.store(due.0, Ordering::Relaxed);
     }
@@ -180,7 +178,7 @@ impl Condition {
         let late = now.since(Time(self.due.load(Ordering::Relaxed)));
         let stalled = nanos(late) > self.lateness_max.load(Ordering::Relaxed);
         let reported = self.state.borrow().health;
-        // A loop that stands still does not start the storage over, either.
+        // A stall outranks a storage failure, since a stalled loop cannot recover the storage.
         if stalled && reported < Health::Stopping { Health::Stalled } else { reported }
     }
 
@@ -220,13 +218,13 @@ impl HealthWatch {
         HealthWatch { condition: condition.clone(), state: condition.state.subscribe() }
     }
 
-    /// The health right now. Never waits.
+    /// Returns the current health without blocking.
     #[must_use]
     pub fn current(&self) -> Health {
         self.condition.health_at(self.condition.clock.now())
     }
 
-    /// Why it is not ready right now; `None` if it is. Never waits.
+    /// Returns why the member is not ready, or `None` if it is ready. Does not block.
     #[must_use]
     pub fn unready(&self) -> Option<Unready> {
         self.condition.unready(self.condition.clock.now())

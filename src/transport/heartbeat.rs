@@ -1,4 +1,4 @@
-//! A heartbeat that no task waits for.
+//! A heartbeat whose outcome is delivered by callback, so that no task waits for it.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,25 +6,25 @@ use std::sync::Arc;
 use crate::message::{CallError, Reply, Request};
 use crate::types::Time;
 
-/// A heartbeat on its way, for [`Transport::send_heartbeat`]: its sender hears what became of it.
+/// A heartbeat passed to [`Transport::send_heartbeat`]. Report its outcome with [`Self::end`].
 ///
-/// Dropped before that, it is sent once more, by [`Transport::call`].
+/// If it is dropped without an outcome, it is sent again through [`Transport::call`].
 ///
 /// [`Transport::call`]: super::Transport::call
 /// [`Transport::send_heartbeat`]: super::Transport::send_heartbeat
 pub struct PendingHeartbeat {
     request: Request,
-    /// Until when its answer is of use.
+    /// The time after which the reply is useless.
     expires_at: Time,
-    /// `None` once it has heard.
+    /// `None` once the outcome has been delivered.
     sender: Option<Arc<dyn HeartbeatSender>>,
 }
 
-/// Whoever sends heartbeats.
+/// The driver's callbacks for the outcome of a heartbeat.
 pub(crate) trait HeartbeatSender: Send + Sync {
     fn hear(&self, request: &Request, outcome: Result<Reply, CallError>);
 
-    /// It did not leave, or its connection ended before an answer came.
+    /// Called if the heartbeat was not sent, or its connection ended before the reply.
     fn resend(&self, request: &Request, expires_at: Time);
 }
 
@@ -37,13 +37,13 @@ impl PendingHeartbeat {
         PendingHeartbeat { request, expires_at, sender: Some(sender) }
     }
 
-    /// What to send.
+    /// Returns the request to send.
     #[must_use]
     pub fn request(&self) -> &Request {
         &self.request
     }
 
-    /// Tells the sender what became of it.
+    /// Reports the peer's reply, or the error, to the driver.
     pub fn end(mut self, outcome: Result<Reply, CallError>) {
         if let Some(sender) = self.sender.take() {
             sender.hear(&self.request, outcome);

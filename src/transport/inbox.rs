@@ -1,8 +1,8 @@
-//! Where requests arrive: those of members in one lane, those of strangers in another, and changes
-//! of connections in a third, so that a flood in one of them is not in the way of the others.
+//! The queues from a transport to the driver. Members' requests, non-members' requests and
+//! connection events each have their own lane, so that a flood in one does not block the others.
 //!
-//! Without authentication a name is only a claim. A stranger under a member's name shares that
-//! member's part of the lane: at most [`PER_MEMBER_MAX`] requests under one name may wait.
+//! Without authentication, a client can claim a member's name and share that member's quota: at
+//! most [`PER_MEMBER_MAX`] requests may be queued under one name.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -28,15 +28,15 @@ pub(in crate::transport) use admission::RateLimit;
 pub(in crate::transport) use responder::NumberedReply;
 pub(crate) use responder::Responder;
 
-/// How many requests of members may wait for the driver before further ones are refused, and how
-/// many changes of connections before a transport waits.
+/// The capacity of the members' lane and of the connection events' lane. When they are full,
+/// requests are refused and events wait.
 pub(super) const CAPACITY: usize = 4096;
-/// How many requests under one member's name may wait: those of all groups of that member.
+/// The maximum queued requests under one member's name, for all groups together.
 const PER_MEMBER_MAX: usize = 1024;
-/// How many requests of strangers may wait.
 const NON_MEMBER_CAPACITY: usize = 64;
 
-/// The way into a member for its transport, and for applications that serve requests themselves.
+/// The handle through which a transport delivers requests and connection events to a member. An
+/// application that runs its own server can use it too.
 #[derive(Debug, Clone)]
 pub struct Inbox {
     members: mpsc::Sender<InboundRequest>,
@@ -46,11 +46,11 @@ pub struct Inbox {
     admission: Arc<Admission>,
     condition: Arc<Condition>,
     handler: Arc<HandlerSlot>,
-    /// The addresses that this member's requests carry.
+    /// The addresses of added or moved members, which this member's requests carry.
     addresses: Arc<Mutex<Bytes>>,
 }
 
-/// Where outsiders ask, once somebody answers there.
+/// Holds the handler of probes, status requests and admin commands, once it is set.
 #[derive(Default)]
 struct HandlerSlot(OnceLock<Box<dyn Reception>>);
 
@@ -68,7 +68,6 @@ pub(crate) struct InboundRequest {
     pub(crate) context: TraceContext,
     /// The sender, if the transport has authenticated it.
     pub(crate) peer: Option<NodeId>,
-    /// The addresses that the request carried.
     pub(crate) addresses: Option<Arc<str>>,
     pub(crate) reply: Responder,
 }
@@ -82,7 +81,7 @@ pub(crate) struct Arrivals {
 }
 
 impl Inbox {
-    /// The inbox of a driver, whose clock a simulation may keep.
+    /// Returns an inbox and the driver's end of it.
     pub(crate) fn of_driver(clock: Clock) -> (Inbox, Arrivals) {
         let (members, from_members) = mpsc::channel(CAPACITY);
         let (strangers, from_strangers) = mpsc::channel(NON_MEMBER_CAPACITY);
@@ -98,7 +97,7 @@ impl Inbox {
         )
     }
 
-    /// An inbox without a driver. Members and strangers share a lane.
+    /// An inbox without a driver. Members and non-members share a lane.
     pub(super) fn without_driver() -> (Inbox, mpsc::Receiver<InboundRequest>, mpsc::Receiver<Input>)
     {
         let (requests, arrived) = mpsc::channel(CAPACITY);
@@ -115,8 +114,7 @@ impl Inbox {
         (inbox, arrived, changes)
     }
 
-    /// Counters for the bytes that a transport sends and receives, so that the cost of coordination
-    /// is known.
+    /// Returns the counters to which a transport adds the bytes that it sends and receives.
     #[must_use]
     pub fn traffic(&self) -> &Arc<Traffic> {
         self.admission.traffic()
@@ -129,7 +127,7 @@ impl Inbox {
         HealthWatch::new(&self.condition)
     }
 
-    /// Sets who answers outsiders, once.
+    /// Sets the handler of probes, status requests and admin commands. Only the first call counts.
     pub(crate) fn receive_outsiders(&self, reception: impl Reception) {
         let _ = self.handler.0.set(Box::new(reception));
     }
@@ -143,7 +141,6 @@ impl Inbox {
         &self.condition
     }
 
-    /// Decides which requests are admitted.
     pub(crate) fn admission(&self) -> &Admission {
         &self.admission
     }
@@ -152,17 +149,18 @@ impl Inbox {
         self.admission.driver_gauges()
     }
 
-    /// Hands over a request, and waits for its reply.
+    /// Delivers a request to the member, and waits for its reply. `peer` is the sender, if the
+    /// transport has authenticated it.
     ///
-    /// Requests of another cluster, of an unknown group, or to another node are refused at once,
-    /// and counted; one a second of each such sender reaches the core, which reports it. Requests
-    /// of nodes that are no members wait behind those of members, and more than a few dozen a
-    /// second are refused as [`Reason::Overloaded`].
+    /// Requests for another cluster, group or node are refused at once and counted. One per second
+    /// from each such sender reaches the core, which reports it. Requests of non-members queue
+    /// behind those of members, and beyond a few dozen per second are refused as
+    /// [`Reason::Overloaded`].
     ///
     /// [`Reason::Overloaded`]: crate::message::Reason::Overloaded
     ///
     /// # Errors
-    /// [`HandleError`]; the request was not taken, or will never be answered.
+    /// [`HandleError`] if the request was not accepted, or will never be answered.
     pub async fn handle(
         &self,
         request: Request,
@@ -172,7 +170,7 @@ impl Inbox {
         self.handle_with(request, context, peer, None).await
     }
 
-    /// The same for a request that carries addresses.
+    /// Like [`Inbox::handle`], for a request that carries the addresses of added members.
     pub(super) async fn handle_with(
         &self,
         request: Request,
@@ -190,13 +188,13 @@ impl Inbox {
         *self.addresses.lock().unwrap_or_else(PoisonError::into_inner) = text.into();
     }
 
-    /// Those addresses, if there are any.
+    /// The addresses that this member's requests carry, if any.
     pub(super) fn addresses(&self) -> Option<Bytes> {
         let text = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
         (!text.is_empty()).then(|| text.clone())
     }
 
-    /// Hands over a request, and waits for nothing.
+    /// Queues or refuses a request without waiting. The outcome goes to `reply`.
     pub(super) fn enqueue(
         &self,
         request: Request,
@@ -247,14 +245,13 @@ impl Inbox {
         let _ = self.connections.send(Input::PeerClosed(peer)).await;
     }
 
-    /// Reports that the immediate reconnect after [`Inbox::peer_closed`] failed: `refused`, or
-    /// without answer.
+    /// Reports that the immediate reconnect after [`Inbox::peer_closed`] failed. `refused` is
+    /// whether the connection was refused, as opposed to any other failure.
     pub async fn peer_lost(&self, peer: NodeId, refused: bool) {
         let _ = self.connections.send(Input::PeerLost { peer, refused }).await;
     }
 
-    /// Reports any of these without waiting. A full inbox loses it, as a flooded process would
-    /// notice it late.
+    /// Reports a connection event without waiting. Drops it if the lane is full.
     pub(crate) fn report(&self, connection: Input) {
         let _ = self.connections.try_send(connection);
     }
@@ -299,7 +296,7 @@ mod tests {
         (inbox, arrivals)
     }
 
-    /// Sends a request, and returns what came back at once; `None` if it waits.
+    /// Returns the immediate result of a request; `None` if it was queued.
     fn try_handle(inbox: &Inbox, request: Request) -> Option<Result<Reply, HandleError>> {
         let call = std::pin::pin!(inbox.handle(request, TraceContext::NONE, None));
         let mut call = std::pin::pin!(tokio::task::unconstrained(call));

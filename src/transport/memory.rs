@@ -1,9 +1,7 @@
-//! A network in memory, for tests and demonstrations: links can be cut one way, delayed, lossy and
-//! doubled.
+//! An in-memory network for tests and demos, with one-way partitions, delay, loss and duplication.
 //!
-//! Every message goes through the codec, so that what works here works on a wire. All chance comes
-//! from one seed; the order in which a runtime polls its tasks does not, so that a run is similar
-//! under one seed and not identical.
+//! Every message goes through the wire codec. All randomness comes from one seed, but the runtime's
+//! task order does not, so runs with the same seed are similar, not identical.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -22,12 +20,12 @@ use crate::observer::Traffic;
 use crate::types::{NodeId, TraceContext};
 use crate::wire::{self, WireError};
 
-/// One direction between two nodes.
+/// The faults of the one-way link from one node to another.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Link {
-    /// Nothing passes, and no error is reported: calls time out.
+    /// Drops all messages without an error, so that calls time out.
     pub cut: bool,
-    /// How long a message is under way, drawn evenly. Default 0.
+    /// The range from which each message's delay is drawn uniformly. Default 0.
     pub delay: Range<Duration>,
     /// The share of messages that are lost, 0 to 1. Default 0.
     pub loss: f64,
@@ -41,7 +39,7 @@ impl Default for Link {
     }
 }
 
-/// The network. Clones are the same network.
+/// An in-memory network that connects [`MemoryTransport`]s. Clones share the same network.
 #[derive(Debug, Clone)]
 pub struct MemoryNetwork {
     state: Arc<Mutex<State>>,
@@ -56,7 +54,7 @@ struct State {
     /// Links that differ from the default one.
     links: BTreeMap<(NodeId, NodeId), Link>,
     default_link: Link,
-    /// Outbound connections that stand, and to which life of the peer.
+    /// The established outbound connections, each with the `start_id` of its peer.
     connections: BTreeMap<(NodeId, NodeId), u64>,
     starts: u64,
 }
@@ -65,11 +63,11 @@ struct State {
 struct Listener {
     start_id: u64,
     inbox: Inbox,
-    /// Cancelled at its death.
+    /// Cancelled when the node is killed or replaced.
     killed: CancellationToken,
 }
 
-/// The fate of one message.
+/// The faults drawn for one message.
 struct Delivery {
     arrives: bool,
     is_duplicated: bool,
@@ -77,13 +75,12 @@ struct Delivery {
 }
 
 impl MemoryNetwork {
-    /// A network without faults; its chances come from `seed`.
+    /// Creates a network without faults. `seed` seeds the faults that are added later.
     #[must_use]
     pub fn new(seed: u64) -> MemoryNetwork {
         MemoryNetwork::with_clock(seed, Clock::default())
     }
 
-    /// A network of which a simulation may keep the time.
     pub(crate) fn with_clock(seed: u64, clock: Clock) -> MemoryNetwork {
         let state = State {
             random: Xoshiro256PlusPlus::seed_from_u64(seed),
@@ -96,7 +93,7 @@ impl MemoryNetwork {
         MemoryNetwork { state: Arc::new(Mutex::new(state)), clock }
     }
 
-    /// A transport for one life of a node: to bring a dead node back, ask for another one.
+    /// Returns a transport for one run of a node. To restart the node, create another transport.
     #[must_use]
     pub fn transport(&self, node: &NodeId) -> MemoryTransport {
         MemoryTransport { network: self.clone(), node: node.clone(), start_id: Mutex::new(None) }
@@ -126,7 +123,7 @@ impl MemoryNetwork {
         self.shape(from, to, |link| link.cut = false);
     }
 
-    /// Cuts both directions between a node and every other one, in silence.
+    /// Silently cuts both directions between `node` and each of `others`.
     pub fn isolate(&self, node: &NodeId, others: &[NodeId]) {
         for other in others.iter().filter(|other| *other != node) {
             self.cut(node, other);
@@ -134,12 +131,12 @@ impl MemoryNetwork {
         }
     }
 
-    /// Every link is as the default one again.
+    /// Resets every link to the default link.
     pub fn heal_all(&self) {
         self.change(|state| state.links.clear());
     }
 
-    /// Changes one direction.
+    /// Changes the faults of the link from `from` to `to`.
     pub fn shape(&self, from: &NodeId, to: &NodeId, change: impl FnOnce(&mut Link)) {
         self.change(|state| {
             let default = state.default_link.clone();
@@ -147,12 +144,11 @@ impl MemoryNetwork {
         });
     }
 
-    /// Changes every direction that was not changed on its own.
+    /// Changes the default link, which applies to every link that was not changed individually.
     pub fn shape_all(&self, change: impl FnOnce(&mut Link)) {
         self.change(|state| change(&mut state.default_link));
     }
 
-    /// Whether a node of that name listens.
     #[cfg(feature = "sim")]
     pub(crate) fn listens(&self, node: &NodeId) -> bool {
         self.lock().listeners.contains_key(node)
@@ -181,7 +177,7 @@ impl State {
         Delivery { arrives, is_duplicated: self.random.random::<f64>() < duplication, delay }
     }
 
-    /// Reports changes of connections to every listener. A cut hides it until it is healed.
+    /// Reports connection changes to every listener. A cut link hides them until it is healed.
     fn update_connections(&mut self) {
         let names: Vec<NodeId> = self.listeners.keys().cloned().collect();
         let gone: Vec<NodeId> = self.connections.keys().map(|(_, to)| to.clone()).collect();
@@ -211,7 +207,7 @@ impl State {
         }
     }
 
-    /// Where that node counts its bytes; nowhere once it is dead.
+    /// The node's traffic counters, or throwaway ones if it is dead.
     fn traffic(&self, node: &NodeId) -> Arc<Traffic> {
         self.listeners
             .get(node)
@@ -226,7 +222,7 @@ impl State {
     }
 }
 
-/// One node's end of a [`MemoryNetwork`], for one life of the node.
+/// One node's [`Transport`] on a [`MemoryNetwork`], for one run of the node.
 #[derive(Debug)]
 pub struct MemoryTransport {
     network: MemoryNetwork,
@@ -271,7 +267,7 @@ impl MemoryTransport {
         tokio::select! {
             biased;
             () = killed.cancelled() => {
-                // The news of a death takes the way back.
+                // The caller notices the closed connection only if the return link works.
                 let is_noticed = { let state = self.network.lock(); !state.link(&to, &self.node).cut && self.is_alive(&state) };
                 if is_noticed { Err(CallError::Closed) } else { no_reply().await }
             }
@@ -316,8 +312,7 @@ impl MemoryTransport {
                 wire::encode_reply(&reply, &mut frame);
                 Ok(frame)
             }
-            // A request that nobody answers is silence for the asker, as it would be on a stream
-            // that stays open.
+            // The caller of an unanswered request times out, as on a stream that stays open.
             Err(_) => no_reply().await,
         }
     }
@@ -389,7 +384,7 @@ impl Transport for MemoryTransport {
         self.network.clock.spawn(async move {
             let request = heartbeat.request().clone();
             match me.call(request, TraceContext::NONE, deadline).await {
-                // It is sent once more.
+                // Dropping the heartbeat resends it.
                 Err(CallError::Closed) => {}
                 outcome => heartbeat.end(outcome),
             }

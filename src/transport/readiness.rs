@@ -1,4 +1,4 @@
-//! What a member lacks before traffic, or the next step of a rollout, may rely on it.
+//! The reasons why a member is not ready for traffic, or for the next step of a rollout.
 
 use std::fmt;
 
@@ -6,28 +6,26 @@ use serde::Serialize;
 
 macro_rules! unready {
     ($($(#[$doc:meta])* $name:ident $code:literal $sentence:literal,)*) => {
-        /// Why a member is not ready: the first of these that holds.
+        /// Why a member is not ready. The first variant that applies is reported.
         ///
-        /// Ready is a member whose loss the others could bear *because* it takes part: its disk is
-        /// named, with a vote, by a record that is known to be committed; since its start it has
-        /// heard a leader with the same timing, or is established as one; and since its start it
-        /// has itself reached a quorum.
+        /// A member is ready when a record that it knows to be committed admits its disk as a
+        /// voter, and since its start it has both reached a quorum itself and heard from a leader
+        /// with the same timing (or become an established leader).
         ///
-        /// What counts as reaching another voter is an answer of that voter to a question of this
-        /// node: a reply that names the cluster, its founding and the node that was asked, whatever
-        /// its verdict on the question. A connection alone counts for nothing, since anybody may be
-        /// at its other end, and so does being asked: a member whose list is wrong is called by all
-        /// the others. Where nobody campaigns and another leads, a node has no questions; until it
-        /// has reached a quorum it then asks one that changes nothing (a pre-vote without a record)
-        /// each election timeout. All this goes through
-        /// [`Transport::call`](super::Transport::call): a transport that never reports connections
-        /// needs nothing more.
+        /// A voter counts as reached when it replies to a request of this node, with any verdict,
+        /// and the reply names the right cluster, cluster hash and node. A connection does not
+        /// count, since anything may be at its other end. Nor does an inbound request, since a
+        /// member with a wrong peer list still receives those. A follower normally sends no
+        /// requests, so until it has reached a quorum it sends a pre-vote without a record, which
+        /// changes nothing, each election timeout. This needs only
+        /// [`Transport::call`](super::Transport::call), not connection events.
         ///
-        /// Once heard and once reached is enough: a member that loses its leader stays ready, since
-        /// to take it out of service, or to stop a rollout for good, would cure nothing.
+        /// A member that loses its leader stays ready: taking it out of service, or blocking a
+        /// rollout, would fix nothing.
         ///
         /// A member with several groups is ready when all of them are. A group that a rollout is
-        /// adding does not count until it has been ready once, since it needs the rest of the rollout.
+        /// adding does not count until it has been ready once, since it needs the rest of the
+        /// rollout.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
         #[serde(rename_all = "snake_case")]
         #[non_exhaustive]
@@ -37,7 +35,7 @@ macro_rules! unready {
             /// Every reason, in the order of precedence.
             pub const ALL: &[Unready] = &[$(Unready::$name,)*];
 
-            /// A stable name for programs.
+            /// Returns a stable, machine-readable name, such as `not_a_voter`.
             #[must_use]
             pub fn code(self) -> &'static str {
                 match self { $(Unready::$name => $code,)* }
@@ -53,33 +51,33 @@ macro_rules! unready {
 }
 
 unready! {
-    /// It has left.
+    /// The member has shut down.
     Stopped "stopped" "it has stopped",
-    /// It is leaving.
+    /// The member is shutting down.
     Stopping "stopping" "it is shutting down",
-    /// A write failed.
+    /// A write to storage failed.
     StorageFailed "storage_failed" "a write to its storage failed, so it does not vote",
     /// The driver's loop is late.
     Stalled "stalled" "its election loop is stalled",
-    /// The record of the members does not list it.
+    /// The membership record does not list this node.
     NotAMember "not_a_member" "it is not a member of the cluster: the leader must add it",
-    /// The first record is not there yet.
+    /// The node has no membership record yet.
     WaitsForMembers "waits_for_members" "it has not joined a cluster yet: it is waiting for all listed members, or for an existing cluster",
-    /// A member refuses it, or is refused, for its timing, and no leader was heard.
+    /// Another member has different timing settings, and no leader has been heard from.
     OtherTiming "other_timing" "another member has different timing, so the two reject each other",
-    /// The record names another disk of it, or its own disk does not know yet that it is named.
+    /// The record lists another disk for this node, or the node has not learned of its admission.
     DiskNotAdmitted "disk_not_admitted" "its disk has no vote until a leader has admitted it",
-    /// It is a member without a vote.
+    /// The member is a non-voter.
     NotAVoter "not_a_voter" "it is a non-voting member",
-    /// No leader was heard since the start.
+    /// The member has not heard from a leader since it started.
     NoLeaderHeard "no_leader_heard" "it has not heard from a leader since it started",
-    /// The newest record that is committed is not known yet.
+    /// The member does not yet know the newest committed record.
     RecordUnknown "record_unknown" "it does not know yet which membership record is committed",
-    /// It has not reached a quorum itself since its start.
+    /// The member has not reached a quorum itself since it started.
     QuorumUnreached "quorum_unreached" "it has not reached a quorum of the members since it started: check its peer list",
-    /// Its work panicked, and no call has waited for leadership since.
+    /// The member's work panicked, and no call has waited for leadership since.
     WorkPanicked "work_panicked" "its work panicked and was not started again: restart it",
-    /// It may have given promises before its start, and does not vote until they are over.
+    /// The member does not vote until any lease that it granted before its restart has expired.
     RestartQuarantine "restart_quarantine" "it has just started, and does not vote until any lease it granted before has expired",
 }
 

@@ -1,4 +1,4 @@
-//! Between the messages of the core and those of the wire, both ways.
+//! Converts between the core's messages and the generated protobuf types.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -276,8 +276,7 @@ impl From<&Identity> for proto::Identity {
 
 fn read_identity(identity: &proto::Identity) -> Result<Identity, WireError> {
     Ok(Identity {
-        // A version beyond the numbers is newer than any that is understood, and the largest one
-        // says so too.
+        // A version above `u16::MAX` saturates, which still marks it as newer than any known one.
         version: u16::try_from(identity.version).unwrap_or(u16::MAX),
         cluster: ClusterId::new(&identity.cluster)
             .map_err(|reason| name_error("cluster", reason))?,
@@ -459,7 +458,7 @@ fn willingness_to_wire(willingness: Willingness) -> proto::Willingness {
     }
 }
 
-/// An absent value is willing. An unknown one, of a later release, is idle.
+/// An absent value means `Willing`. An unknown one, from a later release, means `Idle`.
 fn willingness_from_wire(willingness: i32, work_failed: bool) -> Willingness {
     let same = |known: &&Willingness| i32::from(willingness_to_wire(**known)) == willingness;
     match Willingness::ALL.iter().find(same) {
@@ -468,8 +467,7 @@ fn willingness_from_wire(willingness: i32, work_failed: bool) -> Willingness {
     }
 }
 
-/// An unknown reason, of a later version, is still a refusal: something not understood is never a
-/// yes.
+/// An unknown verdict, from a later version, is a refusal and never a grant.
 fn verdict_from_wire(verdict: i32) -> Verdict {
     match proto::Verdict::try_from(verdict) {
         Ok(proto::Verdict::Granted) => Verdict::Granted,

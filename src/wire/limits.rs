@@ -1,18 +1,17 @@
-//! The limits of each field, checked on the raw bytes: before the decoder allocates for any of
-//! them.
+//! Checks each field's limits on the raw bytes, before the decoder allocates.
 //!
-//! Only fields with a length are listed; numbers need no limit here, and what is not listed is
-//! ignored by the decoder.
+//! Only length-delimited fields are listed. Numbers need no limit, and the decoder ignores unknown
+//! fields. Errors call `newer_start` "outlived" and `leader_hint` "hearsay".
 
 use super::WireError;
 use crate::message::{ADVERTISED_LEN_MAX, STATUS_LEN_MAX};
 use crate::record::{MEMBERS_MAX, PROCLAIMED_LEN_MAX};
 use crate::types::NAME_LEN_MAX;
 
-/// A message: its name and its fields that have a length.
+/// A message's name and its length-delimited fields.
 pub(super) type Message = (&'static str, &'static [Field]);
 
-/// A field that has a length.
+/// The limits of a length-delimited field.
 pub(super) struct Field {
     number: u64,
     name: &'static str,
@@ -89,7 +88,7 @@ const RECORD: &[Field] = &[
     text(4, "proclaimed", PROCLAIMED_LEN_MAX),
 ];
 
-/// The most fields with a length that one message has.
+/// The maximum number of length-delimited fields in one message.
 const FIELDS_MAX: usize = 8;
 
 const fn text(number: u64, name: &'static str, len_max: usize) -> Field {
@@ -105,7 +104,6 @@ const fn message(number: u64, name: &'static str, fields: &'static [Field]) -> F
     Field { number, name, count_max: 1, content: Content::Fields(fields) }
 }
 
-/// Checks a whole message.
 pub(super) fn check(bytes: &[u8], (name, fields): Message) -> Result<(), WireError> {
     check_fields(bytes, fields).map_err(|error| error.within(name))
 }
@@ -144,7 +142,7 @@ fn check_fields(mut rest: &[u8], fields: &[Field]) -> Result<(), WireError> {
 }
 
 fn check_field(content: &[u8], field: &Field, count: usize) -> Result<(), WireError> {
-    // A field that is given again is merged into the first: its parts would escape their limits.
+    // Protobuf merges a repeated occurrence into the first, which would bypass the limits.
     if count > field.count_max {
         return Err(WireError::TooMany { field: field.name.to_owned(), max: field.count_max });
     }

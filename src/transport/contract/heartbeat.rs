@@ -1,4 +1,4 @@
-//! Heartbeats that no task waits for.
+//! The conformance test for [`Transport::send_heartbeat`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,8 +10,8 @@ use crate::message::{CallError, Reply, Request, RequestBody};
 use crate::transport::{HeartbeatSender, PendingHeartbeat, Transport};
 use crate::types::{NodeId, Time};
 
-/// A heartbeat for [`Transport::send_heartbeat`], and what becomes of it: `None` if it has to be
-/// sent again, by [`Transport::call`].
+/// Returns a heartbeat for [`Transport::send_heartbeat`], and a future of its outcome. The outcome
+/// is `None` if the transport dropped it, to have it resent through [`Transport::call`].
 pub fn heartbeat(
     request: Request,
 ) -> (PendingHeartbeat, impl Future<Output = Option<Result<Reply, CallError>>> + Send) {
@@ -30,8 +30,8 @@ impl HeartbeatSender for Sender {
     fn resend(&self, _: &Request, _: Time) {}
 }
 
-/// A heartbeat is answered, or given back; and also one that nobody answers comes to an end: with
-/// its connection, and by its deadline.
+/// Checks that each heartbeat is answered or dropped for resending, and that an unanswered one ends
+/// by its deadline or with its connection.
 ///
 /// # Panics
 /// When the transport breaks its contract.
@@ -66,7 +66,7 @@ pub async fn a_heartbeat_is_answered_or_given_back<C: Cluster>(cluster: &mut C) 
     stop([a]).await;
 }
 
-/// Sends it before the future is awaited.
+/// Sends a heartbeat immediately, not when the future is first polled.
 fn send<T: Transport>(
     from: &Peer<T>,
     to: &NodeId,

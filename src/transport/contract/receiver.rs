@@ -7,7 +7,7 @@ use crate::node::Input;
 use crate::transport::inbox::{InboundRequest, Inbox, Responder};
 use crate::types::{NodeId, TraceContext};
 
-/// An inbox to start a transport with, and the end that receives from it: for tests of a transport.
+/// Returns an inbox and its receiving end, for testing a transport without a driver.
 #[must_use]
 pub fn inbox() -> (Inbox, Receiver) {
     let (inbox, requests, connections) = Inbox::without_driver();
@@ -21,7 +21,7 @@ pub struct Receiver {
     connections: mpsc::Receiver<Input>,
 }
 
-/// Something that a transport has handed over.
+/// A request or connection event that a transport delivered to the inbox.
 #[derive(Debug)]
 pub enum Arrival {
     /// A request of another node.
@@ -31,7 +31,7 @@ pub enum Arrival {
     Connection(Input),
 }
 
-/// A request that waits for its reply. Dropped, it ends the call without one.
+/// A received request that awaits its reply. Dropping it ends the call without a reply.
 #[derive(Debug)]
 pub struct PendingRequest {
     /// The request.
@@ -51,7 +51,7 @@ impl PendingRequest {
 }
 
 impl Receiver {
-    /// The next thing that arrives; `None` once the transport has dropped the inbox.
+    /// Waits for the next arrival. Returns `None` once the transport has dropped the inbox.
     pub async fn next(&mut self) -> Option<Arrival> {
         tokio::select! {
             biased;
@@ -61,7 +61,7 @@ impl Receiver {
         }
     }
 
-    /// The next thing, if it has arrived already.
+    /// Returns the next arrival if one is queued, without waiting.
     pub fn try_next(&mut self) -> Option<Arrival> {
         let connection = self.connections.try_recv().ok().map(Arrival::Connection);
         connection.or_else(|| self.requests.try_recv().ok().map(Arrival::from))

@@ -1,5 +1,5 @@
-//! Reads PEM files as editors, shells and YAML leave them. Each error is a phrase that follows the
-//! file's name, with the cause and the remedy.
+//! Reads PEM files, tolerating what editors, shells and YAML do to them. Each error is a phrase to
+//! append to the file's name, with the cause and the remedy.
 
 use std::fmt;
 
@@ -12,10 +12,10 @@ const CERTIFICATE: &str = "CERTIFICATE";
 const KEYS: [&str; 4] =
     ["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY", "ENCRYPTED PRIVATE KEY"];
 
-/// The blocks of one file. Displayed, it is clean PEM.
+/// The blocks of one PEM file. `Display` writes them as normalized PEM.
 pub(crate) struct PemFile {
     blocks: Vec<Block>,
-    /// It begins like DER or PKCS#12.
+    /// Whether the file starts like DER or PKCS#12.
     is_binary: bool,
 }
 
@@ -31,7 +31,7 @@ impl PemFile {
         // either byte order, also where files in different encodings were concatenated.
         let ascii = bytes.iter().filter(|byte| matches!(byte, 1..=127));
         let text: String = ascii.map(|byte| char::from(*byte)).collect();
-        // As in an environment variable or a JSON string.
+        // Escaped line breaks, as in an environment variable or a JSON string.
         let text = text.replace("\\r", "\n").replace("\\n", "\n");
         let (mut rest, mut blocks) = (text.as_str(), Vec::new());
         while let Some((before, after)) = rest.split_once(BEGIN) {
@@ -52,7 +52,7 @@ impl PemFile {
         Ok(PemFile { blocks, is_binary: matches!(bytes, [0x30, 0x2e | 0x77 | 0x80..=0x83, ..]) })
     }
 
-    /// At least one, in the order of the file.
+    /// Returns the certificates in file order. Fails if there is none.
     pub(crate) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, String> {
         let blocks = self.blocks.iter().filter(|block| block.label == CERTIFICATE);
         let found: Vec<_> = blocks.map(Block::decode).collect::<Result<_, _>>()?;

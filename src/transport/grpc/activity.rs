@@ -10,22 +10,20 @@ use crate::message::{Identity, Reason, Reply, Verdict};
 use crate::observer::PeerCause;
 use crate::types::{ClusterHash, NodeId, nanos};
 
-/// How many answers in a row may be none of the protocol, before the peer is taken for another
-/// program.
+/// The number of consecutive invalid replies after which the other end counts as a wrong peer.
 const INVALID_REPLIES_MAX: u32 = 8;
 
-/// What is known of who is at the other end of a connection.
+/// The liveness and identity of the other end of a connection.
 #[derive(Debug)]
 pub(super) struct Activity {
     since: Instant,
-    /// Whether anything was heard.
     has_received: AtomicBool,
-    /// When the first question left that nothing was heard after, in nanoseconds after `since`; 0
-    /// without one.
+    /// The send time of the first request since the last received byte, in nanoseconds after
+    /// `since`; 0 if there is none.
     unanswered_since: AtomicU64,
-    /// How many answers in a row were not those of the peer.
+    /// The number of consecutive replies that were malformed or did not prove the peer's identity.
     invalid_replies: AtomicU32,
-    /// Whether the peer has answered.
+    /// Whether the expected peer has replied.
     is_verified: AtomicBool,
     is_shared: AtomicBool,
     /// Notified once, at the first bytes.
@@ -45,12 +43,11 @@ impl Activity {
         }
     }
 
-    /// Whether anything was heard at all.
     pub(super) fn has_received(&self) -> bool {
         self.has_received.load(Ordering::Relaxed)
     }
 
-    /// For how long a question has waited while nothing was heard.
+    /// The time for which a request has been outstanding without any byte arriving.
     pub(super) fn silence(&self, now: Instant) -> Duration {
         match self.unanswered_since.load(Ordering::Relaxed) {
             0 => Duration::ZERO,
@@ -58,14 +55,12 @@ impl Activity {
         }
     }
 
-    /// A question leaves.
     pub(super) fn record_request(&self, now: Instant) {
         let now = nanos(now - self.since).max(1);
         let _ =
             self.unanswered_since.compare_exchange(0, now, Ordering::Relaxed, Ordering::Relaxed);
     }
 
-    /// Something was heard.
     pub(super) fn record_received(&self) {
         self.unanswered_since.store(0, Ordering::Relaxed);
         if !self.has_received.swap(true, Ordering::Relaxed) {
@@ -73,16 +68,16 @@ impl Activity {
         }
     }
 
-    /// Several groups use the connection.
+    /// Records that several groups use the connection.
     pub(super) fn mark_shared(&self) {
         self.is_shared.store(true, Ordering::Relaxed);
     }
 
-    /// Somebody has answered a request of `me` to `asked`: the peer, or somebody else.
+    /// Records whether the reply to a request from `me` came from the `expected` peer.
     pub(super) fn check_responder(&self, me: &Identity, expected: &NodeId, reply: &Reply) {
-        // What one group finds must not close a connection that works for another.
+        // One group's mismatch must not close a connection that works for another group.
         let serves_others = || self.is_shared.load(Ordering::Relaxed) && self.is_verified();
-        // A node without a record that does not take this one for a member may be of any cluster.
+        // A node that has no record and refuses this one as unverified may be of any cluster.
         let is_unproven = reply.verdict == Verdict::Refused(Reason::Unverified)
             && reply.from.cluster_hash == ClusterHash(0)
             && me.cluster_hash != ClusterHash(0);
@@ -98,17 +93,17 @@ impl Activity {
         }
     }
 
-    /// Whether the peer is there, as its answers have shown.
+    /// Whether replies have shown that the other end is the expected peer.
     pub(super) fn is_verified(&self) -> bool {
         self.is_verified.load(Ordering::Relaxed) && !self.is_wrong_peer()
     }
 
-    /// What answered does not speak the protocol, or not all of it: a later release may know more.
+    /// Counts an invalid reply. A few are tolerated, since a later release may send them.
     pub(super) fn record_invalid_reply(&self) {
         self.invalid_replies.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Whether somebody else is there than the peer.
+    /// Whether the other end is another node, cluster or program than the expected peer.
     pub(super) fn is_wrong_peer(&self) -> bool {
         self.invalid_replies.load(Ordering::Relaxed) >= INVALID_REPLIES_MAX
     }
@@ -132,7 +127,7 @@ mod tests {
         Identity { cluster_hash: ClusterHash(hash), ..identity }
     }
 
-    /// `b` answers so often with that hash. The asker's is 7.
+    /// Records `times` replies from `b` with cluster hash `hash`. The local hash is 7.
     fn answer(activity: &Activity, times: u32, hash: u64, verdict: Verdict) {
         let (me, from) = (identity("a", 7), Arc::new(identity("b", hash)));
         let reply = Reply {

@@ -1,10 +1,10 @@
-//! Where a member is: `host:port`, with or without `http://`.
+//! Parses member addresses: `host:port`, with or without `http://`.
 
 use std::net::IpAddr;
 
 use crate::transport::TransportError;
 
-/// An address, as it was written; its name is resolved again at each connect.
+/// A parsed, unresolved address. The host is resolved again at each connect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Address {
     /// Without brackets.
@@ -13,10 +13,7 @@ pub(super) struct Address {
 }
 
 impl Address {
-    /// Reads `host:port`, `[::1]:7300`, `http://host:port`.
-    ///
-    /// # Errors
-    /// [`TransportError::Address`].
+    /// Parses `host:port`, `[::1]:7300` or `http://host:port`.
     pub(super) fn parse(text: &str) -> Result<Address, TransportError> {
         let invalid = |reason: &str| TransportError::Address {
             address: text.to_owned(),
@@ -54,8 +51,7 @@ impl Address {
         Ok(Address { host: host.to_owned(), port })
     }
 
-    /// Whether nobody outside this machine can be there. A name other than `localhost` may resolve
-    /// to anything.
+    /// Whether the host is a loopback IP or `localhost`. Any other name may resolve to anything.
     pub(super) fn is_loopback(&self) -> bool {
         let literal = self.host.parse::<IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback());
         literal || self.host.eq_ignore_ascii_case("localhost")

@@ -1,4 +1,4 @@
-//! The codec of the generated service: the messages of the core, by [`crate::wire`].
+//! The tonic codec of the generated service: encodes the core's messages with [`crate::wire`].
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use super::error::status_of_wire;
 use crate::message::{Reply, Request};
 use crate::wire::{self, WireError, proto};
 
-/// A message that travels.
+/// A message that can be encoded as protobuf and decoded from it.
 pub(crate) trait WireMessage: Sized + Send + 'static {
     fn encode(&self, buffer: &mut impl BufMut);
     fn decode(bytes: &[u8]) -> Result<Self, WireError>;
@@ -35,7 +35,7 @@ impl WireMessage for Reply {
     }
 }
 
-/// Writes `E` and reads `D`.
+/// Encodes `E` and decodes `D`.
 #[derive(Debug)]
 pub(in crate::transport::grpc) struct ElectionCodec<E, D>(PhantomData<(E, D)>);
 
@@ -59,7 +59,7 @@ impl<E: WireMessage, D: WireMessage> Codec for ElectionCodec<E, D> {
     }
 }
 
-/// One direction.
+/// The encoder or decoder of `T`.
 #[derive(Debug)]
 pub(in crate::transport::grpc) struct CodecHalf<T>(PhantomData<T>);
 

@@ -17,16 +17,16 @@ use crate::message::CallError;
 /// Twice the default limit of a configured journal.
 const LEN_MAX: usize = 256 * 1024 * 1024;
 
-/// A member's answer to `GET /journal`.
+/// A member's response to `GET /journal`.
 #[derive(Debug)]
 pub struct Download {
     /// The cluster of the member that answered.
     pub cluster: String,
-    /// Its name.
+    /// The member's name.
     pub node: String,
-    /// Its wall clock when it was asked.
+    /// The member's wall clock when it received the request.
     pub time: SystemTime,
-    /// Its journal.
+    /// The journal, as JSON lines.
     pub lines: Vec<u8>,
     /// Why the journal lacks its newest lines, if it does.
     pub write_error: Option<String>,
@@ -35,20 +35,20 @@ pub struct Download {
 /// Why a member gave no journal.
 #[derive(Debug)]
 pub enum DownloadError {
-    /// It did not answer.
+    /// The member did not respond.
     Call(CallError),
-    /// Its release has no such route.
+    /// The member's release has no `/journal` route.
     NoRoute,
-    /// It keeps no journal that it could serve. Holds its words.
+    /// The member has no journal to serve. Holds its error message.
     NoJournal(String),
-    /// It refused, or the download broke off.
+    /// The member refused, or the download was interrupted.
     Failed(String),
 }
 
-/// Fetches a whole journal. `limit` applies to the start of the answer, and to each pause in it.
+/// Fetches a whole journal. `limit` is the timeout for the response head and for each chunk.
 ///
 /// # Errors
-/// [`DownloadError`]. A part is never returned: it would look like a member that has died.
+/// [`DownloadError`]. A partial journal is never returned: it would look like a crashed member's.
 pub async fn journal(
     address: &str,
     security: &Security,

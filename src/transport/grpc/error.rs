@@ -1,4 +1,4 @@
-//! Between the failures of gRPC and those of a call.
+//! Converts between gRPC statuses, I/O errors and [`CallError`].
 
 use std::error::Error;
 use std::io;
@@ -11,7 +11,7 @@ use crate::message::CallError;
 use crate::transport::HandleError;
 use crate::wire::WireError;
 
-/// The status for a request that cannot be read.
+/// The status for a request that cannot be decoded.
 pub(super) fn status_of_wire(error: &WireError) -> Status {
     match error {
         WireError::UnknownKind(_) => Status::unimplemented(error.to_string()),
@@ -30,7 +30,6 @@ pub(super) fn status_of_handle(error: HandleError) -> Status {
     }
 }
 
-/// The caller's error for a status.
 pub(super) fn call_error(status: &Status) -> CallError {
     let mut source = status.source();
     let local = source.is_some();
@@ -42,7 +41,7 @@ pub(super) fn call_error(status: &Status) -> CallError {
     }
     let peer_message = || format!("the peer says {}", status.message());
     match status.code() {
-        // A status with a source was made on this side: the connection broke.
+        // A status with a source was created locally: the connection broke.
         _ if local => CallError::Closed,
         // The peer's node did not see the request.
         Code::ResourceExhausted | Code::Unavailable | Code::Unauthenticated => {
@@ -57,7 +56,7 @@ pub(super) fn call_error(status: &Status) -> CallError {
     }
 }
 
-/// The same failure as an error of the connection, if TLS is what failed.
+/// Returns the TLS failure among the causes of `error`, if any, as an I/O error.
 pub(super) fn tls_failure(error: &(dyn Error + 'static)) -> Option<io::Error> {
     #[cfg(feature = "tls-no-provider")]
     return TlsFailure::find(error).map(|reason| io::Error::other(TlsFailure(reason)));
@@ -68,7 +67,6 @@ pub(super) fn tls_failure(error: &(dyn Error + 'static)) -> Option<io::Error> {
     }
 }
 
-/// The caller's error for a failed attempt to connect.
 pub(super) fn connect_error(error: &io::Error) -> CallError {
     if let Some(failure) = tls_failure(error) {
         return CallError::Tls(failure.to_string());

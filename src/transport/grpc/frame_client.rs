@@ -1,8 +1,8 @@
-//! The asking end of a connection that carries [frames](super::frames).
+//! The client end of a connection that carries [frames](super::frames).
 //!
-//! Requests wait here until the connection's task has its turn, and leave in one write: the driver
-//! sends the heartbeats of all groups at one moment. Nobody waits for the answer to a heartbeat: the
-//! task that reads it tells the sender, and each new heartbeat looks for older ones whose time is over.
+//! Requests are buffered until the connection's task runs, so the heartbeats of all groups, which
+//! the driver sends together, leave in one write. No task waits for a heartbeat's reply: the
+//! connection's task completes it, and each new heartbeat expires the overdue ones.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
@@ -24,34 +24,33 @@ use crate::message::{CallError, Reply, Request};
 use crate::transport::PendingHeartbeat;
 use crate::types::TraceContext;
 
-/// How much may wait for a peer that does not read, in bytes: a request of each of many groups.
+/// The maximum bytes buffered for a peer that does not read: a request for each of many groups.
 const SEND_BUFFER_MAX: usize = 4 * 1024 * 1024;
 
 type Outcome = Result<Reply, CallError>;
 
-/// Asks on one connection.
+/// A handle for sending requests on one connection.
 #[derive(Debug, Clone)]
 pub(super) struct FrameClient(Arc<Mutex<Calls>>);
 
 #[derive(Debug)]
 struct Calls {
     is_closed: bool,
-    /// The number of the newest.
     last_call: u64,
     encoder: Encoder<Request>,
-    /// What the peer was told of added members.
+    /// The addresses of added members, as last sent to the peer.
     added_peers: Option<MetadataValue<Ascii>>,
-    /// What leaves with the next write, and who writes it.
+    /// The bytes of the next write, and the waker of the task that writes them.
     send_buffer: Vec<u8>,
     writer: Option<Waker>,
-    /// By their numbers, each with the end of its time.
+    /// Unanswered heartbeats with their call numbers and deadlines, oldest first.
     heartbeats: VecDeque<(u64, Instant, PendingHeartbeat)>,
     waiters: BTreeMap<u64, oneshot::Sender<Outcome>>,
 }
 
 impl FrameClient {
-    /// The exchange, and what must be polled to carry it: that ends with the connection, and every
-    /// call ends when it is dropped.
+    /// Returns the client and the future that does its I/O. The future ends with the connection,
+    /// and dropping it ends every call.
     pub(super) fn new(
         framed: Framed,
         activity: Arc<Activity>,
@@ -71,7 +70,7 @@ impl FrameClient {
         (client, poll_fn(move |context| io.poll(context).map(drop)))
     }
 
-    /// Asks, and waits for the answer for as long as it is polled.
+    /// Sends a request and waits for the reply, without a timeout.
     pub(super) async fn call(
         &self,
         request: &Request,
@@ -88,7 +87,7 @@ impl FrameClient {
         outcome.await.unwrap_or(Err(CallError::Closed))
     }
 
-    /// Has a heartbeat leave with the next write.
+    /// Queues a heartbeat for the next write.
     pub(super) fn send_heartbeat(
         &self,
         heartbeat: PendingHeartbeat,
@@ -110,7 +109,7 @@ impl FrameClient {
 }
 
 impl Calls {
-    /// Returns the number of the call.
+    /// Queues a request, and returns its call number.
     fn send(
         &mut self,
         request: &Request,
@@ -147,7 +146,6 @@ impl Calls {
         }
     }
 
-    /// Gives up the oldest whose time is over.
     fn expire_heartbeats(&mut self, now: Instant) {
         while self.heartbeats.front().is_some_and(|(_, expires_at, _)| *expires_at <= now)
             && let Some((.., heartbeat)) = self.heartbeats.pop_front()
@@ -156,7 +154,7 @@ impl Calls {
         }
     }
 
-    /// What a peer says of other calls than the waiting ones is nothing.
+    /// Delivers the outcome of a call. Ignores call numbers that are not pending.
     fn complete(&mut self, call: u64, outcome: Outcome, activity: &Activity) {
         if let Some(waiters) = self.waiters.remove(&call) {
             let _ = waiters.send(outcome);
@@ -169,7 +167,7 @@ impl Calls {
         }
     }
 
-    /// As a rule it is the first.
+    /// Removes a pending heartbeat, usually the first.
     fn take_heartbeat(&mut self, call: u64) -> Option<PendingHeartbeat> {
         let mut earlier = self.heartbeats.iter().take_while(|(sent, ..)| *sent <= call);
         let at = earlier.position(|(sent, ..)| *sent == call)?;
@@ -177,7 +175,7 @@ impl Calls {
     }
 }
 
-/// A call that is forgotten once nobody waits for it.
+/// Unregisters a call when its future is dropped.
 struct CallGuard<'a> {
     client: &'a FrameClient,
     call: u64,
@@ -189,7 +187,7 @@ impl Drop for CallGuard<'_> {
     }
 }
 
-/// Writes the requests, and reads the answers.
+/// Writes the requests and reads the replies.
 struct FrameIo {
     client: FrameClient,
     framed: Framed,
@@ -220,7 +218,7 @@ impl FrameIo {
                 Kind::WELCOME => {
                     (calls.encoder.slots_max, self.decoder.slots_max) = (SLOTS_MAX, SLOTS_MAX);
                 }
-                // Anything else that is due answers as well.
+                // Any other queued frame also answers the ping.
                 Kind::PING if calls.send_buffer.is_empty() => {
                     Header::of(Kind::PING).write(&[], &mut calls.send_buffer);
                     calls.wake_writer();

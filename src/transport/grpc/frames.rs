@@ -1,16 +1,15 @@
-//! Plain frames: what members speak with each other in place of gRPC, where both know them.
+//! The compact framing that replaces gRPC between members that both support it.
 //!
-//! Who connects sends [`OFFER`], which is a greeting of HTTP/2 with a setting that nobody else knows
-//! and everybody must ignore (RFC 9113, §6.5.2). A member that knows it answers [`ACCEPT`], and both
-//! go on with frames. An earlier release, or a proxy that speaks HTTP/2, answers as ever, and is
-//! called again with gRPC.
+//! The client sends [`OFFER`], an HTTP/2 preface with a private setting that other servers must
+//! ignore (RFC 9113, §6.5.2). A member that supports frames replies [`ACCEPT`]. An earlier release
+//! or an HTTP/2 proxy replies with HTTP/2, and the client reconnects with gRPC.
 //!
-//! | bytes, big-endian | a frame |
+//! | bytes, big-endian | header field |
 //! |---|---|
-//! | 1 | its [`Kind`]; one that is not known is passed over |
-//! | 2 | the slot in which its message is [remembered](repeats), from 1; 0 for none |
-//! | 8 | the number of the call: a request has a new one, and its answer repeats it |
-//! | 4 | the length of its content |
+//! | 1 | [`Kind`]; unknown kinds are skipped |
+//! | 2 | the slot that [caches](repeats) the message, from 1; 0 for none |
+//! | 8 | the call number: new in each request, and echoed by its reply |
+//! | 4 | the length of the content |
 
 mod repeats;
 
@@ -26,40 +25,40 @@ use super::metered::{MeteredStream, READ_LEN_MAX};
 use crate::wire::FRAME_LEN_MAX;
 pub(super) use repeats::{Decoder, Encoder, SLOTS_MAX};
 
-/// The preface of HTTP/2, and the setting 0xf857 with the version of these frames.
+/// The HTTP/2 preface, and the setting 0xf857 with the version of this framing.
 pub(super) const OFFER: &[u8] =
     b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\x06\x04\0\0\0\0\0\xf8\x57\0\0\0\x01";
-/// What every client of HTTP/2 begins with.
+/// The HTTP/2 client preface.
 pub(super) const PREFACE: &[u8] = OFFER.split_at(24).0;
-/// What no server of HTTP/2 begins with.
+/// The reply that accepts an [`OFFER`]. No HTTP/2 server starts with these bytes.
 pub(super) const ACCEPT: &[u8] = b"hustings/1\n";
 
 const HEADER_LEN: usize = 15;
-/// A buffer that has grown beyond this is given back once it is empty, in bytes.
+/// The capacity to which a drained buffer shrinks, in bytes.
 const IDLE_CAPACITY_MAX: usize = 32 * 1024;
 
-/// What a frame holds.
+/// The type of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Kind(u8);
 
 impl Kind {
-    /// A `Request` or a `Reply` of `hustings.proto`, as the direction says.
+    /// A `Request` or a `Reply` of `hustings.proto`, depending on the direction.
     pub(super) const MESSAGE: Kind = Kind(1);
-    /// The message in that slot once more, with these 8 bytes as its `id`.
+    /// Repeats the message cached in the slot. The content is its new 8-byte `id`.
     pub(super) const REPEAT: Kind = Kind(2);
-    /// In place of a reply: a byte with a status code of gRPC, and a text.
+    /// An error reply: one byte of gRPC status code, then a message.
     pub(super) const FAILURE: Kind = Kind(3);
     /// The `traceparent` of the next request.
     pub(super) const CONTEXT: Kind = Kind(4);
     /// The addresses of added members, for all requests from here on.
     pub(super) const ADDED: Kind = Kind(5);
-    /// Who has connected is known as a member, and may use all slots.
+    /// The server has recognized the client as a member, which may now use all slots.
     pub(super) const WELCOME: Kind = Kind(6);
-    /// Who has connected is asked whether it is still there, and answers with the same.
+    /// A keepalive from the server, which the client echoes.
     pub(super) const PING: Kind = Kind(7);
 }
 
-/// What precedes the content of a frame, but for its length.
+/// A frame header without the length field.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Header {
     pub(super) kind: Kind,
@@ -68,12 +67,11 @@ pub(super) struct Header {
 }
 
 impl Header {
-    /// Of a frame that belongs to no call.
+    /// A header for a frame that belongs to no call.
     pub(super) fn of(kind: Kind) -> Header {
         Header { kind, slot: 0, call: 0 }
     }
 
-    /// Appends a frame.
     pub(super) fn write(self, content: &[u8], out: &mut Vec<u8>) {
         out.put_u8(self.kind.0);
         out.put_u16(self.slot);
@@ -82,7 +80,7 @@ impl Header {
         out.put_slice(content);
     }
 
-    /// The head that the bytes begin with, and the length of its content.
+    /// Parses a header and its content length; `None` if the header is incomplete.
     fn read(bytes: &[u8]) -> Option<(Header, usize)> {
         let mut bytes = bytes.get(..HEADER_LEN)?;
         let header =
@@ -95,11 +93,11 @@ impl Header {
 #[derive(Debug)]
 pub(super) struct Framed {
     stream: MeteredStream,
-    /// What has arrived and was not taken lies in `taken..filled`.
+    /// The read buffer. The unread bytes are `consumed..filled`.
     incoming: Vec<u8>,
     consumed: usize,
     filled: usize,
-    /// What has yet to leave: all of it in one write, if the system takes it.
+    /// The write buffer, sent in a single write if possible.
     pub(super) outgoing: Vec<u8>,
 }
 
@@ -108,7 +106,7 @@ impl Framed {
         Framed { stream, incoming: Vec::new(), consumed: 0, filled: 0, outgoing: Vec::new() }
     }
 
-    /// Reads until it is clear whether the other end begins with that. If so, it is taken.
+    /// Reads until it is known whether the stream starts with `prefix`. If so, consumes the prefix.
     pub(super) async fn begins_with(&mut self, prefix: &[u8]) -> io::Result<bool> {
         while self.unread().len() < prefix.len() && prefix.starts_with(self.unread()) {
             poll_fn(|context| self.poll_fill(context)).await?;
@@ -118,18 +116,17 @@ impl Framed {
         Ok(begins)
     }
 
-    /// The connection, as if nothing had been read that was not taken.
+    /// Returns the stream, with the unread bytes put back.
     pub(super) fn into_stream(self) -> MeteredStream {
         let unread = self.unread().to_vec();
         self.stream.preceded_by(unread.into())
     }
 
-    /// What has arrived and was not taken yet.
     pub(super) fn unread(&self) -> &[u8] {
         &self.incoming[self.consumed..self.filled]
     }
 
-    /// The next frame. The end of the connection is an error, and so is a frame that is too long.
+    /// Reads the next frame. End of file and an oversized frame are errors.
     pub(super) fn poll_frame(
         &mut self,
         context: &mut Context<'_>,
@@ -151,7 +148,7 @@ impl Framed {
         }
     }
 
-    /// Reads some more. Memory grows with what arrives, and not with what is announced.
+    /// Reads more bytes. The buffer grows with the bytes received, not with the announced length.
     fn poll_fill(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         if self.consumed > 0 {
             self.incoming.copy_within(self.consumed..self.filled, 0);
@@ -169,7 +166,6 @@ impl Framed {
         Poll::Ready(Ok(()))
     }
 
-    /// Writes what is outgoing.
     pub(super) fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.outgoing.is_empty() {
             match ready!(Pin::new(&mut self.stream).poll_write(context, &self.outgoing))? {

@@ -1,5 +1,4 @@
-//! The standard health service, `grpc.health.v1.Health`, as `health.proto` of gRPC describes it:
-//! for the probes of a kubelet, and for clients that balance by it.
+//! The standard `grpc.health.v1.Health` service, for kubelet probes and load balancers.
 
 use std::collections::BTreeMap;
 use std::future::{Ready, ready};
@@ -22,16 +21,15 @@ use crate::transport::{HealthWatch, Inbox};
 use crate::wire::{self, WireError};
 
 const PREFIX: &str = "/grpc.health.v1.Health/";
-/// The services that are listed. `leader/GROUP` is known, too.
+/// The services that `List` returns. `Check` and `Watch` also accept `leader/GROUP`.
 const SERVICES: [&str; 5] = ["", SERVICE_NAME, READINESS, LIVENESS, LEADER];
 const READINESS: &str = "readiness";
 const LIVENESS: &str = "liveness";
 const LEADER: &str = "leader";
-/// The longest request, in bytes: a name of a service, and most of them are of services that are
-/// not here.
+/// The maximum request length, in bytes. A request holds only a service name.
 const REQUEST_LEN_MAX: usize = 1024;
-/// How often a watcher's stream looks for what nobody reports: that the driver stands still, or that
-/// work begins or ends.
+/// The interval at which `Watch` polls for changes that send no notification: a stalled driver, and
+/// work that starts or ends.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Clone, PartialEq, Message)]
@@ -66,7 +64,7 @@ enum ServingStatus {
 
 impl<M: Message + Default + 'static> WireMessage for M {
     fn encode(&self, buffer: &mut impl BufMut) {
-        // The buffer grows.
+        // Cannot fail: the buffer grows as needed.
         let _ = Message::encode(self, buffer);
     }
     fn decode(bytes: &[u8]) -> Result<M, WireError> {
@@ -74,12 +72,10 @@ impl<M: Message + Default + 'static> WireMessage for M {
     }
 }
 
-/// Whether a request is for this service.
 pub(super) fn is_health_request(request: &http::Request<Incoming>) -> bool {
     request.uri().path().starts_with(PREFIX)
 }
 
-/// Answers a request for this service.
 pub(super) async fn answer(inbox: Inbox, request: http::Request<Incoming>) -> http::Response<Body> {
     let service = HealthService(inbox);
     match request.uri().path().strip_prefix(PREFIX) {
@@ -138,15 +134,14 @@ impl ServerStreamingService<CheckRequest> for HealthService {
     }
 }
 
-/// A service that is here, and where to look.
+/// A known service that a `Watch` call observes.
 struct Watched {
     inbox: Inbox,
     health: HealthWatch,
     service: String,
 }
 
-/// What a watcher is told: the status at once, and then each that differs from the one before. It
-/// ends with the connection.
+/// The stream of `Watch`: the current status, then each change. Ends with the connection.
 struct Statuses {
     next: Pin<Box<dyn Future<Output = (Option<Watched>, ServingStatus)> + Send>>,
 }
@@ -166,7 +161,7 @@ async fn next(
     last_sent: Option<ServingStatus>,
 ) -> (Option<Watched>, ServingStatus) {
     let Some(mut watched) = watched else {
-        // Nobody knows whether the service comes yet: the stream stays open.
+        // An unknown service is reported once, and the stream stays open.
         if last_sent.is_some() {
             std::future::pending::<()>().await;
         }

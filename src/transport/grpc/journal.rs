@@ -1,7 +1,7 @@
 //! `GET /journal`: streams the member's journal.
 //!
-//! A thread for each download reads the files. The server's thread, which may also send the
-//! heartbeats, only copies one chunk in each turn.
+//! Each download reads the files on its own thread. The server's thread, which may also send the
+//! heartbeats, copies one chunk at a time and then yields.
 
 use std::io::{self, ErrorKind};
 use std::pin::{Pin, pin};
@@ -32,12 +32,12 @@ pub(super) const TIME: &str = "hustings-time-unix-ms";
 pub(super) const WRITE_ERROR: &str = "hustings-write-error";
 const ENCODED: &AsciiSet = &CONTROLS.add(b'%');
 
-/// How many downloads run at once. Further ones wait.
+/// The maximum number of concurrent downloads. Further ones wait.
 pub(super) const DOWNLOADS_MAX: usize = 4;
-/// How long a download may wait for its turn and for the disk. An idle HTTP/1 connection is closed
+/// The timeout for getting a permit and opening the files. An idle HTTP/1 connection is closed
 /// after ten seconds.
 const START_MAX: Duration = Duration::from_secs(5);
-/// How long a download may make no progress, and how long it may take in all.
+/// The timeouts for a download that makes no progress, and for the whole download.
 const STALL_MAX: Duration = Duration::from_secs(10);
 pub(super) const DURATION_MAX: Duration = Duration::from_secs(300);
 
@@ -138,7 +138,7 @@ fn send(snapshot: Snapshot, sender: &mpsc::Sender<io::Result<Vec<u8>>>) {
 /// The body of a download. An error aborts it, so that a client cannot take a part for the whole.
 struct JournalBody {
     chunks: mpsc::Receiver<io::Result<Vec<u8>>>,
-    /// The next chunk waits for the other tasks of this thread.
+    /// Whether the next poll must yield to the thread's other tasks.
     has_sent: bool,
     progress: Arc<Notify>,
     downloads: Arc<Downloads>,

@@ -1,5 +1,5 @@
-//! One connection to one peer, whose end is noticed also while it is idle. It carries plain frames
-//! where the peer knows them, and else gRPC.
+//! One outbound connection, whose end is detected even while it is idle. Uses the compact framing
+//! if the peer supports it, and gRPC otherwise.
 
 use std::future::{Future, poll_fn};
 use std::io;
@@ -35,10 +35,10 @@ use crate::observer::Traffic;
 use crate::types::{NodeId, TraceContext};
 use crate::wire::FRAME_LEN_MAX;
 
-/// How many round trips a peer may take until it speaks, once it has taken one to connect.
+/// The time allowed for the handshake, in multiples of the time that the TCP connect took.
 const HANDSHAKE_ROUND_TRIPS: u32 = 6;
 
-/// Whom to connect to, and how.
+/// The peer to connect to, and the network and security to use.
 #[derive(Debug, Clone)]
 pub(super) struct Target {
     pub(super) node: NodeId,
@@ -56,17 +56,17 @@ pub(super) struct Link {
     _tasks: ConnectionTasks,
 }
 
-/// The end of a connection, with what HTTP/2 says of it.
+/// Resolves when a connection ends, with the HTTP/2 error if there is one.
 type Ended = oneshot::Receiver<Option<hyper::Error>>;
 
-/// What calls need of a connection.
+/// The part of a [`Link`] that calls share.
 #[derive(Debug, Clone)]
 pub(super) struct Connection {
     pub(super) protocol: Protocol,
     pub(super) activity: Arc<Activity>,
 }
 
-/// What is spoken on a connection.
+/// The negotiated protocol, with its client.
 #[derive(Debug, Clone)]
 pub(super) enum Protocol {
     Frames(FrameClient),
@@ -74,7 +74,7 @@ pub(super) enum Protocol {
 }
 
 impl Protocol {
-    /// Asks, and waits for the answer for as long as it is polled.
+    /// Sends a request and waits for the reply, without a timeout.
     pub(super) async fn call(
         self,
         request: Request,
@@ -85,7 +85,7 @@ impl Protocol {
             Protocol::Frames(frame_client) => {
                 frame_client.call(&request, context, added_peers.as_ref()).await
             }
-            // Its future has some kilobytes, which every other call would carry along.
+            // Boxed: this future has several kilobytes, which would enlarge every call's future.
             Protocol::Grpc(client) => {
                 Box::pin(call_by_grpc(*client, request, context, added_peers)).await
             }
@@ -117,7 +117,7 @@ async fn call_by_grpc(
     reply.map(tonic::Response::into_inner).map_err(|status| call_error(&status))
 }
 
-/// Where a connection leads, and how long it took to make: some round trips.
+/// The remote address of a connection, and the time that connecting took, handshake included.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Route {
     pub(super) address: SocketAddr,
@@ -125,9 +125,9 @@ pub(super) struct Route {
 }
 
 impl Link {
-    /// Connects to that address, and waits until the peer has spoken: a proxy that accepts and
-    /// closes, or a process that has stopped, is no connection. A peer that is far away has
-    /// longer than `limit` to speak, for it has shown that it is there.
+    /// Connects and waits for the peer's first bytes, so that a proxy that accepts and closes, or a
+    /// suspended process, does not count as connected. After a slow TCP connect, the handshake may
+    /// take longer than `limit`.
     pub(super) async fn connect(
         to: &Target,
         address: SocketAddr,
@@ -163,11 +163,11 @@ async fn with_deadline<T>(
         .unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "no answer")))
 }
 
-/// A connection on which nothing was said yet, but for the handshake of TLS.
+/// A connection after the TCP and TLS handshakes, before any protocol is negotiated.
 struct OpenStream {
     stream: MeteredStream,
     activity: Arc<Activity>,
-    /// When the peer must have spoken.
+    /// The deadline for the peer's first bytes.
     deadline: Instant,
 }
 
@@ -189,7 +189,7 @@ impl OpenStream {
         Ok(OpenStream { stream, activity, deadline })
     }
 
-    /// `None` if the peer answers with something else.
+    /// Negotiates the compact framing. Returns `None` if the peer does not accept it.
     async fn offer_frames(
         self,
         tasks: &ConnectionTasks,
@@ -197,7 +197,7 @@ impl OpenStream {
         let OpenStream { stream, activity, .. } = self;
         let mut framed = Framed::new(stream);
         framed.outgoing.extend(OFFER);
-        // If it cannot be written, what is read says why.
+        // If the write fails, the following read reports the cause.
         let _ = poll_fn(|context| framed.poll_flush(context)).await;
         if !framed.begins_with(ACCEPT).await.map_err(|cause| handshake_error(Some(cause)))? {
             return Ok(None);
@@ -237,7 +237,8 @@ impl OpenStream {
     }
 }
 
-/// Closed before it spoke. Who refuses a certificate says so only then.
+/// The error for a connection that closed before the peer's first bytes. A peer's rejection of our
+/// certificate shows only at this point.
 fn handshake_error(cause: Option<impl std::error::Error + 'static>) -> io::Error {
     match cause.and_then(|cause| tls_failure(&cause)) {
         Some(failure) => failure,
@@ -248,7 +249,7 @@ fn handshake_error(cause: Option<impl std::error::Error + 'static>) -> io::Error
     }
 }
 
-/// The client end of a connection, as the generated client wants it.
+/// Adapts an HTTP/2 connection to the `Service` that the generated client needs.
 #[derive(Debug, Clone)]
 pub(super) struct Channel {
     sender: SendRequest<Body>,

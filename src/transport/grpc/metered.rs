@@ -1,4 +1,4 @@
-//! What passes on a connection, and what that says of who is at its other end.
+//! A stream wrapper that counts traffic, records activity, and yields between large reads.
 
 use std::io;
 use std::pin::{Pin, pin};
@@ -12,19 +12,17 @@ use super::activity::Activity;
 use super::net::Stream;
 use crate::observer::Traffic;
 
-/// How many bytes are read before other tasks have a turn: the frames in them may cost far more
-/// than a copy.
+/// The maximum bytes read before yielding to other tasks: handling the frames in them may cost far
+/// more than the copy.
 pub(super) const READ_LEN_MAX: usize = 2 * 1024;
 
-/// A stream that notes when something was read, and counts the bytes that pass.
 #[derive(Debug)]
 pub(super) struct MeteredStream {
     stream: Stream,
     activity: Arc<Activity>,
     traffic: Arc<Traffic>,
-    /// The next read waits for its turn.
     must_yield: bool,
-    /// What was read, and is to be read again.
+    /// Bytes that were put back, to be read first.
     unread: Bytes,
 }
 
@@ -33,7 +31,7 @@ impl MeteredStream {
         MeteredStream { stream, activity, traffic, must_yield: false, unread: Bytes::new() }
     }
 
-    /// Gives back what was read.
+    /// Puts bytes back, so that the next reads return them first.
     pub(super) fn preceded_by(self, unread: Bytes) -> Self {
         MeteredStream { unread, ..self }
     }
@@ -58,7 +56,7 @@ impl AsyncRead for MeteredStream {
             return Poll::Ready(Ok(()));
         }
         if std::mem::take(&mut self.must_yield) {
-            // Wakes this task once the sockets of others were looked at, too.
+            // Wakes this task after the runtime has polled the other sockets.
             let _ = pin!(tokio::task::yield_now()).poll(cx);
             return Poll::Pending;
         }

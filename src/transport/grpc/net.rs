@@ -1,4 +1,4 @@
-//! The sockets: the system's own, or those that a simulation keeps.
+//! DNS and TCP sockets, either the operating system's or simulated.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
@@ -14,17 +14,15 @@ use crate::clock;
 #[cfg(feature = "sim")]
 pub use simulated::{Answer, Connection, Listening, Sockets};
 
-/// The most that one segment of TCP carries, in bytes: it fits into packets of 1,200, the least that
-/// the Internet is expected to carry (RFC 9000, §14). Where a path carries less than its ends
-/// believe and swallows what says so, a larger segment is sent again for ever, and everything behind
-/// it waits.
+/// The maximum TCP segment size, in bytes. It fits the 1,200-byte packets that any Internet path
+/// should carry (RFC 9000, §14). On a path with a smaller MTU that drops ICMP, a larger segment is
+/// retransmitted forever and blocks the connection.
 const SEGMENT_LEN_MAX: u32 = 1_160;
 
-/// What a name server says, or why nothing is known.
+/// The addresses of a name, or the lookup error in a form that can be cloned.
 pub(super) type LookupResult = Result<Vec<SocketAddr>, (io::ErrorKind, String)>;
 
-/// Where connections come from. Without the feature `sim` it is nothing at all, and asking it is
-/// asking the system.
+/// The source of sockets. Without the feature `sim` it is zero-sized and always uses the system.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Net {
     #[cfg(feature = "sim")]
@@ -32,14 +30,13 @@ pub(crate) struct Net {
 }
 
 impl Net {
-    /// The sockets that a simulation keeps.
     #[cfg(feature = "sim")]
     pub(crate) fn simulated(by: std::sync::Arc<dyn Sockets>) -> Net {
         Net { simulated: Some(by) }
     }
 
-    /// Looks up the addresses of a name, the best one first. Nothing ends a question to the system
-    /// before it has its answer: it has a thread of its own until then.
+    /// Looks up the addresses of a name, best first. A system lookup cannot be cancelled, so it
+    /// runs on its own thread.
     pub(super) fn look_up(&self, host: &str, port: u16) -> watch::Receiver<Option<LookupResult>> {
         let (sender, receiver) = watch::channel(None);
         let host = host.to_owned();
@@ -109,8 +106,8 @@ fn listen_dual_stack(ipv6: io::Result<TcpSocket>, port: u16) -> io::Result<TcpLi
     socket.listen(1024)
 }
 
-/// Also those that the other side sends, since it is told while the connection is made. Without the
-/// limit the connection works as well as its path does.
+/// Limits the segment size in both directions, since the TCP handshake announces it. Errors are
+/// ignored: the limit is only a precaution.
 #[cfg(unix)]
 fn limit_segments(socket: &impl std::os::fd::AsFd) {
     let _ = socket2::SockRef::from(socket).set_tcp_mss(SEGMENT_LEN_MAX);
@@ -121,7 +118,6 @@ fn limit_segments<T>(_: &T) {
     let _ = SEGMENT_LEN_MAX;
 }
 
-/// A socket that listens.
 pub(super) enum Listener {
     Own(TcpListener),
     /// From the application or a service manager, which may listen on it after the transport stops.
@@ -149,7 +145,7 @@ impl Listener {
         }
     }
 
-    /// The next connection. May be dropped and called again.
+    /// Accepts the next connection. Cancel-safe.
     pub(super) async fn accept(&self) -> io::Result<Stream> {
         match self {
             Listener::Own(listener) | Listener::Given(listener) => {
@@ -172,13 +168,12 @@ impl Drop for Listener {
     }
 }
 
-/// A connection.
 #[derive(Debug)]
 pub(super) enum Stream {
     System(TcpStream),
     #[cfg(feature = "sim")]
     Simulated(Box<dyn Connection>),
-    /// One of those, encrypted.
+    /// TLS over one of the other variants.
     #[cfg(feature = "tls-no-provider")]
     Tls(Box<tokio_rustls::TlsStream<Stream>>),
 }
@@ -205,7 +200,7 @@ impl Stream {
         }
     }
 
-    /// Waits for the first byte, and leaves it there: that of a handshake of TLS is 22.
+    /// Peeks at the first byte, and returns whether it does not start a TLS handshake.
     #[cfg(feature = "tls-no-provider")]
     pub(super) async fn is_plaintext(&self) -> io::Result<bool> {
         const HANDSHAKE: u8 = 22;
@@ -216,7 +211,7 @@ impl Stream {
     }
 }
 
-/// The same call to whichever it is.
+/// Forwards a call to the stream inside any variant of [`Stream`].
 macro_rules! delegate {
     ($stream:expr, $one:ident => $call:expr) => {
         match $stream {
@@ -274,27 +269,27 @@ mod simulated {
 
     use tokio::io::{AsyncRead, AsyncWrite};
 
-    /// What comes of a call, later.
+    /// The boxed future of a simulated socket operation.
     pub type Answer<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
 
-    /// The names and the sockets of one machine of a simulation.
+    /// The DNS resolver and sockets of one simulated machine.
     pub trait Sockets: Debug + Send + Sync + 'static {
-        /// The addresses of a name, the best one first.
+        /// Resolves a host name to its addresses, best first.
         fn lookup<'a>(&'a self, host: &'a str, port: u16) -> Answer<'a, Vec<SocketAddr>>;
         /// Connects to an address.
         fn connect(&self, to: SocketAddr) -> Answer<'_, Box<dyn Connection>>;
-        /// Listens.
+        /// Binds a listening socket to `host` and `port`.
         fn listen<'a>(&'a self, host: &'a str, port: u16) -> Answer<'a, Box<dyn Listening>>;
     }
 
     /// A simulated socket that listens.
     pub trait Listening: Send + Sync {
-        /// Where.
+        /// Returns the bound address.
         ///
         /// # Errors
-        /// What a system may say.
+        /// Any I/O error that the simulation injects.
         fn local_addr(&self) -> io::Result<SocketAddr>;
-        /// The next connection. A call that is dropped takes none away.
+        /// Accepts the next connection. Must be cancel-safe: a dropped call loses no connection.
         fn accept(&self) -> Answer<'_, Box<dyn Connection>>;
     }
 

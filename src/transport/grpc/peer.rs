@@ -21,33 +21,30 @@ use crate::observer::Traffic;
 use crate::transport::{Inbox, PendingHeartbeat};
 use crate::types::TraceContext;
 
-/// The first pause between two attempts to connect; the next is twice as long, up to the configured
-/// one.
+/// The first delay between connection attempts. It doubles up to `backoff_max`.
 const BACKOFF_MIN: Duration = Duration::from_millis(2);
-/// The longest pause with any timing: a peer that restarts without its disk listens for a second
-/// before it bootstraps a cluster.
+/// The cap on that delay with any timing: a peer that restarts without its disk waits only a second
+/// for contact before it bootstraps a cluster.
 const DIAL_PAUSE_MAX: Duration = Duration::from_millis(500);
-/// For how many of the longest pauses an attempt may hang.
+/// The timeout of a connection attempt, in multiples of `backoff_max`.
 const ATTEMPT_PAUSES: u32 = 8;
-/// How many attempts may be under way at once: one that hangs must not delay the next. The first
-/// five follow each other sooner, and one is [`LONG_ATTEMPT_FACTOR`].
+/// The maximum number of concurrent attempts, so that a hanging one does not delay the next. The
+/// extra six are the first five, which start sooner, and the long attempt.
 const ATTEMPTS_MAX: usize = ATTEMPT_PAUSES as usize + 6;
-/// How many times longer one attempt at a time may take, so that a starved or distant peer is
-/// reached at all.
+/// One attempt at a time gets this multiple of the timeout, to reach a slow or distant peer.
 const LONG_ATTEMPT_FACTOR: u32 = 8;
 /// A connection that ends sooner than this is a flap.
 const FLAP: Duration = Duration::from_millis(20);
-/// After more flaps in a row the peer is looked for elsewhere, and after a pause, so that who accepts
-/// only to close is not flooded.
+/// After more consecutive flaps the address is avoided and dialling pauses, so that a server that
+/// accepts and closes is not flooded.
 const FLAPS_MAX: u32 = 3;
 
-/// After this part of its deadline a question without an answer raises doubts.
+/// A request still unanswered after its deadline divided by this makes the connection suspect.
 const OVERDUE_DIVISOR: u32 = 4;
 
-/// The longest pause after somebody else was found where the peer should be.
+/// The maximum delay before dialling again after a wrong peer was found.
 const WRONG_PEER_PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// A peer and the state of the connection to it.
 #[derive(Debug)]
 pub(super) struct Peer {
     to: Arc<Target>,
@@ -55,11 +52,11 @@ pub(super) struct Peer {
     backoff_max: Duration,
     inbox: Inbox,
     state: Mutex<State>,
-    /// Where it was reached last.
+    /// The IP address at which the peer was last reached.
     address: Mutex<Option<IpAddr>>,
-    /// The peer was heard on a connection of its own: it is worth an attempt.
+    /// Notified when the peer sends a request while our connection is down, to dial at once.
     alive: Notify,
-    /// A call has timed out, or somebody else has answered: perhaps the connection is of no use.
+    /// Notified when a reply is overdue, invalid or from a wrong peer, to check the connection.
     suspect: Notify,
 }
 
@@ -71,7 +68,6 @@ enum State {
 }
 
 impl State {
-    /// Before anything is known.
     fn untried() -> State {
         State::Down(CallError::Unreachable("no connection yet".to_owned()))
     }
@@ -91,12 +87,12 @@ impl Peer {
         }
     }
 
-    /// Whether it was reached at that address last.
+    /// Whether the peer was last reached at `address`.
     pub(super) fn is_at(&self, address: IpAddr) -> bool {
         *self.address.lock().unwrap_or_else(PoisonError::into_inner) == Some(address)
     }
 
-    /// Keeps the connection for as long as it is polled.
+    /// Keeps a connection to the peer open, reconnecting as needed. Never returns.
     pub(super) async fn maintain(self: Arc<Self>) {
         let inbox = &self.inbox;
         let (mut flaps, mut wrong_peers) = (0, 0);
@@ -124,7 +120,7 @@ impl Peer {
                             let refused = error.kind() == io::ErrorKind::ConnectionRefused;
                             inbox.peer_lost(self.to.node.clone(), refused).await;
                         }
-                        // Another attempt now would fail alike, and be in the way of an election.
+                        // An immediate retry would fail too, and compete with the election.
                         tokio::time::sleep(BACKOFF_MIN).await;
                         break;
                     }
@@ -133,8 +129,8 @@ impl Peer {
         }
     }
 
-    /// The address belongs to somebody else now, and the name server may not know it yet; or whoever
-    /// is there closes each connection at once.
+    /// Backs off from an address at which another node answers (DNS may be stale) or connections
+    /// flap. `earlier` is the number of consecutive previous backoffs.
     async fn avoid_address(&self, route: Route, earlier: u32) {
         self.resolver.avoid(route.address);
         self.set(State::untried());
@@ -146,7 +142,7 @@ impl Peer {
         }
     }
 
-    /// Asks the peer, if there is a connection.
+    /// Sends a request and waits for the reply. Fails at once if there is no connection.
     pub(super) async fn call(
         &self,
         request: Request,
@@ -158,7 +154,7 @@ impl Peer {
         let sender = request.from.clone();
         let call = pin!(protocol.call(request, context, added_peers));
         let reply = self.await_reply(call, &activity, deadline).await?;
-        // Whoever has answered may be another node than the one that was asked.
+        // The reply may come from another node than the expected one.
         activity.check_responder(&sender, &self.to.node, &reply);
         if activity.is_wrong_peer() {
             self.suspect.notify_one();
@@ -166,7 +162,7 @@ impl Peer {
         Ok(reply)
     }
 
-    /// Connects, asks, and closes the connection.
+    /// Sends one request on a new connection, and closes the connection.
     pub(super) async fn call_once(
         &self,
         request: Request,
@@ -176,8 +172,7 @@ impl Peer {
         link.connection.protocol.clone().call(request, TraceContext::NONE, None).await
     }
 
-    /// Sends a heartbeat. Where gRPC is spoken it is dropped: whoever sent it asks by
-    /// [`Peer::call`].
+    /// Sends a heartbeat. On a gRPC connection, drops it to have it resent by [`Peer::call`].
     pub(super) fn send_heartbeat(
         &self,
         heartbeat: PendingHeartbeat,
@@ -193,7 +188,7 @@ impl Peer {
         let now = Instant::now();
         activity.record_request(now);
         frame_client.send_heartbeat(heartbeat, added_peers, now, deadline);
-        // Nobody waits for this one: the next finds what has become of those before.
+        // No task waits for a heartbeat, so each one checks whether earlier ones are overdue.
         if activity.is_wrong_peer() || activity.silence(now) > deadline / OVERDUE_DIVISOR {
             self.suspect.notify_one();
         }
@@ -206,8 +201,8 @@ impl Peer {
         deadline: Duration,
     ) -> Result<Reply, CallError> {
         activity.record_request(Instant::now());
-        // A machine that vanished sends no end of file, and its successor may have another address.
-        // A question may be listened for longer than its answer is of use.
+        // A vanished machine sends no end of file, and its replacement may have another address. So
+        // check the connection early: the deadline may outlast the reply's usefulness.
         let wait_max = deadline / OVERDUE_DIVISOR;
         let answer = match tokio::time::timeout(wait_max, call.as_mut()).await {
             Ok(answer) => answer,
@@ -234,15 +229,15 @@ impl Peer {
         }
     }
 
-    /// Notes that the peer was heard on a connection of its own.
+    /// Reports an inbound request from the peer. If the connection is down, this triggers a dial.
     pub(super) fn notify_alive(&self) {
         if matches!(*self.lock(), State::Down(_)) {
             self.alive.notify_one();
         }
     }
 
-    /// Publishes a connection until it ends. Returns for how long it stood, and whether the other
-    /// side closed it.
+    /// Makes a connection available to calls until it ends or becomes unusable. Returns its
+    /// lifetime, and whether the other side closed it.
     async fn use_link(&self, link: &mut Link, inbox: &Inbox) -> (Duration, bool) {
         let since = Instant::now();
         *self.address.lock().unwrap_or_else(PoisonError::into_inner) =
@@ -272,9 +267,9 @@ impl Peer {
         (since.elapsed(), was_closed)
     }
 
-    /// The attempt that tells a dead peer from a broken connection, at the very address of that
-    /// connection: who refuses at another one says nothing of the peer. A process that dies closes
-    /// its sockets one by one: an attempt that is cut off halfway is repeated, until one is refused.
+    /// Reconnects at once, to distinguish a dead peer from a broken connection. Uses the same
+    /// address, since a refusal at another one says nothing about the peer. Retries an attempt that
+    /// is cut off, because a dying process closes its sockets one by one.
     async fn reconnect(&self, route: Route, traffic: &Arc<Traffic>) -> io::Result<Link> {
         let wait_max = self.backoff_max.max(Duration::from_millis(50)).max(route.connect_time * 2);
         let limit = Instant::now() + wait_max;
@@ -282,7 +277,7 @@ impl Peer {
         loop {
             match Link::connect(&self.to, route.address, wait_max, traffic.clone()).await {
                 Err(error) if is_cut_off(&error) && Instant::now() < limit => {
-                    // As a rule the listener has just closed, and the next one is refused.
+                    // Usually the listener has just closed, and the next attempt is refused.
                     if std::mem::replace(&mut was_cut, true) {
                         tokio::time::sleep(BACKOFF_MIN).await;
                     }
@@ -330,8 +325,7 @@ impl Peer {
         }
     }
 
-    /// One attempt, wherever the name leads. While no name server knows or answers, the peer may
-    /// still be where it was.
+    /// Resolves the name and connects once. If the lookup fails, tries the last known address.
     async fn attempt(&self, traffic: &Arc<Traffic>, factor: u32) -> io::Result<Link> {
         let limit = self.backoff_max.max(Duration::from_millis(25)) * ATTEMPT_PAUSES;
         let known = self.resolver.known();
@@ -369,9 +363,9 @@ fn is_cut_off(error: &io::Error) -> bool {
     )
 }
 
-/// Whether a reconnect that failed like that says something of the peer. A node that is out of
-/// descriptors, memory or network says it of itself. A paused process or network lets a connect
-/// time out; an unreachable host counts only if the peer had closed the connection.
+/// Whether a failed reconnect suggests that the peer has crashed. Running out of descriptors,
+/// memory or routes is a local problem, and a timeout may be a paused process or network. An
+/// unreachable host counts only if the peer had closed the connection.
 fn suggests_crash(error: &io::Error, was_closed: bool) -> bool {
     use io::ErrorKind::{ConnectionRefused, HostUnreachable, Other};
     match error.kind() {

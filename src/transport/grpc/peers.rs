@@ -1,5 +1,5 @@
-//! The peers by name: those of the list, and those that were added since.
-//! Where a rule tells addresses by names, a peer is looked for when it is first called.
+//! The table of peers: the configured ones, and those added since. With an address rule, an unknown
+//! peer is added when it is first called.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -19,7 +19,6 @@ use crate::message::{CallError, Reply, Request};
 use crate::transport::{AddressRule, Inbox, TransportError};
 use crate::types::NodeId;
 
-/// The context that all connections of this node share.
 #[derive(Debug)]
 pub(super) struct PeerContext {
     pub(super) node: NodeId,
@@ -30,7 +29,6 @@ pub(super) struct PeerContext {
     pub(super) inbox: Inbox,
 }
 
-/// The peers of a node, and the connections to them.
 #[derive(Debug)]
 pub(super) struct Peers {
     context: PeerContext,
@@ -52,10 +50,7 @@ struct Entry {
 }
 
 impl Peers {
-    /// The peers of the list; nothing connects yet.
-    ///
-    /// # Errors
-    /// [`TransportError`]: one of the addresses cannot be used.
+    /// Creates the configured peers without connecting. Fails if an address is unusable.
     pub(super) fn new(
         context: PeerContext,
         list: &[(NodeId, String)],
@@ -77,7 +72,7 @@ impl Peers {
         &self.context.security
     }
 
-    /// Begins to keep a connection to each.
+    /// Starts the task that maintains the connection to each peer.
     pub(super) fn connect(&self) {
         let PeerTable { entries, tasks, .. } = &mut *self.table();
         for entry in entries.values_mut() {
@@ -85,7 +80,6 @@ impl Peers {
         }
     }
 
-    /// Closes every connection.
     pub(super) async fn disconnect(&self) {
         let mut tasks = std::mem::take(&mut self.table().tasks);
         tasks.shutdown().await;
@@ -95,7 +89,7 @@ impl Peers {
         self.table().entries.get(node).map(|entry| entry.peer.clone())
     }
 
-    /// The peer of that name. One that is unknown so far is looked for by the rule.
+    /// Returns the named peer. Adds an unknown one if the address rule gives its address.
     pub(super) fn find(&self, node: &NodeId) -> Option<Arc<Peer>> {
         if let Some(peer) = self.get(node) {
             return Some(peer);
@@ -105,20 +99,17 @@ impl Peers {
         self.get(node)
     }
 
-    /// How many peers were reached at that address last.
+    /// The number of peers that were last reached at `address`.
     pub(super) fn count_at(&self, address: IpAddr) -> usize {
         self.table().entries.values().filter(|entry| entry.peer.is_at(address)).count()
     }
 
-    /// Whether one of the peers has connected; `None` if nothing vouches for it.
+    /// Whether the caller is one of the peers; `None` if its identity is unverified.
     pub(super) fn is_member(&self, caller: &Caller) -> Option<bool> {
         caller.is_one_of(self.table().entries.keys())
     }
 
-    /// Keeps a connection to a node at that address from now on, wherever it was before.
-    ///
-    /// # Errors
-    /// [`TransportError`]: the address cannot be used.
+    /// Sets a node's address and connects to it. Fails if the address is unusable.
     pub(super) fn reach(&self, node: &NodeId, text: &str) -> Result<(), TransportError> {
         let peer = self.context.peer(node, text)?;
         let table = &mut *self.table();
@@ -132,7 +123,7 @@ impl Peers {
         Ok(())
     }
 
-    /// Goes back to what the list says of a node that is no member any more.
+    /// Reverts a former member to its configured address, or removes it if it has none.
     pub(super) fn forget(&self, node: &NodeId) {
         match self.listed.get(node) {
             // The list was checked at the start.
@@ -141,14 +132,14 @@ impl Peers {
         }
     }
 
-    /// Asks at that address, on a connection of its own.
+    /// Sends one request to the address `text`, on a new connection.
     pub(super) async fn call_at(&self, text: &str, request: Request) -> Result<Reply, CallError> {
         let peer = self.context.peer(&request.to, text);
         let peer = peer.map_err(|error| CallError::Unreachable(error.to_string()))?;
         peer.call_once(request, self.context.inbox.traffic()).await
     }
 
-    /// The addresses for requests to carry.
+    /// The addresses of added or moved members, which each request carries.
     pub(super) fn added_peers(&self) -> Option<MetadataValue<Ascii>> {
         MetadataValue::try_from(self.context.inbox.addresses()?).ok()
     }

@@ -1,4 +1,4 @@
-//! One connection to whichever address of a name answers first.
+//! Connects to several addresses concurrently and keeps the first success (Happy Eyeballs).
 
 use std::io;
 use std::net::SocketAddr;
@@ -7,13 +7,12 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-/// How much earlier than the next one an address is tried (RFC 8305, §5). Browsers wait for ten
-/// times as long; a cluster without a leader must not.
+/// The delay before the next address is tried (RFC 8305, §5). Browsers wait ten times as long,
+/// which a leaderless cluster cannot afford.
 const HEAD_START: Duration = Duration::from_millis(25);
 
-/// Tries the addresses in their order, each next one once those before it have failed or had their
-/// head start. The first success wins: an address that swallows packets, or accepts and says
-/// nothing, costs its head start.
+/// Tries the addresses in order, starting the next when an attempt fails or has had its head start.
+/// Returns the first success, or the last error.
 pub(super) async fn first<T, F>(
     addresses: Vec<SocketAddr>,
     connect: impl Fn(SocketAddr) -> F,

@@ -1,4 +1,4 @@
-//! Where one peer is: what the name server says, and what is known of each address.
+//! Resolves a peer's host name, and orders its addresses by past results.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -11,16 +11,14 @@ use tokio::time::{Instant, timeout};
 use super::address::Address;
 use super::net::{LookupResult, Net};
 
-/// How long an answer of the name server serves further attempts: a peer that is away is tried many
-/// times a second.
+/// The time for which a DNS result is reused. A peer that is down is dialled many times a second.
 const CACHE_TTL: Duration = Duration::from_millis(200);
-/// How long a question may go unanswered before it is asked again: what was lost with a name server
-/// that is back stays lost, and the system repeats it after five seconds at best. Each next question
-/// has twice as long.
+/// The time after which an unanswered lookup is retried; doubles with each retry. The system
+/// resends a lost query after five seconds at best.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// Looks up the addresses of one peer. Attempts share a question, so that a silent name server costs a
-/// few threads for each peer, and not one for each attempt.
+/// Looks up the addresses of one peer. Connection attempts share a lookup, so an unresponsive name
+/// server costs a few threads per peer, not one per attempt.
 #[derive(Debug)]
 pub(super) struct Resolver {
     address: Address,
@@ -30,13 +28,13 @@ pub(super) struct Resolver {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The newest question: when it was asked, and its answer.
+    /// The start time and result of the latest lookup.
     lookup: Option<(Instant, watch::Receiver<Option<LookupResult>>)>,
-    /// How many questions before that one went unanswered.
+    /// The number of consecutive unanswered lookups before that one.
     unanswered: u32,
-    /// Where the peer was reached last.
+    /// The address at which the peer was last reached.
     known: Option<SocketAddr>,
-    /// Where somebody else was found in its place.
+    /// The address at which a wrong peer was last found.
     avoided: Option<SocketAddr>,
 }
 
@@ -69,7 +67,7 @@ impl Resolver {
         let mut unanswered = 0;
         if let Some((at, answer)) = &state.lookup {
             let is_answered = answer.borrow().is_some();
-            // A question whose thread is gone gets no answer any more.
+            // A lookup whose thread has exited never completes.
             let is_open = !is_answered && answer.has_changed().is_ok();
             let reuse_for = match (is_answered, is_open) {
                 (true, _) => CACHE_TTL,
@@ -87,14 +85,14 @@ impl Resolver {
         answer
     }
 
-    /// The peer has moved, perhaps: the next attempt asks again.
+    /// Discards a completed lookup, because the peer may have moved.
     pub(super) fn clear_cache(&self) {
         let mut state = self.lock();
         state.lookup.take_if(|(_, answer)| answer.borrow().is_some());
     }
 
-    /// Where the peer was reached last. Somebody else may be there now, or something that cuts each
-    /// connection: for want of a better address it is tried all the same.
+    /// The address at which the peer was last reached, or else the avoided one: a fallback for when
+    /// the lookup fails.
     pub(super) fn known(&self) -> Option<SocketAddr> {
         let state = self.lock();
         state.known.or(state.avoided)
@@ -104,7 +102,7 @@ impl Resolver {
         self.lock().known = Some(address);
     }
 
-    /// Somebody else answers there: other addresses of the name come first.
+    /// Sorts `address` last from now on, because a wrong peer answers there.
     pub(super) fn avoid(&self, address: SocketAddr) {
         let mut state = self.lock();
         state.known.take_if(|known| *known == address);
@@ -141,7 +139,7 @@ mod tests {
         assert_eq!(resolver.addresses(LIMIT).await.expect("an answer"), [a, b, c]);
     }
 
-    /// N4: however many attempts there are, a name server that never answers has one question.
+    /// N4.
     #[tokio::test]
     async fn attempts_share_one_pending_lookup() {
         let resolver = resolver("planner-0");
@@ -156,7 +154,7 @@ mod tests {
         assert_eq!(resolver.addresses(LIMIT).await.expect("the late answer").len(), 1);
     }
 
-    /// What was asked while the name server was away is lost.
+    /// A query that was sent while the name server was down is lost.
     #[tokio::test]
     async fn an_unanswered_lookup_is_retried_with_backoff() {
         let resolver = resolver("localhost");

@@ -1,4 +1,4 @@
-//! Plain HTTP on the members' port: which request goes where, and the routes for probes and proxies.
+//! Routes plain HTTP on the members' port, and handles probes, `/status` and admin commands.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ const LEADER: &str = "/leader";
 const READY: &str = "/ready";
 const LIVE: &str = "/live";
 
-/// The longest order, in bytes.
+/// The maximum length of an admin command, in bytes.
 const ORDER_LEN_MAX: usize = 4 * 1024;
 const NO_ROUTE: &str = "no such path: a member serves /leader, /ready, /live, /status and /journal";
 const NO_ORIGIN: &str = "requests with an Origin header are refused, so that web pages cannot use this port: remove the header";
@@ -44,10 +44,10 @@ pub(super) fn is_grpc(request: &Request<Incoming>) -> bool {
         && (kind.starts_with(b"application/grpc") || is_service())
 }
 
-/// The rights of one request.
+/// Returns the rights of one request: the caller's, unless it looks like DNS rebinding.
 ///
-/// By DNS rebinding, a web page can read a loopback port as its own origin, and then sends no
-/// `Origin` with a `GET`. Its `Host` gives it away. Browsers speak no HTTP/2 in plaintext.
+/// With DNS rebinding, a web page can read a loopback port as its own origin, and its `GET` has no
+/// `Origin`. The `Host` header reveals it. Browsers do not use plaintext HTTP/2.
 pub(super) fn rights(
     of_caller: Rights,
     security: &Security,
@@ -180,8 +180,8 @@ fn no_group() -> Response<Body> {
     text_response(StatusCode::SERVICE_UNAVAILABLE, NO_GROUP)
 }
 
-/// Yes or no, and the JSON for it; `None` if the group is not here. Without `in_detail` it says no more
-/// than the gRPC health service does.
+/// Returns a probe's result and JSON body; `None` for an unknown group. Without `in_detail` the
+/// body reveals no more than the gRPC health service does.
 fn probe(
     inbox: &Inbox,
     path: &str,
@@ -211,7 +211,7 @@ fn probe(
     Some((is_yes, answer.to_string()))
 }
 
-/// The group that is meant: `?group=billing`. The first one if none is named.
+/// The group named in the query: `?group=billing`. `None` stands for the first group.
 fn group(request: &Request<Incoming>) -> Option<String> {
     let named = request.uri().query()?.split('&').find_map(|part| part.strip_prefix(GROUP))?;
     Some(percent_decode_str(named).decode_utf8_lossy().into_owned())

@@ -1,4 +1,4 @@
-//! How connections are protected, at both of their ends.
+//! The security modes: their handshakes, and the identity and rights of callers.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -19,7 +19,7 @@ const NO_CERTIFICATE: &str =
 const NO_ADMIN: &str = "this member runs with `insecure` and cannot authenticate callers, so it refuses admin commands from every address: use TLS with an operator certificate, or set `local_admin` to accept them from its own host";
 const NOT_LOCAL: &str = "this member accepts admin commands from 127.0.0.1 and ::1 only: run the command on its host, or through a forwarded port";
 
-/// How connections are protected.
+/// The encryption and authentication of connections between members.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub enum Security {
@@ -28,7 +28,7 @@ pub enum Security {
     Loopback,
     /// Plaintext everywhere: anyone who reaches the port can vote.
     Insecure,
-    /// Mutual TLS: only who has a certificate can ask anything but health.
+    /// Mutual TLS. A client without a certificate can only query health.
     #[cfg(feature = "tls-no-provider")]
     Tls(Tls),
     /// As [`Security::Insecure`], and callers at `127.0.0.1` or `::1` may send admin commands. A proxy
@@ -36,11 +36,11 @@ pub enum Security {
     InsecureLocalAdmin,
 }
 
-/// Who is at the other end of a connection that came in.
+/// The identity of the client of an inbound connection.
 pub(super) enum Caller {
-    /// Whoever it says that it is.
+    /// A plaintext client whose claimed identity is trusted.
     Unverified,
-    /// Somebody without a certificate, who may ask for health alone.
+    /// A plaintext client of a TLS member, which may only query health.
     #[cfg(feature = "tls-no-provider")]
     Anonymous,
     /// The owner of a certificate.
@@ -48,14 +48,14 @@ pub(super) enum Caller {
     Certified(CertificateNames),
 }
 
-/// What somebody may do who has connected.
+/// A caller's access level.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Rights {
-    /// To get a yes or no from the probes. Says why not more.
+    /// May get a yes or no from the probes. Holds the message for refusing more.
     Probe(&'static str),
-    /// To ask how the members are. Says why not more.
+    /// May also read the status and the journal. Holds the message for refusing more.
     Read(&'static str),
-    /// To give orders, too. Holds the operator's name, for the log.
+    /// May also send admin commands. Holds the operator's name, for the log.
     Admin(Arc<str>),
 }
 
@@ -67,7 +67,7 @@ impl Rights {
         }
     }
 
-    /// Returns the operator.
+    /// Returns the operator's name, or the refusal message.
     pub(super) fn check_admin(&self) -> Result<&str, &'static str> {
         match self {
             Rights::Probe(reason) | Rights::Read(reason) => Err(reason),
@@ -77,7 +77,7 @@ impl Rights {
 }
 
 impl Security {
-    /// Parses an address, and checks that a member may be there.
+    /// Parses an address, and checks that this mode allows it.
     pub(super) fn parse_address(&self, text: &str) -> Result<Address, TransportError> {
         let address = Address::parse(text)?;
         self.check(text, address.is_loopback())?;
@@ -89,7 +89,7 @@ impl Security {
         self.parse_address(text).map(drop)
     }
 
-    /// Whether members may be at that address.
+    /// Checks that this mode allows the address.
     pub(super) fn check(&self, address: &str, is_loopback: bool) -> Result<(), TransportError> {
         match self {
             Security::Loopback if !is_loopback => {
@@ -99,7 +99,7 @@ impl Security {
         }
     }
 
-    /// Greets the member that was dialled, and makes sure that it is that one.
+    /// Runs the client's TLS handshake, if any, and verifies that the server is `node`.
     pub(super) async fn connect(
         &self,
         stream: Stream,
@@ -116,7 +116,7 @@ impl Security {
         Ok(stream)
     }
 
-    /// Greets whichever member was dialled.
+    /// Runs the client's TLS handshake, if any, and accepts any member as the server.
     pub(super) async fn connect_any(
         &self,
         stream: Stream,
@@ -130,7 +130,7 @@ impl Security {
         Ok(stream)
     }
 
-    /// What that caller may do beside what members do.
+    /// Returns the caller's rights on the HTTP routes.
     pub(super) fn rights(&self, caller: &Caller, from: Option<IpAddr>) -> Rights {
         // Not all of 127.0.0.0/8: Istio's sidecar passes remote callers on from 127.0.0.6.
         let is_local =
@@ -156,7 +156,7 @@ impl Security {
         }
     }
 
-    /// Greets whoever has connected.
+    /// Runs the server's TLS handshake, if any, and identifies the caller.
     pub(super) async fn accept(&self, stream: Stream) -> io::Result<(Stream, Caller)> {
         #[cfg(feature = "tls-no-provider")]
         if let Security::Tls(tls) = self {
@@ -175,7 +175,7 @@ impl Security {
 }
 
 impl Caller {
-    /// Whether it is one of those nodes. `None` if it is whoever it says.
+    /// Whether the caller is one of `nodes`; `None` if its identity is unverified.
     pub(super) fn is_one_of<'a>(&self, nodes: impl Iterator<Item = &'a NodeId>) -> Option<bool> {
         let mut nodes = nodes;
         #[cfg(not(feature = "tls-no-provider"))]
@@ -189,10 +189,8 @@ impl Caller {
         }
     }
 
-    /// Who sends a request that claims to be of that node. `None` if nobody knows better.
-    ///
-    /// # Errors
-    /// The status for somebody who may send none.
+    /// Returns the authenticated sender of a request that claims to be from `claimed`, or `None` if
+    /// the caller is unverified. Fails if the caller may not send election requests.
     pub(super) fn authenticate(&self, claimed: &NodeId) -> Result<Option<NodeId>, Status> {
         #[cfg(not(feature = "tls-no-provider"))]
         let _ = claimed;
@@ -204,7 +202,7 @@ impl Caller {
             }
             #[cfg(feature = "tls-no-provider")]
             Caller::Certified(names) if names.identifies(claimed) => Ok(Some(claimed.clone())),
-            // The node refuses whoever poses as another, and raises an alarm.
+            // The core refuses a sender that impersonates another node, and raises an alarm.
             #[cfg(feature = "tls-no-provider")]
             Caller::Certified(names) => match names.first() {
                 Some(node) => Ok(Some(node.clone())),

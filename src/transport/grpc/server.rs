@@ -1,4 +1,4 @@
-//! The listener: bounded in every direction, because anyone who reaches the port may talk to it.
+//! The server on the members' port. Every resource is bounded, since any client may connect.
 
 mod bodies;
 mod client;
@@ -40,31 +40,28 @@ use crate::transport::{ADDRESSES_LEN_MAX, HandleError, Inbox};
 use crate::types::{NodeId, TraceContext};
 use crate::wire::FRAME_LEN_MAX;
 
-/// How long a connection may take for the handshake of TLS, and then to say what it speaks.
+/// The timeout for the TLS handshake, and again for the bytes that identify the protocol.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
-/// How often a connection is asked whether it is still there.
+/// The interval and timeout of keepalive pings.
 const KEEPALIVE: Duration = Duration::from_secs(20);
-/// How many requests of one connection may be under way: those of all groups share it, and more of
-/// them queue.
+/// The maximum concurrent requests on one connection, for all groups. Further ones queue.
 const STREAMS_MAX: u32 = 256;
-/// How much of one request, and of all of one connection, may lie here unread, in bytes.
+/// The HTTP/2 flow control windows, in bytes.
 const STREAM_WINDOW: u32 = 64 * 1024;
 const CONNECTION_WINDOW: u32 = 256 * 1024;
-/// How long one request may take, from its first header to the first of its answer. Members have
-/// shorter deadlines; this is for requests that never end.
+/// The timeout from a request's headers to its response's. Members use shorter deadlines; this
+/// catches requests that never end.
 const REQUEST_MAX: Duration = Duration::from_secs(60);
-/// How many requests of one connection may be refused in a second. The answers to further ones are
-/// delayed, so that a sender that repeats itself leaves the loop's thread to the node's own
-/// messages.
+/// The refusals per second and connection that are sent at once. Further ones are delayed, so that
+/// a client that keeps retrying does not monopolize the driver's thread.
 const REFUSALS_PER_SECOND: u32 = 8;
-/// How long they are held back.
 const REFUSAL_DELAY: Duration = Duration::from_secs(1);
 /// The largest list of headers, in bytes.
 const HEADERS_LEN_MAX: u32 = 8 * 1024;
-/// The pause after the system refused to accept: it is out of file descriptors.
+/// The delay after `accept` fails, usually for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
 
-/// Accepts for as long as it is polled. Dropping it closes the listener and every connection.
+/// Accepts connections forever. Dropping the future closes the listener and every connection.
 pub(super) async fn serve(listener: Listener, inbox: Inbox, peers: Arc<Peers>) {
     let server = Arc::new(ServerState::new(peers));
     let mut connections = Connections::new();
@@ -116,14 +113,14 @@ async fn connection(stream: Stream, inbox: Inbox, client: Arc<Client>, activity:
                 serve_http2(framed.into_stream(), session, client.clone()).await;
             }
             Ok(Ok(false)) => {
-                // Boxed, so that the connections of members need no room for it.
+                // Boxed, to keep the future of a member's connection small.
                 Box::pin(serve_http1(framed.into_stream(), session, client.clone())).await;
             }
             Ok(Err(_)) | Err(_) => {}
         }
     };
     client.run(serving).await;
-    // `Connections` may hold the standing until the next connection comes.
+    // `Connections` may keep the `Client` alive until the next connection arrives.
     client.release_claim();
 }
 
@@ -180,7 +177,7 @@ async fn serve_http2(stream: MeteredStream, session: Session, client: Arc<Client
     }
 }
 
-/// Runs the tasks of a connection in its turns.
+/// Runs hyper's tasks for a connection under that client's [`Scheduler`].
 #[derive(Clone)]
 struct ScheduledExecutor {
     spawner: Spawner,
@@ -200,7 +197,7 @@ where
     }
 }
 
-/// Answers whatever is asked on one connection.
+/// Dispatches the HTTP requests of one connection.
 #[derive(Clone)]
 struct Router {
     inbox: Inbox,
@@ -220,7 +217,7 @@ impl Router {
         Router { inbox, rights, election, downloads, client }
     }
 
-    /// Too many requests of strangers are refused before anything is made for them.
+    /// Handles a request. A non-member over its limit is refused before anything is allocated.
     fn answer(
         mut self,
         request: http::Request<Incoming>,
@@ -266,20 +263,19 @@ impl Router {
     }
 }
 
-/// Answers the calls of one connection.
+/// The gRPC election service of one connection.
 struct ElectionService(Session);
 
-/// A connection, as its calls see it.
+/// The state that the election requests of one connection share.
 struct Session {
     inbox: Inbox,
     peers: Arc<Peers>,
     caller: Caller,
-    /// Of this connection.
     refusals: Mutex<RateLimit>,
 }
 
 impl Session {
-    /// Whether an answer may leave at once: refusals of nodes that are no members are limited.
+    /// Whether a reply may be sent without delay. Refusals of non-members are rate-limited.
     fn may_reply_now(&self, reply: Result<&Reply, &HandleError>) -> bool {
         let refused = match reply {
             Ok(reply) => matches!(
@@ -321,7 +317,7 @@ impl Session {
         reply.map(tonic::Response::new).map_err(status_of_handle)
     }
 
-    /// Notes who speaks. Returns the sender, if it is authenticated.
+    /// Returns the sender if it is authenticated, and notifies its `Peer` that it is alive.
     fn authenticate(&self, request: &Request) -> Result<Option<NodeId>, Status> {
         let sender = self.caller.authenticate(&request.from.node)?;
         if sender.as_ref().is_none_or(|sender| *sender == request.from.node)
@@ -367,7 +363,7 @@ impl Election for ElectionService {
     }
 }
 
-/// The addresses that a request carries, unless they are too long or no text.
+/// Validates the address list of a request: `None` if it is empty, too long or not printable ASCII.
 fn addresses(text: &[u8]) -> Option<Arc<str>> {
     let is_valid =
         (1..=ADDRESSES_LEN_MAX).contains(&text.len()) && text.iter().all(u8::is_ascii_graphic);

@@ -1,4 +1,4 @@
-//! Who leads, asked from outside: `GET /status` and `POST /order` on the members' port.
+//! A client for a member's status (`GET /status`) and for admin commands (`POST /order`).
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
@@ -28,7 +28,7 @@ use crate::types::GroupId;
 pub(super) const STATUS: &str = "/status";
 pub(super) const ORDER: &str = "/order";
 pub(super) const GROUP: &str = "group=";
-/// The longest answer, in bytes: a hundred members and as many elections need less.
+/// The maximum response length, in bytes: enough for a hundred members and as many elections.
 const ANSWER_LEN_MAX: usize = 16 * 1024 * 1024;
 
 pub(super) async fn read_body(mut body: Incoming, len_max: usize) -> io::Result<Vec<u8>> {
@@ -44,11 +44,11 @@ pub(super) async fn read_body(mut body: Incoming, len_max: usize) -> io::Result<
     Ok(read)
 }
 
-/// Asks a member what it knows of a group, or of its first one. `address` is that of the members'
-/// port.
+/// Fetches a member's status for `group`, or for its first group. `address` is that of the members'
+/// port, and `limit` is the timeout.
 ///
 /// # Errors
-/// [`CallError`]: nobody answers there, or no member of a release that can.
+/// [`CallError`] if the request fails or is refused, or the server does not serve `/status`.
 pub async fn ask(
     address: &str,
     group: Option<&GroupId>,
@@ -64,10 +64,11 @@ pub async fn ask(
     serde_json::from_slice(&answer).map_err(|error| CallError::Malformed(error.to_string()))
 }
 
-/// Has a member do something in a group, or in its first one, and returns what has come of it in a sentence.
+/// Sends an admin command for `group`, or for the member's first group, and returns the member's
+/// success message. `limit` is the timeout.
 ///
 /// # Errors
-/// [`OrderError`].
+/// [`OrderError`] if the call fails or the member refuses the command.
 pub async fn order(
     address: &str,
     group: Option<&GroupId>,
@@ -84,15 +85,15 @@ pub async fn order(
     }
 }
 
-/// Why an order was not carried out.
+/// Why an admin command failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum OrderError {
-    /// The member was not reached, or did not answer. After [`CallError::Timeout`] and
-    /// [`CallError::Closed`] it may have carried it out.
+    /// The member was not reached, or did not respond. After [`CallError::Timeout`] or
+    /// [`CallError::Closed`], the command may still have run.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// It says why not.
+    /// The member refused the command. Holds its error message.
     #[error("{0}")]
     Refused(String),
 }
@@ -106,7 +107,7 @@ fn path_for_group(path: &str, group: Option<&GroupId>) -> String {
     }
 }
 
-/// Refuses an answer that no member gives, such as a proxy's error page, without repeating it.
+/// Rejects a response that no member would send, such as a proxy's error page, without quoting it.
 pub(super) fn check_sender(response: &Parts) -> Result<(), CallError> {
     let (code, kind) = (response.status, response.headers.get(header::CONTENT_TYPE));
     let is_gateway = matches!(code, StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT);

@@ -4,8 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::task::JoinSet;
 
-/// The tasks of one connection, which end with it: hyper would let them go on until their last call
-/// has ended.
+/// The tasks of one connection, aborted on drop. hyper would run them until their last call ends.
 #[derive(Debug)]
 pub(super) struct ConnectionTasks(Spawner);
 
@@ -26,7 +25,7 @@ impl Drop for ConnectionTasks {
     }
 }
 
-/// Adds tasks to a [`ConnectionTasks`], and none any more once that is gone.
+/// Spawns tasks into a [`ConnectionTasks`]. Does nothing once that is dropped.
 #[derive(Debug, Clone)]
 pub(super) struct Spawner {
     tasks: Arc<Mutex<Option<JoinSet<()>>>>,

@@ -1,5 +1,5 @@
-//! Mutual TLS between members. Both sides show a certificate, and the nodes that it names are those
-//! for which its owner may speak: what a message claims is held against it.
+//! Mutual TLS between members. Each side presents a certificate, and the sender that a message
+//! claims must be a node that the certificate names.
 //!
 //! A certificate names a node by a DNS name that is the node's, or the node's followed by the
 //! [domain](Tls::domain), or by the URI `spiffe://TRUST-DOMAIN/CLUSTER/NODE`. It needs both
@@ -48,7 +48,7 @@ const AUTHORITIES: &str = "the CA certificates";
 const CERTIFICATE: &str = "the certificate";
 const KEY: &str = "the key";
 
-/// How this node shows who it is, and whom it believes. A clone shares its certificates.
+/// A node's TLS configuration: its certificate, key and trusted CAs. Clones share the certificates.
 #[derive(Clone)]
 pub struct Tls {
     domain: Option<String>,
@@ -58,18 +58,18 @@ pub struct Tls {
     store: Arc<Store>,
 }
 
-/// What becomes of members that do not speak TLS yet. A cluster in plaintext gets there without a
-/// pause in three rolling restarts: the first with [`Spoken`](Plaintext::Spoken), the second with
-/// [`Accepted`](Plaintext::Accepted), the last without either.
+/// The treatment of members that do not use TLS yet. Three rolling restarts migrate a plaintext
+/// cluster without downtime: with [`Spoken`](Plaintext::Spoken), then with
+/// [`Accepted`](Plaintext::Accepted), then with the default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum Plaintext {
-    /// They are refused. Probes of the service `grpc.health.v1.Health` are answered all the same.
+    /// Refuses plaintext from members. Plaintext health probes are still answered.
     #[default]
     Refused,
-    /// They are believed, like anyone else who reaches the port: this node itself speaks TLS.
+    /// Dials with TLS, but accepts plaintext without authentication from any client.
     Accepted,
-    /// The same, and this node speaks plaintext with the others.
+    /// Dials in plaintext, and accepts both plaintext and TLS.
     Spoken,
 }
 
@@ -85,12 +85,12 @@ pub enum TlsError {
         /// The system's error.
         source: io::Error,
     },
-    /// Something is not the PEM that it should be.
+    /// A certificate or key is missing from its PEM text, or is invalid.
     #[error("{what}: {reason}")]
     Pem {
-        /// Which of the three: the CA certificates, the certificate, or the key.
+        /// The faulty input: the CA certificates, the certificate, or the key.
         what: &'static str,
-        /// What is wrong.
+        /// The cause and the remedy.
         reason: String,
     },
     /// No other member would accept the certificate of this node.
@@ -98,7 +98,7 @@ pub enum TlsError {
     Own {
         /// This node.
         node: NodeId,
-        /// Why.
+        /// The cause and the remedy.
         reason: String,
     },
     /// The feature `tls-no-provider` is used without `tls`, and no rustls provider is installed.
@@ -111,8 +111,8 @@ fn pem_error(what: &'static str, error: &dyn fmt::Display) -> TlsError {
 }
 
 impl Tls {
-    /// From PEM texts: the authorities whose certificates are accepted, the certificate of this node
-    /// with its intermediate ones, and its key.
+    /// Creates a configuration from PEM texts: the trusted CA certificates, this node's certificate
+    /// with its intermediates, and its private key.
     ///
     /// # Errors
     /// [`TlsError::Pem`], [`TlsError::NoProvider`].
@@ -129,7 +129,7 @@ impl Tls {
         Tls::new(None, pem)
     }
 
-    /// From the files `ca.crt`, `tls.crt` and `tls.key`, as a secret of Kubernetes has them.
+    /// Loads `ca.crt`, `tls.crt` and `tls.key` from a directory, such as a Kubernetes TLS secret.
     ///
     /// New files are used within a second, without a restart and without an election. If a start
     /// would refuse them, the previous ones stay in use and the member raises the condition
@@ -153,22 +153,22 @@ impl Tls {
         })
     }
 
-    /// A certificate for `planner-0.DOMAIN` names the node `planner-0`, too.
+    /// Sets a DNS suffix, so that a certificate for `planner-0.DOMAIN` also names node `planner-0`.
     #[must_use]
     pub fn domain(mut self, domain: impl Into<String>) -> Tls {
         self.domain = Some(domain.into().trim_matches('.').to_owned());
         self
     }
 
-    /// Reads the URIs of that cluster. An elector does so by itself.
+    /// Sets the cluster that SPIFFE URIs must name. An elector sets this automatically.
     #[must_use]
     pub fn cluster(mut self, cluster: ClusterId) -> Tls {
         self.cluster = Some(cluster);
         self
     }
 
-    /// Whose certificates may give [orders](crate::status::Order): DNS names and URIs, as the
-    /// certificates have them. By default none may, and all may ask for the
+    /// Sets the DNS names and URIs whose certificates may send [admin
+    /// commands](crate::status::Order). Default: none. Any trusted certificate may read the
     /// [status](crate::status).
     #[must_use]
     pub fn operators(mut self, names: impl IntoIterator<Item = impl Into<String>>) -> Tls {
@@ -181,7 +181,7 @@ impl Tls {
         self.operators.iter().map(String::as_str).find(|name| names.has_name(name))
     }
 
-    /// What becomes of members that do not speak TLS yet. Default [`Plaintext::Refused`].
+    /// Sets the treatment of members that do not use TLS yet. Default: [`Plaintext::Refused`].
     #[must_use]
     pub fn plaintext(mut self, plaintext: Plaintext) -> Tls {
         self.plaintext = plaintext;
@@ -197,21 +197,17 @@ impl Tls {
     }
 
     /// Checks that other members would accept this node's certificate, now and at each reload.
-    ///
-    /// # Errors
-    /// [`TlsError::Own`].
     pub(crate) fn check(&self, node: &NodeId) -> Result<(), TlsError> {
         let (domain, cluster) = (self.domain.clone(), self.cluster.clone());
         self.store.start(Member { node: node.clone(), domain, cluster })
     }
 
-    /// Reloads the files, and reports rejected files and a near expiry. Open connections notice
-    /// neither.
+    /// Reloads the files, and reports rejected files and a near expiry. Open connections are kept.
     pub(super) async fn watch(self, gauges: Arc<DriverGauges>) {
         self.store.watch(gauges).await;
     }
 
-    /// The handshake of a member that dials `peer`.
+    /// Runs the client handshake, and verifies that the server's certificate names `peer`.
     pub(super) async fn connect(
         &self,
         host: &str,
@@ -233,13 +229,13 @@ impl Tls {
         Ok(Stream::Tls(Box::new(stream)))
     }
 
-    /// The handshake of a client that dials any member. No task reloads a client's files.
+    /// Runs the client handshake with any member. Reloads first: a client has no reload task.
     pub(super) async fn connect_any(&self, host: &str, stream: Stream) -> io::Result<Stream> {
         self.store.reload_if_due();
         Ok(Stream::Tls(Box::new(self.store.context().connect(host, stream).await?)))
     }
 
-    /// The handshake of a member that was dialled.
+    /// Runs the server handshake.
     pub(super) async fn accept(&self, stream: Stream) -> io::Result<(Stream, CertificateNames)> {
         let stream = self.store.context().accept(stream).await?;
         let names = self.certified(&stream)?;
@@ -259,7 +255,7 @@ impl Tls {
 
 impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Never the key.
+        // Never print the key.
         f.debug_struct("Tls")
             .field("directory", &self.store.directory)
             .field("domain", &self.domain)

@@ -1,5 +1,5 @@
-//! Which requests reach the core: decided by a few comparisons, so that a flood of foreign requests
-//! costs next to nothing.
+//! Decides which requests reach the core. The checks are cheap, so a flood of foreign requests
+//! (those for another cluster, group or node) costs little.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -11,10 +11,10 @@ use crate::message::{Identity, Reason, Reply, ReplyBody, Request, Verdict};
 use crate::observer::{DriverGauges, Traffic};
 use crate::types::{ClusterHash, DiskId, GroupId, Incarnation, NodeId, StartId, Term, Time};
 
-/// How many foreign nodes reach the core in a second, each once, so that it reports them.
+/// The foreign senders per second that get one request through to the core, which reports them.
 const FOREIGN_NAMES_MAX: usize = 8;
-/// How many requests of nodes that no record lists reach the core in a second: a member that was
-/// added while this node was away is one of them.
+/// The requests per second from unlisted nodes that reach the core. Such a node may be a member
+/// that was added while this node was down.
 const NON_MEMBERS_PER_SECOND: u32 = 32;
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -30,24 +30,24 @@ pub(crate) struct Admission {
 #[derive(Debug, Default)]
 struct State {
     groups: HashMap<GroupId, ServedGroup>,
-    /// Who answers for groups that are not here: the first one.
+    /// This node's identity in its first group, used in replies for unknown groups.
     first: Option<Arc<Identity>>,
-    /// The members of all groups, and of how many each is one.
+    /// The members of all groups, each with its queued requests and its number of groups.
     members: BTreeMap<NodeId, (QueuedCount, usize)>,
-    /// Foreign nodes that were let in, and when.
+    /// The time at which each foreign sender was last admitted.
     foreign: BTreeMap<NodeId, Time>,
     non_members: RateLimit,
 }
 
 #[derive(Debug)]
 struct ServedGroup {
-    /// The identity that a stranger is answered with.
+    /// This node's redacted identity, for refusals.
     identity: Arc<Identity>,
     /// The nodes that the newest record lists.
     members: Vec<NodeId>,
 }
 
-/// How many requests wait under one name.
+/// The number of queued requests under one member's name.
 #[derive(Debug, Clone, Default)]
 pub(super) struct QueuedCount(Arc<AtomicUsize>);
 
@@ -63,18 +63,18 @@ impl QueuedCount {
     }
 }
 
-/// Where a request goes.
+/// The queue for a request, or its immediate refusal.
 pub(super) enum Lane {
     Member(QueuedCount),
     NonMember,
-    /// To the reader of the inbox: no driver serves a group yet.
+    /// No group is registered yet. The request joins the members' lane uncounted.
     Unknown,
     /// A member asks about a group that this node does not run, as during a rollout.
     NoSuchGroup(Box<Reply>),
     Refused(Box<Reply>),
 }
 
-/// Allows so many in a second.
+/// A rate limiter with a fixed one-second window.
 #[derive(Debug, Default)]
 pub(in crate::transport) struct RateLimit {
     second: Time,
@@ -123,19 +123,18 @@ impl Admission {
         &self.driver_gauges
     }
 
-    /// Now, on the clock of its node.
     #[cfg(feature = "grpc")]
     pub(crate) fn now(&self) -> Time {
         self.clock.now()
     }
 
-    /// This node in the group of a request that names none.
+    /// This node's identity in its first group.
     #[cfg(feature = "grpc")]
     pub(in crate::transport) fn default_identity(&self) -> Option<Arc<Identity>> {
         self.state().first.clone()
     }
 
-    /// Serves a group.
+    /// Registers a group, given this node's identity in it.
     pub(crate) fn serve(&self, identity: &Identity) {
         let served = ServedGroup { identity: Arc::new(redacted(identity)), members: Vec::new() };
         let mut state = self.state();
@@ -143,8 +142,8 @@ impl Admission {
         state.groups.insert(identity.group.clone(), served);
     }
 
-    /// Serves a group no longer. The last group stays listed while the port closes: a refusal in its
-    /// name would tell its members that this node is of another cluster.
+    /// Unregisters a group. The last group stays registered while the port closes, because refusing
+    /// its requests would tell its members that this node is of another cluster.
     pub(crate) fn leave(&self, group: &GroupId) {
         if self.state().groups.len() == 1 {
             return;
@@ -159,13 +158,12 @@ impl Admission {
         }
     }
 
-    /// Whether this node runs more than one group.
     #[cfg(feature = "grpc")]
     pub(crate) fn has_several_groups(&self) -> bool {
         self.state().groups.len() > 1
     }
 
-    /// Takes the nodes that the newest record of a group lists. Returns whether they have changed.
+    /// Sets a group's members from its newest record. Returns whether they changed.
     pub(crate) fn list<'a>(
         &self,
         group: &GroupId,
@@ -187,13 +185,13 @@ impl Admission {
         true
     }
 
-    /// Whether a record lists that node. Without a driver there is none, and anybody may be.
+    /// Whether any group's record lists `node`. Always true while no group is registered.
     pub(crate) fn lists(&self, node: &NodeId) -> bool {
         let state = self.state();
         state.groups.is_empty() || state.members.contains_key(node)
     }
 
-    /// The driver has taken a request of that node: it waits no longer.
+    /// Records that the driver has dequeued a request of `node`.
     pub(crate) fn release(&self, node: &NodeId) {
         if let Some((queued, _)) = self.state().members.get(node) {
             queued.release();
@@ -215,8 +213,8 @@ impl Admission {
             && is_authentic
             && state.members.contains_key(&from.node)
         {
-            // The answer names another group, which says that this one is not here. Every release
-            // knows this reason, and sends it without the delay of refusals to strangers.
+            // The reply names another group, which shows that this one is not here. Every release
+            // knows this reason, and does not delay it as it does refusals of non-members.
             return Lane::NoSuchGroup(Box::new(refusal(first.clone(), request, Reason::Stopping)));
         }
         if local.is_none() || is_misdirected {
@@ -240,13 +238,12 @@ impl Admission {
         }
     }
 
-    /// Held for a few comparisons, by everyone.
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The identity without anything that a stranger could use.
+/// The identity without the fields that a non-member could misuse.
 fn redacted(identity: &Identity) -> Identity {
     Identity {
         cluster_hash: ClusterHash(0),

@@ -1,4 +1,4 @@
-//! The way back of an answer.
+//! Routes the driver's reply back to the transport that received the request.
 
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{mpsc, oneshot};
@@ -6,10 +6,10 @@ use tokio::sync::{mpsc, oneshot};
 use crate::message::Reply;
 use crate::transport::HandleError;
 
-/// What became of the request with that number.
+/// A call number and the outcome of that call.
 pub(crate) type NumberedReply = (u64, Result<Reply, HandleError>);
 
-/// Takes the answer to one request. Dropped before that, it says that there will be none.
+/// Sends the reply to one request. If dropped first, sends [`HandleError::Unanswered`].
 #[derive(Debug)]
 pub(crate) struct Responder(Option<Destination>);
 
@@ -20,12 +20,12 @@ enum Destination {
 }
 
 impl Responder {
-    /// For who waits for this one answer.
+    /// Returns a responder and the future of its reply.
     pub(crate) fn alone() -> (Responder, impl Future<Output = Result<Reply, HandleError>>) {
         let (sender, mut answer) = oneshot::channel();
         let answer = async move {
             match answer.try_recv() {
-                // A refusal at the door comes at once, also to a task that has used up its turn.
+                // An immediate refusal is returned even if the task's tokio budget is used up.
                 Ok(answer) => answer,
                 Err(TryRecvError::Empty) => answer.await.unwrap_or(Err(HandleError::Unanswered)),
                 Err(TryRecvError::Closed) => Err(HandleError::Unanswered),
@@ -34,7 +34,7 @@ impl Responder {
         (Responder(Some(Destination::Oneshot(sender))), answer)
     }
 
-    /// For who takes many answers from one channel: nothing is allocated for each.
+    /// Returns a responder that sends to a shared channel, without allocating per request.
     #[cfg_attr(not(feature = "grpc"), allow(dead_code, reason = "only a connection has many"))]
     pub(crate) fn numbered(
         number: u64,
@@ -43,7 +43,6 @@ impl Responder {
         Responder(Some(Destination::Numbered(number, answers)))
     }
 
-    /// Answers, if anybody still waits.
     pub(crate) fn send(mut self, answer: Result<Reply, HandleError>) {
         self.deliver(answer);
     }

@@ -1,6 +1,6 @@
-//! Messages as frames. A heartbeat is the one before it with another number, and so is its answer:
-//! both ends of a connection remember the last of each group in a slot, and a repeat is 23 bytes that
-//! nobody encodes, decodes or allocates for.
+//! Encodes messages as frames, and compresses repeats. Successive heartbeats, and their replies,
+//! usually differ only in `id`. Both ends cache each group's last one in a slot, so a repeat is 23
+//! bytes and needs no protobuf coding or allocation.
 
 use std::collections::HashMap;
 
@@ -10,14 +10,14 @@ use crate::message::{Reply, ReplyBody, Request, RequestId};
 use crate::types::GroupId;
 use crate::wire::{FRAME_LEN_MAX, WireError};
 
-/// How many slots anybody may use: each costs the other end up to 3 kB.
+/// The slots that any client may use. Each costs the other end up to 3 kB.
 const SLOTS_MIN: u16 = 4;
-/// How many a member may use. The heartbeats of further groups travel in full.
+/// The slots that a member may use. The heartbeats of further groups are sent in full.
 pub(crate) const SLOTS_MAX: u16 = 16_384;
 
-/// A message that may be much like the one before it.
+/// A message that may differ from the previous one only in its `id`.
 pub(crate) trait Repeatable: WireMessage + Clone + PartialEq {
-    /// Its group, if it is a heartbeat or may be the answer to one.
+    /// The message's group, if it is a heartbeat or may be the reply to one.
     fn heartbeat_group(&self) -> Option<&GroupId>;
     fn id(&self) -> RequestId;
     fn set_id(&mut self, id: RequestId);
@@ -47,8 +47,8 @@ impl Repeatable for Reply {
     }
 }
 
-/// Writes the messages of one direction. **Invariant:** each of its slots holds what that of the
-/// [`Decoder`] will hold, once that has read all that was written.
+/// Writes the messages of one direction. **Invariant:** its slots equal those of the peer's
+/// [`Decoder`] once that has read everything written.
 #[derive(Debug)]
 pub(crate) struct Encoder<M> {
     slots: HashMap<GroupId, (u16, Box<M>)>,
@@ -60,10 +60,7 @@ impl<M: Repeatable> Encoder<M> {
         Encoder { slots: HashMap::new(), slots_max: SLOTS_MIN }
     }
 
-    /// Appends the frame of a message.
-    ///
-    /// # Errors
-    /// It is too long. Nothing was appended.
+    /// Appends the frame of a message. Fails, appending nothing, if the message is too long.
     pub(crate) fn write(
         &mut self,
         call: u64,
@@ -110,10 +107,8 @@ impl<M: Repeatable> Decoder<M> {
         Decoder { slots: Vec::new(), slots_max: SLOTS_MIN }
     }
 
-    /// The message of a frame that is one, or repeats one.
-    ///
-    /// # Errors
-    /// It cannot be read. Neither can its repeats: none is taken for what the slot held before.
+    /// Decodes a `MESSAGE` or `REPEAT` frame. An invalid message clears its slot, so that its
+    /// repeats fail too instead of yielding the slot's older message.
     pub(crate) fn read(&mut self, header: Header, content: &[u8]) -> Result<M, WireError> {
         let slot = usize::from(header.slot);
         let no_slot = || WireError::OutOfRange { field: "slot".into(), value: header.slot.into() };
@@ -153,7 +148,7 @@ mod tests {
     use crate::record::HardState;
     use crate::types::{ClusterId, DiskId, NodeId, StartId, Term};
 
-    /// Of one of twice as many groups as there are slots. Now and then one thing is not as usual.
+    /// A request of one of twice as many groups as there are slots, usually a plain heartbeat.
     fn random_request(rng: &mut Xoshiro256PlusPlus) -> Request {
         let to = NodeId::new("a").expect("a name");
         let mut config = Config::new(ClusterId::new("c").expect("a name"), to.clone(), Vec::new());

@@ -1,4 +1,4 @@
-//! Bodies with limits: of requests, and of answers.
+//! HTTP bodies that enforce the server's time and memory limits.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -11,15 +11,15 @@ use tonic::codegen::StdError;
 
 use super::client::{BytePermit, Client, RequestPermit};
 
-/// How long a request may take to arrive, from its first header to its last byte.
+/// The timeout for receiving a request, from its first header to its last byte.
 pub(super) const ARRIVAL_MAX: Duration = Duration::from_secs(10);
 
-/// The body of a request, which must end soon.
+/// A request body with a deadline and a byte limit.
 #[derive(Debug)]
 pub(super) struct Request {
     body: Incoming,
     bytes: BytePermit,
-    /// Most are here at once, and need none.
+    /// Created lazily, since most bodies arrive at once.
     deadline: Option<Pin<Box<Sleep>>>,
 }
 
@@ -64,7 +64,7 @@ impl Body for Request {
     }
 }
 
-/// The body of an answer, with the room that its request has until it has left.
+/// A response body that holds its request's permit until it has been sent.
 #[derive(Debug)]
 pub(super) struct Response {
     pub(super) body: tonic::body::Body,

@@ -1,8 +1,8 @@
-//! Whether a connection is a member's, and what those of strangers may use together.
+//! Classifies each inbound connection as a member's or not, and limits what non-members may use.
 //!
-//! A member is known by its certificate; without one by its address, if this node has reached a
-//! member there. Everybody else is a stranger, also a member behind a translation of addresses: it
-//! is served like the others, and shares what they share.
+//! A member is identified by its certificate, or else by an IP address at which this node has
+//! reached a member. Any other client is a non-member, including a member behind NAT: it is still
+//! served, within the limits that all non-members share.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -16,23 +16,23 @@ use super::super::peers::Peers;
 use super::handshake_log::HandshakeLog;
 use super::scheduler::{self, Scheduler};
 
-/// How many requests of strangers may be under way, together.
+/// The maximum in-flight requests of all non-members together.
 const REQUESTS_MAX: usize = 256;
-/// So many may be on each connection in any case.
+/// The in-flight requests that each connection may have even at that limit.
 const RESERVED_REQUESTS: usize = 8;
-/// How many bytes of unfinished requests strangers may have here, together.
+/// The maximum bytes of partly received requests of all non-members together.
 const BYTES_MAX: usize = 4 * 1024 * 1024;
-/// So many may be of each request in any case: most are shorter.
+/// The bytes that each request may have even at that limit. Most requests are shorter.
 const RESERVED_BYTES: usize = 1024;
 
-/// What all connections share.
+/// The state that all inbound connections share.
 #[derive(Debug)]
 pub(super) struct ServerState {
     peers: Arc<Peers>,
     shared_scheduler: Scheduler,
     requests: AtomicUsize,
     bytes: AtomicUsize,
-    /// How many connections from an address count as those of the members there.
+    /// The number of connections from each address that claim to be a member at that address.
     claims: Mutex<BTreeMap<IpAddr, usize>>,
     pub(super) handshake_log: HandshakeLog,
     /// A permit for each download of the journal.
@@ -59,16 +59,15 @@ impl ServerState {
     }
 }
 
-/// Who is at the other end of a connection, as far as it is known.
+/// The classification and resource use of one inbound connection.
 #[derive(Debug)]
 pub(super) struct Client {
     server: Arc<ServerState>,
     /// `None` in a simulation.
     pub(super) address: Option<IpAddr>,
     is_member: AtomicBool,
-    /// It is one because of its address.
+    /// Whether the connection is counted in [`ServerState::claims`].
     has_claim: AtomicBool,
-    /// It has asked something.
     pub(super) has_requested: AtomicBool,
     requests: AtomicUsize,
     own_scheduler: Scheduler,
@@ -99,7 +98,7 @@ impl Client {
         self.is_member.load(Ordering::Relaxed)
     }
 
-    /// Takes it for a member's if one lives at its address, and has no other connection.
+    /// Marks the client as a member if its address has more members than member connections.
     pub(super) fn identify_by_address(&self) {
         let Some(address) = self.address.filter(|_| !self.is_member()) else { return };
         let members = self.server.peers.count_at(address);
@@ -115,7 +114,7 @@ impl Client {
         }
     }
 
-    /// A certificate, or the lack of one, has told who it is.
+    /// Overrides the classification by address with the result of the TLS handshake.
     pub(super) fn set_member(&self, is_member: bool) {
         self.release_claim();
         self.is_member.store(is_member, Ordering::Relaxed);
@@ -135,20 +134,19 @@ impl Client {
         }
     }
 
-    /// Runs something for this connection: in turns with the rest of it, or with that of all
-    /// strangers.
+    /// Runs a task under the member's own scheduler, or the one that non-members share.
     pub(super) async fn run<F: Future>(&self, task: F) -> F::Output {
         let current =
             || if self.is_member() { &self.own_scheduler } else { &self.server.shared_scheduler };
         scheduler::run(current, task).await
     }
 
-    /// Room for one more request; `None` if strangers have too many.
+    /// Returns a permit for one more request; `None` at the limit.
     pub(super) fn begin_request(self: &Arc<Client>) -> Option<RequestPermit> {
         self.has_capacity().then(|| self.take_permit())
     }
 
-    /// Whether there is room for one more request. If not, some of this connection are under way.
+    /// Whether another request is allowed. If not, this connection has requests in flight.
     pub(super) fn has_capacity(&self) -> bool {
         self.is_member()
             || self.requests.load(Ordering::Relaxed) < RESERVED_REQUESTS
@@ -165,7 +163,7 @@ impl Client {
         RequestPermit { client: self.clone(), is_limited }
     }
 
-    /// Room for a request that has not ended.
+    /// Returns an empty permit, to which [`BytePermit::take`] adds bytes.
     pub(super) fn byte_permit(&self) -> BytePermit {
         BytePermit { server: (!self.is_member()).then(|| self.server.clone()), taken: 0 }
     }
@@ -177,7 +175,7 @@ impl Drop for Client {
     }
 }
 
-/// What a request occupies, until its answer has left.
+/// Counts a request against the limits until its reply has been sent.
 #[derive(Debug)]
 pub(super) struct RequestPermit {
     client: Arc<Client>,
@@ -193,16 +191,16 @@ impl Drop for RequestPermit {
     }
 }
 
-/// The bytes of a request that has not ended.
+/// Counts the bytes of a partly received request against the limit.
 #[derive(Debug)]
 pub(super) struct BytePermit {
-    /// `None` if nobody counts them.
+    /// `None` for a member, whose bytes are not counted.
     server: Option<Arc<ServerState>>,
     taken: usize,
 }
 
 impl BytePermit {
-    /// Takes room for some more. Returns whether there was any.
+    /// Adds `len` bytes, and returns whether they are within the limit.
     pub(super) fn take(&mut self, len: usize) -> bool {
         let Some(server) = &self.server else { return true };
         self.taken += len;

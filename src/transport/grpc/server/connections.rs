@@ -1,4 +1,4 @@
-//! The connections that came in: as many of strangers as there is room for, and all of members.
+//! Tracks inbound connections. Those of non-members are limited, and evicted at the limit.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -12,22 +12,20 @@ use tokio::time::Instant;
 use super::super::activity::Activity;
 use super::client::Client;
 
-/// How many connections strangers may have.
 const NON_MEMBERS_MAX: usize = 128;
-/// They may have one in so many of the files that this process may open: the application needs some,
-/// too.
+/// Non-members may use the process's file limit divided by this. The application needs the rest.
 const FILE_LIMIT_DIVISOR: usize = 4;
-/// How often it is told that strangers had to make room.
+/// The minimum interval between warnings about evictions.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The tasks of all connections. Dropping it closes them.
 #[derive(Debug)]
 pub(super) struct Connections {
     pub(super) tasks: JoinSet<()>,
-    /// The oldest first; among them some that have turned out to be members since.
+    /// Oldest first. May include clients that have since been identified as members.
     non_members: Vec<NonMember>,
     non_members_max: usize,
-    /// How many were closed since that was told.
+    /// The evictions since the last warning.
     closed: u64,
     logged_at: Option<Instant>,
 }
@@ -46,7 +44,7 @@ impl Connections {
         Connections { tasks, non_members, non_members_max, closed: 0, logged_at: None }
     }
 
-    /// Runs a connection. A stranger's takes the place of another one if there is no room.
+    /// Spawns a connection's task. At the limit, a non-member's connection evicts another.
     pub(super) fn admit(
         &mut self,
         client: Arc<Client>,
@@ -65,8 +63,7 @@ impl Connections {
         self.non_members.push(NonMember { client, activity, task });
     }
 
-    /// Closes a stranger's connection: one from where most come, the first of those that have
-    /// said least.
+    /// Closes the oldest of the least active non-member connections of the busiest network.
     pub(super) fn evict_one(&mut self) {
         let mut per_network = BTreeMap::<_, usize>::new();
         for entry in &self.non_members {
@@ -84,7 +81,6 @@ impl Connections {
         }
     }
 
-    /// Says so at once, and then once a minute as long as it goes on.
     fn log_evictions(&mut self, busiest: Option<IpAddr>) {
         if self.logged_at.is_some_and(|logged_at| logged_at.elapsed() < LOG_INTERVAL) {
             return;
@@ -103,7 +99,7 @@ impl Connections {
 }
 
 impl NonMember {
-    /// Where it comes from: whoever has one address of IPv6 has 2^64.
+    /// The client's IPv4 address or IPv6 /64 prefix, since one IPv6 host has a whole prefix.
     fn network(&self) -> Option<IpAddr> {
         self.client.address.map(|address| match address {
             IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
@@ -116,7 +112,7 @@ impl NonMember {
     }
 }
 
-/// How many files this process may have open.
+/// The process's limit on open files.
 fn files_max() -> usize {
     #[cfg(unix)]
     {
@@ -169,7 +165,7 @@ mod tests {
             fixture.connect(2);
         }
         assert!(fixture.has(&alone) && fixture.has(&active));
-        // Who turns out to be a member needs no room.
+        // A client that is identified as a member no longer counts.
         active.set_member(true);
         fixture.connect(2);
         assert!(!fixture.has(&active));

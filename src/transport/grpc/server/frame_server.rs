@@ -1,8 +1,8 @@
-//! The answering end of a connection that carries [frames](super::super::frames): one task reads
-//! all requests, and writes the answers that are there at once in one go.
+//! The server end of a connection that carries [frames](super::super::frames). One task reads all
+//! requests, and sends the replies that are ready in one write.
 //!
-//! A stranger has the limits that it has with gRPC. Who has no room for another request, or does not
-//! read its answers, is not listened to until that has changed.
+//! Non-members have the same limits as with gRPC. Reading pauses while a client is at its request
+//! limit or does not read its replies.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -25,10 +25,10 @@ use crate::transport::inbox::{NumberedReply, Responder};
 use crate::types::TraceContext;
 use crate::wire::WireError;
 
-/// How many bytes of answers may wait to leave before no more are made, and no requests read.
+/// The buffered reply bytes above which no more replies are encoded and no requests read.
 const OUTGOING_LEN_MAX: usize = 16 * 1024;
-/// How many refusals may be held back. Further ones are never sent: a member's other groups must not
-/// wait for those that are refused.
+/// The maximum number of delayed refusals. Further ones are dropped, so that a member's refused
+/// groups do not block its other groups.
 const DELAYED_MAX: usize = 256;
 
 /// Accepts an offer of frames, and serves until the connection ends.
@@ -60,14 +60,14 @@ struct FrameServer {
     client: Arc<Client>,
     decoder: Decoder<Request>,
     encoder: Encoder<Reply>,
-    /// Of the next request.
+    /// The trace context of the next request.
     context: TraceContext,
     added_peers: Option<Arc<str>>,
     responder: mpsc::UnboundedSender<NumberedReply>,
     answers: mpsc::UnboundedReceiver<NumberedReply>,
     /// One for each request that is not answered yet.
     permits: Vec<RequestPermit>,
-    /// What the frame occupies that has not ended.
+    /// Accounts for the bytes of a partly received frame.
     unfinished: Option<BytePermit>,
     delayed: VecDeque<(Pin<Box<Sleep>>, NumberedReply)>,
     keepalive: Pin<Box<Sleep>>,
@@ -93,7 +93,8 @@ impl FrameServer {
         self.framed.outgoing.len() > OUTGOING_LEN_MAX
     }
 
-    /// A machine that vanished sends no end of file, and a stranger's frame may never end.
+    /// Pings the client, and fails if no frame has arrived since the last ping. A vanished machine
+    /// sends no end of file, and a non-member's frame may never end.
     fn keep_alive(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         while self.keepalive.as_mut().poll(context).is_ready() {
             if std::mem::replace(&mut self.is_pinged, true) {
@@ -105,7 +106,7 @@ impl FrameServer {
         Ok(())
     }
 
-    /// Tells who has turned out to be a member.
+    /// Sends `WELCOME` once the client is identified as a member.
     fn welcome(&mut self) {
         self.client.identify_by_address();
         if self.decoder.slots_max < SLOTS_MAX && self.client.is_member() {
@@ -115,7 +116,7 @@ impl FrameServer {
     }
 
     fn read_requests(&mut self, context: &mut Context<'_>) -> io::Result<()> {
-        // Without room some answers are still to come, and each wakes this task.
+        // At the limit, replies are still pending, and each wakes this task.
         while !self.is_full() && self.client.has_capacity() {
             let Poll::Ready((header, content)) = self.framed.poll_frame(context)? else {
                 return self.count_unfinished();

@@ -1,4 +1,4 @@
-//! Whoever was refused at the greeting, for the log: it has learned why, and the people here should.
+//! Logs failed inbound TLS handshakes, rate-limited. Otherwise only the client would see the cause.
 
 use std::io;
 use std::net::IpAddr;
@@ -9,15 +9,14 @@ use tokio::time::Instant;
 
 use super::super::error::tls_failure;
 
-/// How often it is told, as long as it goes on.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// How many were refused since that was told, and when it was.
+/// The number of failures since the last warning, and the time of that warning.
 #[derive(Debug, Default)]
 pub(super) struct HandshakeLog(Mutex<(u64, Option<Instant>)>);
 
 impl HandshakeLog {
-    /// Tells why, unless somebody has only looked whether the port is open.
+    /// Counts and logs a failure, unless the client only checked that the port is open.
     pub(super) fn record_failure(&self, address: Option<IpAddr>, error: &io::Error) {
         let has_sent_data =
             matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::Other);

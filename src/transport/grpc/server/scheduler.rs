@@ -1,5 +1,5 @@
-//! Tasks that take turns, so that however many there are, everyone else on their thread waits for a
-//! few of them at a time.
+//! Runs a set of tasks one poll (a slice) at a time, so that however many there are, other tasks on
+//! the thread wait for only a few of them.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -11,17 +11,18 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
-/// After so many turns the other tasks of the thread have theirs, and the runtime looks at its
-/// sockets. Where time is limited, that is so after each.
+/// After this many slices, the runtime gets to run other tasks and poll its sockets. A limited
+/// scheduler yields at every slice.
 const SLICES_PER_YIELD: usize = 8;
-/// Those whose time is limited have one part in so many of it.
+/// A limited scheduler may use the thread's time divided by this.
 const SHARE_DIVISOR: u32 = 4;
-/// How far ahead of their part they may be before they pause.
+/// A limited scheduler sleeps once `repaid_at` is further ahead than this.
 const BURST_MAX: Duration = Duration::from_millis(16);
-/// A longer turn was a pause of the whole process, which must not keep probes and peers waiting.
+/// The most that one slice is charged. A longer one was a pause of the whole process, which must
+/// not delay probes and peers.
 const SLICE_MAX: Duration = Duration::from_millis(50);
 
-/// Lets one task at a time run until it waits for something; next is who has waited longest.
+/// Lets one task at a time be polled, in FIFO order.
 #[derive(Debug)]
 pub(super) struct Scheduler {
     next: Semaphore,
@@ -32,13 +33,13 @@ pub(super) struct Scheduler {
 
 #[derive(Debug, Clone, Copy)]
 struct Budget {
-    /// When the time that was used will have been their part.
+    /// The time at which the slices used so far will be within the allowed share.
     repaid_at: Instant,
-    /// When the last turn ended.
+    /// The end of the last slice.
     ended_at: Instant,
 }
 
-/// A turn, until it is dropped.
+/// The right to poll one task. Dropping it charges the elapsed time to the budget.
 struct Slice<'a> {
     scheduler: &'a Scheduler,
     begun: Instant,
@@ -46,12 +47,12 @@ struct Slice<'a> {
 }
 
 impl Scheduler {
-    /// Turns without a limit to their time.
+    /// A scheduler without a time limit.
     pub(super) fn new() -> Scheduler {
         Scheduler { next: Semaphore::new(1), begun: AtomicUsize::new(0), budget: None }
     }
 
-    /// Turns that together take at most a quarter of a thread's time.
+    /// A scheduler whose tasks together use at most a quarter of the thread's time.
     pub(super) fn limited() -> Scheduler {
         let now = Instant::now();
         let budget = Some(Mutex::new(Budget { repaid_at: now, ended_at: now }));
@@ -60,16 +61,16 @@ impl Scheduler {
 
     async fn begin(&self) -> Slice<'_> {
         let mut begun = Instant::now();
-        // It is never closed.
+        // The semaphore is never closed.
         let permit = self.next.acquire().await.ok();
         let per_yield = if self.budget.is_some() { 1 } else { SLICES_PER_YIELD };
         if self.begun.fetch_add(1, Ordering::Relaxed) % per_yield == per_yield - 1 {
-            // Meanwhile everyone else waits for this turn.
+            // The permit is held, so the other scheduled tasks keep waiting.
             tokio::task::yield_now().await;
         }
         if let Some(budget) = &self.budget {
             let Budget { repaid_at, ended_at } = *lock(budget);
-            // To change from one to the next costs time, too.
+            // The switch between tasks is charged too.
             begun = begun.max(ended_at);
             if repaid_at > Instant::now() + BURST_MAX {
                 tokio::time::sleep_until(repaid_at).await;
@@ -91,7 +92,7 @@ impl Drop for Slice<'_> {
     }
 }
 
-/// Runs a task to its end, each time that it is woken in a turn of those that are `turns` then.
+/// Runs a task to completion. Each poll takes a slice from the scheduler that is current then.
 pub(super) async fn run<'a, F: Future>(
     scheduler: impl Fn() -> &'a Scheduler,
     task: F,
@@ -108,7 +109,6 @@ pub(super) async fn run<'a, F: Future>(
     }
 }
 
-/// Waits until this task is woken.
 async fn woken() {
     let mut has_waited = false;
     poll_fn(|_| match std::mem::replace(&mut has_waited, true) {
@@ -141,7 +141,6 @@ mod tests {
         assert!(resumed.elapsed() <= SLICE_MAX * SHARE_DIVISOR, "{:?}", resumed.elapsed());
     }
 
-    /// However many are ready, whoever takes no part waits for a few of them.
     #[tokio::test]
     async fn an_outside_task_waits_for_only_a_few_scheduled_tasks() {
         const TASKS: usize = 500;
@@ -160,7 +159,7 @@ mod tests {
                 run(|| &scheduler, busy).await;
             });
         }
-        // All wait for their first turn.
+        // Now all tasks wait for their first slice.
         yield_now().await;
         let before = ran.load(Ordering::Relaxed);
         for _ in 0..YIELDS {

@@ -11,10 +11,10 @@ use webpki::{EndEntityCert, Error, KeyUsage, VerifiedPath};
 use super::{AUTHORITIES, TlsError, pem_error};
 
 const DAY: u64 = 24 * 3600;
-/// A certificate is near its expiry in the last quarter of its lifetime: cert-manager renews with a
-/// third left.
+/// The expiry warning starts in the last quarter of a certificate's lifetime. cert-manager renews
+/// with a third left.
 const WARNING_DIVISOR: u64 = 4;
-/// However long it lives, it is not near before this many seconds are left.
+/// The warning starts at most this many seconds before the expiry.
 const WARNING_LEAD_MAX: u64 = 14 * DAY;
 /// The first second of the year 10,000: no certificate lasts so long.
 const FAR_FUTURE: u64 = 253_402_300_800;
@@ -28,7 +28,7 @@ pub(super) struct Authorities {
     certificates: Vec<CertificateDer<'static>>,
 }
 
-/// When the certificates from a leaf up to its CA expire.
+/// The expiry times of the certificates from a leaf up to its CA.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Expiry(Vec<Entry>);
 
@@ -178,7 +178,8 @@ fn since_epoch() -> Duration {
     std::time::UNIX_EPOCH.elapsed().unwrap_or_default()
 }
 
-/// In the largest unit of which there are two. A condition is logged again when its text changes.
+/// Formats in the largest unit of which there are at least two. The text must change rarely,
+/// because each change logs the condition again.
 fn format_duration(seconds: u64) -> String {
     let units = [(DAY, "days"), (3600, "hours"), (60, "minutes")];
     match units.into_iter().find(|(unit, _)| seconds >= 2 * unit) {
@@ -187,7 +188,7 @@ fn format_duration(seconds: u64) -> String {
     }
 }
 
-/// The cause and the remedy.
+/// Describes the cause and the remedy of a verification error.
 pub(super) fn explain(error: &Error) -> String {
     let text = match error {
         Error::CertExpired { .. } => "it has expired: renew it",

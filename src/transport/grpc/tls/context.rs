@@ -1,5 +1,5 @@
-//! What both ends of a handshake need. TLS 1.3 only; no session is resumed, so that every connection
-//! is judged by the certificates of its own day.
+//! The rustls configurations for one set of certificates. Only TLS 1.3 is used. Sessions are never
+//! resumed, so every connection is verified against the current certificates.
 
 use std::error::Error;
 use std::sync::{Arc, OnceLock};
@@ -30,7 +30,7 @@ use super::names::Member;
 use super::{AUTHORITIES, CERTIFICATE, TlsError, pem_error};
 use crate::transport::crypto;
 
-/// The certificates of one moment, ready for connections.
+/// One version of the certificates, with the client and server configurations built from it.
 pub(in crate::transport::grpc) struct TlsContext {
     pub(super) pem: Pem,
     client: Arc<ClientConfig>,
@@ -66,14 +66,14 @@ impl TlsContext {
         Ok(())
     }
 
-    /// The part of [`TlsContext::validate`] that concerns a client that is no member.
+    /// The part of [`TlsContext::validate`] that applies to a non-member client.
     pub(super) fn validate_client(&self) -> Result<(), TlsError> {
         let verified = self.authorities.verify(&self.own.cert, KeyUsage::client_auth());
         verified.map_err(|reason| pem_error(CERTIFICATE, &reason))
     }
 
-    /// A handshake with itself, in memory. It finds what the chain does not show, such as a key
-    /// that cannot sign in TLS 1.3.
+    /// Runs an in-memory handshake with itself, to find faults that the chain does not show, such
+    /// as a key that cannot sign in TLS 1.3.
     fn test_handshake(&self) -> Result<(), Box<dyn Error>> {
         let client = ClientConnection::new(self.client.clone(), "localhost".try_into()?)?;
         let mut from = Connection::from(client);
@@ -101,12 +101,12 @@ impl TlsContext {
         trusts(self, self) && !trusts(self, new) && !trusts(new, self)
     }
 
-    /// When the chain expires that was [validated](TlsContext::validate).
+    /// The expiry of the chain, known after [`TlsContext::validate`].
     pub(super) fn expiry(&self) -> Expiry {
         self.expiry.get().cloned().unwrap_or_default()
     }
 
-    /// Greets as whoever connects. `host` only tells a proxy where to go.
+    /// Runs the client handshake. `host` is only sent as SNI, for proxies.
     pub(in crate::transport::grpc) async fn connect<S>(
         &self,
         host: &str,
@@ -120,7 +120,6 @@ impl TlsContext {
         handshake.map(Into::into).map_err(|error| TlsFailure::wrap(&error))
     }
 
-    /// Greets whoever has connected.
     pub(in crate::transport::grpc) async fn accept<S>(&self, stream: S) -> io::Result<TlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -165,8 +164,8 @@ fn client(
     Ok(client)
 }
 
-/// Holds a certificate against the authorities. Which node it names is looked at after the
-/// handshake: a member is dialled at an address, and expected by its name.
+/// Verifies the chain but not the host name. The node name is checked after the handshake, because
+/// a member is dialled by address but identified by name.
 impl ServerCertVerifier for Authorities {
     fn verify_server_cert(
         &self,
@@ -205,18 +204,18 @@ impl ServerCertVerifier for Authorities {
     }
 }
 
-/// Why there is no connection by TLS, in a sentence for whoever runs the members.
+/// The reason for a failed TLS handshake, worded for operators.
 #[derive(Debug)]
 pub(in crate::transport::grpc) struct TlsFailure(pub(in crate::transport::grpc) String);
 
 impl TlsFailure {
-    /// The same kind of error, so that a connection that was cut counts as one.
+    /// Keeps the error's kind, so that a reset connection is still recognized as one.
     fn wrap(error: &io::Error) -> io::Error {
         let reason = TlsFailure::find(error).unwrap_or_else(|| error.to_string());
         io::Error::new(error.kind(), TlsFailure(reason))
     }
 
-    /// The reason, if TLS failed anywhere below that error.
+    /// Returns the reason if `error` or one of its causes is a TLS error.
     pub(in crate::transport::grpc) fn find(error: &(dyn Error + 'static)) -> Option<String> {
         if let Some(TlsFailure(reason)) = error.downcast_ref() {
             return Some(reason.clone());
@@ -224,7 +223,7 @@ impl TlsFailure {
         if let Some(error) = error.downcast_ref::<rustls::Error>() {
             return Some(describe(error));
         }
-        // What an I/O error wraps is none of its sources.
+        // `io::Error::source` skips the wrapped error itself.
         let inner = error.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
         let inner = inner.map(|inner| inner as &(dyn Error + 'static));
         inner.or_else(|| error.source()).and_then(TlsFailure::find)

@@ -1,4 +1,4 @@
-//! Certificates and keys as they are given.
+//! Reads and parses the PEM texts of the CAs, the certificate and the key.
 
 use std::io;
 use std::path::Path;
@@ -12,7 +12,6 @@ use super::chain::explain;
 use super::{AUTHORITIES, CERTIFICATE, KEY, TlsError, pem_error};
 use crate::transport::crypto::pem::PemFile;
 
-/// PEM texts.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Pem {
     pub(super) authorities: Vec<u8>,
@@ -21,8 +20,7 @@ pub(super) struct Pem {
 }
 
 impl Pem {
-    /// Reads them from files that are named as in a secret of Kubernetes. Without `tls.key`, the
-    /// key may be in `tls.crt`.
+    /// Reads `ca.crt`, `tls.crt` and `tls.key`. Without `tls.key`, the key may be in `tls.crt`.
     pub(super) fn read(directory: &Path) -> Result<Pem, TlsError> {
         let read = |name| {
             let path = directory.join(name);
@@ -66,7 +64,7 @@ impl Pem {
     }
 }
 
-/// Where the certificate of that public key is.
+/// Returns the index of the certificate that has the public key.
 fn position_of(public: &[u8], chain: &[CertificateDer<'_>]) -> Result<usize, TlsError> {
     let mut unreadable = None;
     for (at, certificate) in chain.iter().enumerate() {

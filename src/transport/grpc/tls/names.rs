@@ -1,4 +1,4 @@
-//! The nodes that a certificate names.
+//! Extracts node names from a certificate's subject alternative names.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -16,19 +16,19 @@ pub(super) struct Member {
     pub(super) cluster: Option<ClusterId>,
 }
 
-/// The nodes for which the owner of a certificate may speak.
+/// The subject alternative names of a certificate, and the nodes that they identify.
 #[derive(Debug, Clone)]
 pub(in crate::transport::grpc) struct CertificateNames {
     /// Named by DNS names, in which case does not matter.
     by_dns: BTreeSet<NodeId>,
     by_uri: BTreeSet<NodeId>,
-    /// As the certificate has them.
+    /// The unparsed names.
     dns_names: Vec<String>,
     uris: Vec<String>,
 }
 
 impl Member {
-    /// Whether the certificate names this member; if not, what it names and what it needs.
+    /// Checks that the certificate names this member. The error lists the names found and needed.
     pub(super) fn check_name(&self, certificate: &[u8]) -> Result<(), String> {
         let named =
             CertificateNames::read(certificate, self.domain.as_deref(), self.cluster.as_ref())?;
@@ -77,7 +77,7 @@ impl CertificateNames {
             || self.uris.iter().any(|own| own == name)
     }
 
-    /// Any of them.
+    /// The alphabetically first node that the certificate identifies.
     pub(in crate::transport::grpc) fn first(&self) -> Option<&NodeId> {
         self.by_dns.iter().chain(&self.by_uri).min()
     }
@@ -88,7 +88,7 @@ fn without_domain<'a>(name: &'a str, domain: &str) -> Option<&'a str> {
     label.strip_suffix('.').filter(|_| suffix.eq_ignore_ascii_case(domain))
 }
 
-/// `spiffe://TRUST-DOMAIN/CLUSTER/NODE`. Whose trust domain it may be, the authorities decide.
+/// Parses `spiffe://TRUST-DOMAIN/CLUSTER/NODE`. Restricting the trust domain is left to the CAs.
 fn of_spiffe(uri: &str, cluster: Option<&ClusterId>) -> Option<NodeId> {
     let (_, path) = uri.strip_prefix("spiffe://")?.split_once('/')?;
     let (of, node) = path.split_once('/')?;

@@ -1,4 +1,4 @@
-//! The certificates in use, and how new files replace them.
+//! Holds the current certificates, and replaces them when their files change.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,14 +14,13 @@ use crate::observer::DriverGauges;
 use crate::observer::condition::CertificateReport;
 use crate::types::NodeId;
 
-/// How often the files are read.
 const RELOAD_EVERY: Duration = Duration::from_millis(500);
 
 const UNRELATED_CA: &str = "they replace the CA in one step, and members with the previous CA \
     would refuse them: put both CAs in ca.crt first. If all members have the new files, restart one, \
     and the others follow";
 
-/// What the clones of a [`Tls`](super::Tls) share.
+/// The certificates that all clones of a [`Tls`](super::Tls) share.
 pub(super) struct Store {
     pub(super) directory: Option<PathBuf>,
     state: Mutex<State>,
@@ -29,14 +28,14 @@ pub(super) struct Store {
 
 struct State {
     context: Arc<TlsContext>,
-    /// Who has started with these certificates. New ones must be valid for each.
+    /// The members that started with these certificates. New certificates must be valid for each.
     members: Vec<Member>,
     read_at: Instant,
     /// Why the files are not in use.
     rejected: Option<String>,
     /// Valid files of an unrelated CA. They are used once a peer turns out to have that CA.
     pending: Option<Arc<TlsContext>>,
-    /// The peers to dial with `pending` next, since a handshake with `session` failed.
+    /// The peers to dial with `pending` next, since a handshake with `context` failed.
     mismatched: BTreeSet<NodeId>,
 }
 
@@ -72,14 +71,13 @@ impl Store {
         Ok(())
     }
 
-    /// The certificates to dial that peer with.
     pub(super) fn context_for(&self, peer: &NodeId) -> Arc<TlsContext> {
         let mut state = self.state();
         let is_mismatched = state.mismatched.remove(peer);
         state.pending.as_ref().filter(|_| is_mismatched).unwrap_or(&state.context).clone()
     }
 
-    /// TLS itself refused a handshake with that peer.
+    /// Records that the TLS handshake with `peer` failed under `used`.
     pub(super) fn record_mismatch(&self, peer: &NodeId, used: &Arc<TlsContext>) {
         let mut state = self.state();
         if state.pending.is_some() && Arc::ptr_eq(used, &state.context) {
@@ -87,7 +85,7 @@ impl Store {
         }
     }
 
-    /// A peer has proved its name under these certificates.
+    /// Records a successful handshake under `used`, and adopts it if it was pending.
     pub(super) fn record_match(&self, used: &Arc<TlsContext>) {
         let is_pending = self.state().pending.as_ref().is_some_and(|new| new.pem == used.pem);
         if is_pending {
@@ -181,7 +179,7 @@ fn load(
     }
     let new = TlsContext::new(pem)?;
     members.iter().try_for_each(|member| new.validate(member))?;
-    // A client need not trust its own CA. One that did must go on doing so.
+    // A client need not trust its own CA. If it did before, it still must.
     if members.is_empty() && current.validate_client().is_ok() {
         new.validate_client()?;
     }
