@@ -12,7 +12,7 @@ use crate::record::Record;
 use crate::types::{ClusterHash, DiskId, NodeId, Time};
 
 impl Timing {
-    /// The former name of `outlasting`.
+    #[doc(hidden)]
     #[deprecated(note = "use `outlasting`")]
     pub fn owed_of(&self, lease: Duration) -> Duration {
         self.outlasting(lease)
@@ -20,7 +20,7 @@ impl Timing {
 }
 
 impl Identity {
-    /// The former name of `instance`.
+    #[doc(hidden)]
     #[deprecated(note = "use `instance`")]
     pub fn holder(&self) -> Instance {
         self.instance()
@@ -28,19 +28,19 @@ impl Identity {
 }
 
 impl Record {
-    /// The former name of `has_voter`.
+    #[doc(hidden)]
     #[deprecated(note = "use `has_voter`")]
     pub fn names(&self, node: &NodeId, disk: DiskId) -> bool {
         self.has_voter(node, disk)
     }
 
-    /// The former name of `has_member`.
+    #[doc(hidden)]
     #[deprecated(note = "use `has_member`")]
     pub fn lists(&self, node: &NodeId, disk: DiskId) -> bool {
         self.has_member(node, disk)
     }
 
-    /// The former name of `cluster_hash`.
+    #[doc(hidden)]
     #[deprecated(note = "use `cluster_hash`")]
     pub fn founding(&self) -> ClusterHash {
         self.cluster_hash()
@@ -48,19 +48,19 @@ impl Record {
 }
 
 impl Node {
-    /// The former name of `leader_hint`.
+    #[doc(hidden)]
     #[deprecated(note = "use `leader_hint`")]
     pub fn hearsay(&self) -> Option<LeaderHint> {
         self.leader_hint()
     }
 
-    /// The former name of `heartbeats_sent_at`.
+    #[doc(hidden)]
     #[deprecated(note = "use `heartbeats_sent_at`")]
     pub fn newest_round(&self) -> Option<Time> {
         self.heartbeats_sent_at()
     }
 
-    /// The former name of `can_campaign`.
+    #[doc(hidden)]
     #[deprecated(note = "use `can_campaign`")]
     pub fn may_stand(&self) -> bool {
         self.can_campaign()
@@ -68,7 +68,7 @@ impl Node {
 }
 
 impl Gauges {
-    /// The former name of `driver_gauges`.
+    #[doc(hidden)]
     #[deprecated(note = "use `driver_gauges`")]
     pub fn workload(&self) -> &Arc<DriverGauges> {
         self.driver_gauges()
@@ -84,32 +84,32 @@ impl Gauges {
 
 #[allow(non_upper_case_globals)]
 impl PersistCause {
-    /// The former name of `Bootstrap`.
+    #[doc(hidden)]
     #[deprecated(note = "use `Bootstrap`")]
     pub const Founding: Self = Self::Bootstrap;
 
-    /// The former name of `DiskAdmission`.
+    #[doc(hidden)]
     #[deprecated(note = "use `DiskAdmission`")]
     pub const Naming: Self = Self::DiskAdmission;
 }
 
 #[allow(non_upper_case_globals)]
 impl RecordCause {
-    /// The former name of `DiskAdmission`.
+    #[doc(hidden)]
     #[deprecated(note = "use `DiskAdmission`")]
     pub const Naming: Self = Self::DiskAdmission;
 }
 
 #[allow(non_upper_case_globals)]
 impl Alarm {
-    /// The former name of `DiskAdmissionImpossible`.
+    #[doc(hidden)]
     #[deprecated(note = "use `DiskAdmissionImpossible`")]
     pub const NamingImpossible: Self = Self::DiskAdmissionImpossible;
 }
 
 #[allow(non_upper_case_globals)]
 impl LeadershipEnd {
-    /// The former name of `LeaseLapsed`.
+    #[doc(hidden)]
     #[deprecated(note = "use `LeaseLapsed`")]
     pub const QuorumLost: Self = Self::LeaseLapsed;
 }
