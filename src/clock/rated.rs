@@ -1,5 +1,4 @@
-//! The machine's clock at another rate, for tests with real members: what the bound on drift is
-//! worth, and what lies beyond it.
+//! A clock that runs faster or slower than the machine's, to test clock drift with real members.
 
 use std::sync::Arc;
 
@@ -8,40 +7,41 @@ use crate::types::Time;
 
 const MILLION: u128 = 1_000_000;
 
-/// Runs by the machine's clock and timers, with real tasks and threads; only the length of a second
-/// differs.
+/// Scales the machine's clock. Timers, tasks and threads are real.
 #[derive(Debug)]
-pub(super) struct Rated {
-    /// Where both clocks show the same.
+pub(super) struct ScaledClock {
+    /// The time at which this clock and the machine's agree.
     origin: Time,
-    /// How much of a million true nanoseconds this clock counts.
+    /// The nanoseconds that this clock counts per million real ones.
     rate: u128,
 }
 
 impl Clock {
-    /// The machine's clock, which counts `rate` nanoseconds in each million true ones; at least
-    /// one.
+    /// A clock that counts `rate` nanoseconds (at least 1) per million real ones.
     pub(crate) fn rated(rate: u32) -> Clock {
-        Clock::simulated(Arc::new(Rated { origin: super::now(), rate: u128::from(rate.max(1)) }))
+        Clock::simulated(Arc::new(ScaledClock {
+            origin: super::now(),
+            rate: u128::from(rate.max(1)),
+        }))
     }
 }
 
-impl Rated {
-    fn shown(&self, real: Time) -> Time {
+impl ScaledClock {
+    fn scaled(&self, real: Time) -> Time {
         let passed = u128::from(real.0.saturating_sub(self.origin.0)) * self.rate / MILLION;
         Time(self.origin.0.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX)))
     }
 
-    /// The first moment at which this clock shows `at`.
+    /// The first real time at which this clock reads `at`.
     fn real(&self, at: Time) -> Time {
         let passes = (u128::from(at.0.saturating_sub(self.origin.0)) * MILLION).div_ceil(self.rate);
         Time(self.origin.0.saturating_add(u64::try_from(passes).unwrap_or(u64::MAX)))
     }
 }
 
-impl Simulated for Rated {
+impl Simulated for ScaledClock {
     fn now(&self) -> Time {
-        self.shown(super::now())
+        self.scaled(super::now())
     }
 
     fn until(&self, at: Time) -> Errand {
@@ -76,16 +76,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_clock_shows_a_moment_when_it_has_come_and_not_before() {
+    fn real_is_the_first_instant_with_that_scaled_time() {
         for rate in [1, 500_000, 995_000, 1_000_000, 1_005_000, 3_000_000] {
-            let clock = Rated { origin: Time(7), rate };
+            let clock = ScaledClock { origin: Time(7), rate };
             for at in [7, 8, 1_000, 150_000_007].map(Time) {
                 let real = clock.real(at);
-                assert!(clock.shown(real) >= at, "{rate} {at:?}");
-                assert!(real == Time(7) || clock.shown(Time(real.0 - 1)) < at, "{rate} {at:?}");
+                assert!(clock.scaled(real) >= at, "{rate} {at:?}");
+                assert!(real == Time(7) || clock.scaled(Time(real.0 - 1)) < at, "{rate} {at:?}");
             }
         }
-        assert_eq!(Rated { origin: Time(0), rate: 995_000 }.shown(Time(1_000_000)), Time(995_000));
+        assert_eq!(
+            ScaledClock { origin: Time(0), rate: 995_000 }.scaled(Time(1_000_000)),
+            Time(995_000)
+        );
     }
 
     #[tokio::test]

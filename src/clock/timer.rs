@@ -1,27 +1,24 @@
-//! A timer for deadlines on the protocol's clock.
+//! An async timer for deadlines on the protocol's clock.
 //!
-//! On Linux a `CLOCK_BOOTTIME` timerfd, since the wheel of tokio has ticks of a millisecond and
-//! stands still in suspend. Elsewhere, and where the kernel gives no timerfd, tokio's sleep: late
-//! by up to about a millisecond, and by however long the machine slept.
+//! On Linux it is a `CLOCK_BOOTTIME` timerfd, because tokio's timer has 1 ms ticks and stops during
+//! suspend. Without timerfd it is tokio's sleep, late by up to about 1 ms plus any time in suspend.
 
 use std::time::Duration;
 
 use crate::clock;
 use crate::types::Time;
 
-/// The longest that tokio's sleep is asked for at once: far below its limit, far above every
-/// deadline.
-const NAP_MAX: Duration = Duration::from_secs(3600);
+/// The longest single tokio sleep: far below its limit, and far above every deadline.
+const SLEEP_MAX: Duration = Duration::from_secs(3600);
 
-/// Waits for points in time. Holds one deadline at a time.
+/// Waits for one deadline at a time.
 #[derive(Debug)]
 pub(crate) enum Timer {
-    /// Precise.
+    /// A timerfd.
     #[cfg(target_os = "linux")]
     Descriptor(descriptor::Descriptor),
-    /// To the millisecond.
+    /// The fallback, precise to a millisecond.
     Sleep,
-    /// Kept by a simulation.
     #[cfg(feature = "testing")]
     Simulated(std::sync::Arc<dyn super::Simulated>),
 }
@@ -32,12 +29,12 @@ impl Timer {
         #[cfg(target_os = "linux")]
         match descriptor::Descriptor::new() {
             Ok(descriptor) => return Timer::Descriptor(descriptor),
-            Err(error) => say("timerfd is unavailable: timers fall back to 1 ms resolution", error),
+            Err(error) => log("timerfd is unavailable: timers fall back to 1 ms resolution", error),
         }
         Timer::Sleep
     }
 
-    /// Returns at `at` or soon after. May be dropped and called again with another point.
+    /// Returns at `at` or soon after. Cancel-safe.
     pub(crate) async fn until(&mut self, at: Time) {
         #[cfg(feature = "testing")]
         if let Timer::Simulated(simulated) = self {
@@ -51,21 +48,21 @@ impl Timer {
             match descriptor.until(at).await {
                 Ok(()) => return,
                 Err(error) => {
-                    say("the timerfd failed: timers fall back to 1 ms resolution", error);
+                    log("the timerfd failed: timers fall back to 1 ms resolution", error);
                     *self = Timer::Sleep;
                 }
             }
         }
         let left = at.since(clock::now());
         if left > Duration::ZERO {
-            tokio::time::sleep(left.min(NAP_MAX)).await;
+            tokio::time::sleep(left.min(SLEEP_MAX)).await;
         }
     }
 }
 
 #[cfg(target_os = "linux")]
-fn say(words: &'static str, error: std::io::Error) {
-    crate::logging::defer(move || tracing::warn!(target: "hustings::driver", %error, "{words}"));
+fn log(message: &'static str, error: std::io::Error) {
+    crate::logging::defer(move || tracing::warn!(target: "hustings::driver", %error, "{message}"));
 }
 
 #[cfg(target_os = "linux")]
@@ -82,9 +79,8 @@ mod descriptor {
     use crate::clock;
     use crate::types::Time;
 
-    /// A timerfd and the point that it is armed for. It is awaited through tokio's pipe, the one safe
-    /// door for a descriptor that is neither a socket nor a file: `AsyncFd` can be had only by
-    /// `unsafe`.
+    /// A timerfd and the deadline that it is armed for. It is wrapped in tokio's pipe type, because
+    /// `AsyncFd` would need `unsafe`.
     #[derive(Debug)]
     pub(crate) struct Descriptor {
         fd: pipe::Receiver,
@@ -100,22 +96,22 @@ mod descriptor {
 
         pub(super) async fn until(&mut self, at: Time) -> io::Result<()> {
             while clock::now() < at {
-                // Also for a later point: to wake up for nothing costs a hundred times more.
+                // Rearm for a later deadline too: a needless wake-up costs a hundred times more.
                 if self.armed != Some(at) {
                     arm(self.fd.as_fd(), at)?;
                     self.armed = Some(at);
                 }
                 self.fd.readable().await?;
-                // Nothing is read: to arm it again clears it, and its next expiry is a new event.
+                // No read is needed: rearming clears it, and the next expiry is a new event.
                 let _ = self.fd.try_io(|| io::Result::<()>::Err(io::ErrorKind::WouldBlock.into()));
             }
             Ok(())
         }
     }
 
-    /// Sets a timerfd to a point in time; one that is over is due at once.
+    /// Arms a timerfd for an absolute time. A time in the past fires at once.
     pub(in crate::clock) fn arm(descriptor: impl AsFd, at: Time) -> io::Result<()> {
-        // A point at zero would disarm it.
+        // A time of zero would disarm the timerfd.
         let at_least = at.0.max(1);
         let value = Timespec {
             tv_sec: i64::try_from(at_least / 1_000_000_000).unwrap_or(i64::MAX),
@@ -132,7 +128,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn it_fires_at_its_point_and_not_before() {
+    async fn a_timer_does_not_fire_before_its_deadline() {
         let mut timer = Timer::new();
         for ms in [0, 1, 3] {
             let at = clock::now() + Duration::from_millis(ms);
@@ -142,7 +138,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_new_point_replaces_the_old() {
+    async fn a_new_deadline_replaces_the_old_one() {
         let mut timer = Timer::new();
         let far = clock::now() + Duration::from_secs(3600);
         tokio::select! {
@@ -156,7 +152,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn never_does_not_come() {
+    async fn a_deadline_of_never_does_not_fire() {
         let mut timer = Timer::new();
         tokio::select! {
             () = timer.until(Time::NEVER) => panic!("never came"),

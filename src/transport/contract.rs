@@ -1,10 +1,8 @@
-//! The contract of every transport, as a suite to run on a custom one: `contract::check_all(&mut
-//! cluster).await`.
+//! Conformance tests for a custom transport: `contract::check_all(&mut cluster).await`.
 //!
-//! Each check panics with a sentence when the transport breaks its promise. They run in real time
-//! and wait for conditions, with [`PATIENCE`] as their limit.
+//! Each check panics if the transport breaks the contract of [`Transport`]. The checks run in real
+//! time, and wait at most [`PATIENCE`] for each condition.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -27,19 +25,18 @@ use crate::types::{
     ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, StartId, Term, TraceContext,
 };
 
-/// How long a check waits for something that must happen.
+/// The timeout for each event that a check expects.
 pub const PATIENCE: Duration = Duration::from_secs(20);
 /// The names of the nodes that the checks use.
 pub const NODES: [&str; 3] = ["a", "b", "c"];
 
-/// Makes the transports of a small cluster.
+/// A factory for the transports of a three-node test cluster.
 pub trait Cluster: Send {
     /// The transport under test.
     type Transport: Transport;
 
-    /// A transport for one of [`NODES`], not started, that knows the addresses of all three. Asked
-    /// again after that node's transport was stopped, and then with the same address: the node has
-    /// returned.
+    /// Returns an unstarted transport for one of [`NODES`] that knows the addresses of all three. A
+    /// later call for a stopped node simulates a restart, and must use the same address.
     fn transport(&mut self, node: &NodeId) -> impl Future<Output = Self::Transport> + Send;
 }
 
@@ -59,19 +56,15 @@ pub async fn check_all<C: Cluster>(cluster: &mut C) {
     a_heartbeat_is_answered_or_given_back(cluster).await;
 }
 
-/// A call is answered with its own reply, also when many are under way.
+/// Checks that each call gets its own reply, also when many are in flight.
 ///
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn a_call_is_answered<C: Cluster>(cluster: &mut C) {
     let (a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
-    a.reach(&b).await;
-    let calls = (100..132).map(|id| a.call(&b, id));
-    let mut under_way = Vec::new();
-    for call in calls {
-        under_way.push(Box::pin(call));
-    }
-    for (call, id) in under_way.into_iter().zip(100..) {
+    a.wait_for(&b).await;
+    let in_flight: Vec<_> = (100..132).map(|id| Box::pin(a.call(&b, id))).collect();
+    for (call, id) in in_flight.into_iter().zip(100..) {
         let reply = call.await.expect("a live peer answers");
         assert_eq!(reply.id, RequestId(id), "a call got the reply of another");
         assert_eq!(reply.from.node, b.node, "somebody else answered");
@@ -79,14 +72,14 @@ pub async fn a_call_is_answered<C: Cluster>(cluster: &mut C) {
     stop([a, b]).await;
 }
 
-/// The trace context arrives as it was sent, and its absence as absence.
+/// Checks that the trace context, including [`TraceContext::NONE`], arrives unchanged.
 ///
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn the_context_arrives<C: Cluster>(cluster: &mut C) {
     let (a, mut b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
-    a.reach(&b).await;
-    b.forget_requests();
+    a.wait_for(&b).await;
+    b.drain_requests();
     let sent = TraceContext {
         trace_id: 0x0af7_6519_16cd_43dd_8448_eb21_1c80_319c,
         span_id: 0xb7ad_6b71_6920_3331,
@@ -101,15 +94,15 @@ pub async fn the_context_arrives<C: Cluster>(cluster: &mut C) {
     stop([a, b]).await;
 }
 
-/// A peer that takes a request and never answers costs no more than the deadline.
+/// Checks that a call times out if the peer accepts the request and never replies.
 ///
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn an_unanswered_call_ends_by_its_deadline<C: Cluster>(cluster: &mut C) {
     let (a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
-    a.reach(&b).await;
+    a.wait_for(&b).await;
     b.hold(true);
-    let result = patiently(a.transport.call(
+    let result = with_timeout(a.transport.call(
         request(&a.node, &b.node, 8),
         TraceContext::NONE,
         Duration::from_millis(50),
@@ -120,17 +113,17 @@ pub async fn an_unanswered_call_ends_by_its_deadline<C: Cluster>(cluster: &mut C
     stop([a, b]).await;
 }
 
-/// Nobody listens: the call is refused at once, and does not time out.
+/// Checks that a call to a stopped peer fails with [`CallError::Refused`], not a timeout.
 ///
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn nobody_listening_is_refused<C: Cluster>(cluster: &mut C) {
     let (a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
-    a.reach(&b).await;
+    a.wait_for(&b).await;
     let gone = b.node.clone();
     stop([b]).await;
     let mut last = None;
-    until("a call to a stopped peer is refused", async || {
+    wait_until("a call to a stopped peer is refused", async || {
         last =
             Some(a.transport.call(request(&a.node, &gone, 10), TraceContext::NONE, PATIENCE).await);
         // The first one may still find the connection that is being closed.
@@ -140,14 +133,14 @@ pub async fn nobody_listening_is_refused<C: Cluster>(cluster: &mut C) {
     stop([a]).await;
 }
 
-/// A peer that dies while it works on a call ends the call at once, typed.
+/// Checks that a call fails with [`CallError::Closed`] if the peer stops while handling it.
 ///
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn a_death_in_a_call_is_not_a_timeout<C: Cluster>(cluster: &mut C) {
     let (a, mut b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
-    a.reach(&b).await;
-    b.forget_requests();
+    a.wait_for(&b).await;
+    b.drain_requests();
     b.hold(true);
     let began = Instant::now();
     let call = a.transport.call(request(&a.node, &b.node, 11), TraceContext::NONE, PATIENCE * 3);
@@ -161,7 +154,7 @@ pub async fn a_death_in_a_call_is_not_a_timeout<C: Cluster>(cluster: &mut C) {
     stop([a]).await;
 }
 
-/// Calls to a peer that is silent, or gone, delay no call to a live one.
+/// Checks that calls to an unresponsive peer do not delay calls to a live one.
 ///
 /// # Panics
 /// When the transport breaks its contract.
@@ -171,8 +164,8 @@ pub async fn a_dead_peer_delays_no_live_one<C: Cluster>(cluster: &mut C) {
         Peer::start(cluster, "b").await,
         Peer::start(cluster, "c").await,
     );
-    a.reach(&b).await;
-    a.reach(&c).await;
+    a.wait_for(&b).await;
+    a.wait_for(&c).await;
     b.hold(true);
     let silent = async {
         let calls = (0..8).map(|id| {
@@ -196,43 +189,43 @@ pub async fn a_dead_peer_delays_no_live_one<C: Cluster>(cluster: &mut C) {
     stop([a, b, c]).await;
 }
 
-/// A peer that was away is reached again, without any help.
+/// Checks that the transport reconnects by itself to a peer that restarts.
 ///
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn a_peer_that_returns_is_reached<C: Cluster>(cluster: &mut C) {
     let (a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
-    a.reach(&b).await;
+    a.wait_for(&b).await;
     stop([b]).await;
     let b = Peer::start(cluster, "b").await;
-    a.reach(&b).await;
+    a.wait_for(&b).await;
     stop([a, b]).await;
 }
 
-/// An idle peer dies: the inbox hears that its connection closed and then that a reconnect was
-/// refused, without a call.
+/// Checks that when an idle peer stops, the transport reports the closed connection and then a
+/// refused reconnect to the inbox.
 ///
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn the_death_of_an_idle_peer_is_reported<C: Cluster>(cluster: &mut C) {
     let (mut a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
-    a.hear(
+    a.expect_event(
         "that the connection stands",
         |input| matches!(input, Input::PeerConnected(peer) if peer.as_str() == "b"),
     )
     .await;
     stop([b]).await;
-    a.hear(
+    a.expect_event(
         "that the connection closed",
         |input| matches!(input, Input::PeerClosed(peer) if peer.as_str() == "b"),
     )
     .await;
     let lost = |input: &Input| matches!(input, Input::PeerLost { peer, refused: true } if peer.as_str() == "b");
-    a.hear("that the reconnect was refused", lost).await;
+    a.expect_event("that the reconnect was refused", lost).await;
     stop([a]).await;
 }
 
-/// A started transport and a little responder behind its inbox.
+/// A started transport, and a task that replies to the requests in its inbox.
 struct Peer<T> {
     node: NodeId,
     transport: T,
@@ -274,13 +267,13 @@ impl<T: Transport> Peer<T> {
         Peer { node, transport, requests, connections, holding }
     }
 
-    /// From now on requests are taken and not answered.
+    /// Sets whether new requests are left unanswered.
     fn hold(&self, hold: bool) {
         self.holding.store(hold, Ordering::SeqCst);
     }
 
     async fn call(&self, to: &Peer<T>, id: u64) -> Result<Reply, CallError> {
-        patiently(self.transport.call(
+        with_timeout(self.transport.call(
             request(&self.node, &to.node, id),
             TraceContext::NONE,
             PATIENCE,
@@ -288,9 +281,9 @@ impl<T: Transport> Peer<T> {
         .await
     }
 
-    /// Calls until the peer answers: the first connection takes its time.
-    async fn reach(&self, to: &Peer<T>) {
-        until("a live peer is reached", async || {
+    /// Calls until the peer replies, since the first connection takes time.
+    async fn wait_for(&self, to: &Peer<T>) {
+        wait_until("a live peer is reached", async || {
             let call = self.transport.call(
                 request(&self.node, &to.node, 1),
                 TraceContext::NONE,
@@ -301,41 +294,41 @@ impl<T: Transport> Peer<T> {
         .await;
     }
 
-    fn forget_requests(&mut self) {
+    fn drain_requests(&mut self) {
         while self.requests.try_recv().is_ok() {}
     }
 
     async fn next_request(&mut self) -> (Request, TraceContext) {
-        patiently(self.requests.recv()).await.expect("the responder runs")
+        with_timeout(self.requests.recv()).await.expect("the responder runs")
     }
 
-    async fn hear(&mut self, what: &str, is: impl Fn(&Input) -> bool) {
-        let mut heard = Vec::new();
+    async fn expect_event(&mut self, what: &str, is_expected: impl Fn(&Input) -> bool) {
+        let mut events = Vec::new();
         let search = async {
-            while let Some(news) = self.connections.recv().await {
-                let found = is(&news);
-                heard.push(news);
+            while let Some(event) = self.connections.recv().await {
+                let found = is_expected(&event);
+                events.push(event);
                 if found {
                     return;
                 }
             }
         };
         let found = tokio::time::timeout(PATIENCE, search).await;
-        assert!(found.is_ok(), "the inbox did not hear {what}, but {heard:?}");
+        assert!(found.is_ok(), "the inbox did not hear {what}, but {events:?}");
     }
 }
 
 async fn stop<T: Transport, const N: usize>(peers: [Peer<T>; N]) {
     for peer in peers {
-        patiently(peer.transport.stop()).await;
+        with_timeout(peer.transport.stop()).await;
     }
 }
 
-async fn patiently<T>(what: impl Future<Output = T>) -> T {
+async fn with_timeout<T>(what: impl Future<Output = T>) -> T {
     tokio::time::timeout(PATIENCE * 2, what).await.expect("the transport hangs")
 }
 
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+async fn wait_until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let began = Instant::now();
     while !holds().await {
         assert!(began.elapsed() < PATIENCE, "not in {PATIENCE:?}: {what}");

@@ -13,38 +13,37 @@ use crate::clock::Clock;
 use crate::codes::codes;
 use crate::types::{Time, nanos};
 
-/// Whether a member works as it should.
+/// The health of a member, for liveness probes.
 ///
-/// A member that follows is healthy, and so is one that waits: for the other members at the first
-/// start, for an election, for a majority that cannot be reached. A restart would improve none of
-/// that, and cost the quarantine after a restart.
+/// A follower is healthy, and so is a member that waits for its peers at the first start, for an
+/// election, or for an unreachable quorum. A restart would fix none of that, and would add the
+/// restart quarantine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Health {
-    /// It takes part, whatever its role.
+    /// The member takes part in elections, in any role.
     Serving,
-    /// The driver's loop is late by more than the longest election timeout: the process was
-    /// suspended, its machine is starved, or a transport of the user's blocks the loop. It may
-    /// serve again.
+    /// The driver's loop is late by more than the maximum election timeout: the process was
+    /// suspended or starved, or a custom transport blocks the loop. The member may recover.
     Stalled,
-    /// A write failed, so that the content of the disk is unknown. The member does not vote until
-    /// its storage has started over, which is tried again and again.
+    /// A write failed, so the disk's content is unknown. The member does not vote until its storage
+    /// has been rewritten, which it keeps retrying.
     StorageFailed,
-    /// It is leaving: work ends, and leadership is handed over.
+    /// The member is shutting down: its work ends, and it hands leadership over.
     Stopping,
-    /// It has left.
+    /// The member has shut down.
     Stopped,
 }
 
 impl Health {
-    /// Whether it works as it should.
+    /// Whether this is [`Health::Serving`].
     #[must_use]
     pub fn is_serving(self) -> bool {
         self == Health::Serving
     }
 
-    /// For a liveness probe: `false` if a restart could help. A storage that failed starts over by
-    /// itself.
+    /// The result for a liveness probe: `false` if a restart could help. Failed storage recovers
+    /// without a restart.
     #[must_use]
     pub fn is_alive(self) -> bool {
         matches!(self, Health::Serving | Health::StorageFailed)
@@ -67,46 +66,45 @@ impl fmt::Display for Health {
     }
 }
 
-/// The health that the driver reports, and what it lacks to be ready. Health gets worse only, but
-/// for a stall that is over and a storage that has healed.
+/// The health and readiness that the driver reports. Health only gets worse, except that a stall
+/// can end and storage can recover.
 #[derive(Debug)]
 pub(crate) struct Condition {
-    said: watch::Sender<Said>,
-    /// When the loop must come round next, in nanoseconds; written by the driver at each turn.
+    state: watch::Sender<State>,
+    /// The time by which the driver's loop must run again, in nanoseconds. Set at each iteration.
     due: AtomicU64,
-    /// By how much it may be late.
-    patience: AtomicU64,
+    /// The lateness above which the loop counts as stalled, in nanoseconds.
+    lateness_max: AtomicU64,
     clock: Clock,
 }
 
 #[derive(Debug)]
-struct Said {
+struct State {
     health: Health,
-    /// What each group lacks.
-    lacks: BTreeMap<usize, Unready>,
+    /// The reason of each unready group.
+    unready: BTreeMap<usize, Unready>,
     /// Groups whose work panicked, and was not started again.
     panicked: BTreeSet<usize>,
-    /// The groups that lack nothing.
     ready: BTreeSet<usize>,
     /// Groups that wait for a rollout. They do not count once another group is ready.
     waived: BTreeSet<usize>,
-    /// Whether any group has spoken: before that nothing is known.
+    /// Whether any group has reported its readiness yet.
     known: bool,
 }
 
 impl Default for Condition {
     fn default() -> Condition {
         Condition {
-            said: watch::Sender::new(Said {
+            state: watch::Sender::new(State {
                 health: Health::Serving,
-                lacks: BTreeMap::new(),
+                unready: BTreeMap::new(),
                 panicked: BTreeSet::new(),
                 ready: BTreeSet::new(),
                 waived: BTreeSet::new(),
                 known: false,
             }),
             due: AtomicU64::new(Time::NEVER.0),
-            patience: AtomicU64::new(0),
+            lateness_max: AtomicU64::new(0),
             clock: Clock::default(),
         }
     }
@@ -118,92 +116,93 @@ impl Condition {
     }
 
     pub(crate) fn worsen(&self, to: Health) {
-        self.said.send_if_modified(|said| {
-            let worse = said.health < to;
-            said.health = to.max(said.health);
+        self.state.send_if_modified(|state| {
+            let worse = state.health < to;
+            state.health = to.max(state.health);
             worse
         });
     }
 
-    /// The storage has healed. A member that is leaving continues to leave.
+    /// Clears a storage failure. Has no effect on a member that is stopping.
     pub(crate) fn heal(&self) {
-        self.said.send_if_modified(|said| {
-            let failed = said.health == Health::StorageFailed;
+        self.state.send_if_modified(|state| {
+            let failed = state.health == Health::StorageFailed;
             if failed {
-                said.health = Health::Serving;
+                state.health = Health::Serving;
             }
             failed
         });
     }
 
-    /// Sets what a group lacks to be ready; `None` if nothing.
-    pub(crate) fn lack(&self, group: usize, what: Option<Unready>) {
-        self.said.send_if_modified(|said| {
-            let known = std::mem::replace(&mut said.known, true);
-            let before = match what {
-                Some(what) => said.lacks.insert(group, what),
-                None => said.lacks.remove(&group),
+    /// Sets why a group is not ready; `None` if it is ready.
+    pub(crate) fn lack(&self, group: usize, reason: Option<Unready>) {
+        self.state.send_if_modified(|state| {
+            let known = std::mem::replace(&mut state.known, true);
+            let before = match reason {
+                Some(reason) => state.unready.insert(group, reason),
+                None => state.unready.remove(&group),
             };
-            mark(&mut said.ready, group, what.is_none());
-            before != what || !known
+            set_contains(&mut state.ready, group, reason.is_none());
+            before != reason || !known
         });
     }
 
     /// Sets whether a panic has left a group without work.
     pub(crate) fn set_panicked(&self, group: usize, panicked: bool) {
-        self.said.send_if_modified(|said| mark(&mut said.panicked, group, panicked));
+        self.state.send_if_modified(|state| set_contains(&mut state.panicked, group, panicked));
     }
 
     /// Sets whether a group waits for a rollout, which in turn waits for this member to be ready.
     pub(crate) fn waive(&self, group: usize, is_waived: bool) {
-        self.said.send_if_modified(|said| mark(&mut said.waived, group, is_waived));
+        self.state.send_if_modified(|state| set_contains(&mut state.waived, group, is_waived));
     }
 
-    /// A group has left, and counts no longer.
+    /// Stops counting a group that has shut down.
     pub(crate) fn leave(&self, group: usize) {
-        self.said.send_modify(|said| {
-            said.lacks.remove(&group);
-            said.ready.remove(&group);
+        self.state.send_modify(|state| {
+            state.unready.remove(&group);
+            state.ready.remove(&group);
         });
     }
 
-    /// The loop waits until `due` at the latest, and may be late by `patience`.
+    /// Sets the time by which the driver's loop must run again.
     pub(crate) fn due(&self, due: Time) {
         self.due.store(due.0, Ordering::Relaxed);
     }
 
-    pub(crate) fn allow(&self, patience: Duration) {
-        self.patience.fetch_max(nanos(patience), Ordering::Relaxed);
+    pub(crate) fn allow(&self, lateness_max: Duration) {
+        self.lateness_max.fetch_max(nanos(lateness_max), Ordering::Relaxed);
     }
 
-    fn at(&self, now: Time) -> Health {
+    fn health_at(&self, now: Time) -> Health {
         let late = now.since(Time(self.due.load(Ordering::Relaxed)));
-        let stalled = nanos(late) > self.patience.load(Ordering::Relaxed);
-        let said = self.said.borrow().health;
-        // A loop that stands still does not start the storage over, either.
-        if stalled && said < Health::Stopping { Health::Stalled } else { said }
+        let stalled = nanos(late) > self.lateness_max.load(Ordering::Relaxed);
+        let reported = self.state.borrow().health;
+        // A stall outranks a storage failure, since a stalled loop cannot recover the storage.
+        if stalled && reported < Health::Stopping { Health::Stalled } else { reported }
     }
 
     fn unready(&self, now: Time) -> Option<Unready> {
-        match self.at(now) {
+        match self.health_at(now) {
             Health::Stopped => Some(Unready::Stopped),
             Health::Stopping => Some(Unready::Stopping),
             Health::StorageFailed => Some(Unready::StorageFailed),
             Health::Stalled => Some(Unready::Stalled),
             Health::Serving => {
-                let said = self.said.borrow();
-                let unknown = (!said.known).then_some(Unready::NoLeaderHeard);
-                let panicked = (!said.panicked.is_empty()).then_some(Unready::WorkPanicked);
-                let counts = |group: &usize| said.ready.is_empty() || !said.waived.contains(group);
-                let lacks = said.lacks.iter().filter(|(group, _)| counts(group));
-                lacks.map(|(_, lacks)| *lacks).min().or(unknown).or(panicked)
+                let state = self.state.borrow();
+                let unknown = (!state.known).then_some(Unready::NoLeaderHeard);
+                let panicked = (!state.panicked.is_empty()).then_some(Unready::WorkPanicked);
+                let counts =
+                    |group: &usize| state.ready.is_empty() || !state.waived.contains(group);
+                let unready = state.unready.iter().filter(|(group, _)| counts(group));
+                unready.map(|(_, unready)| *unready).min().or(unknown).or(panicked)
             }
         }
     }
 }
 
 /// Returns whether the set has changed.
-fn mark(set: &mut BTreeSet<usize>, group: usize, is_in: bool) -> bool {
+fn set_contains(set: &mut BTreeSet<usize>, group: usize, is_in: bool) -> bool {
     if is_in { set.insert(group) } else { set.remove(&group) }
 }
 
@@ -211,21 +210,21 @@ fn mark(set: &mut BTreeSet<usize>, group: usize, is_in: bool) -> bool {
 #[derive(Debug, Clone)]
 pub struct HealthWatch {
     condition: Arc<Condition>,
-    said: watch::Receiver<Said>,
+    state: watch::Receiver<State>,
 }
 
 impl HealthWatch {
     pub(crate) fn new(condition: &Arc<Condition>) -> HealthWatch {
-        HealthWatch { condition: condition.clone(), said: condition.said.subscribe() }
+        HealthWatch { condition: condition.clone(), state: condition.state.subscribe() }
     }
 
-    /// The health right now. Never waits.
+    /// Returns the current health without blocking.
     #[must_use]
     pub fn current(&self) -> Health {
-        self.condition.at(self.condition.clock.now())
+        self.condition.health_at(self.condition.clock.now())
     }
 
-    /// Why it is not ready right now; `None` if it is. Never waits.
+    /// Returns why the member is not ready, or `None` if it is ready. Does not block.
     #[must_use]
     pub fn unready(&self) -> Option<Unready> {
         self.condition.unready(self.condition.clock.now())
@@ -235,7 +234,7 @@ impl HealthWatch {
     /// stalls cannot report it: check [`HealthWatch::current`] for [`Health::Stalled`].
     pub async fn changed(&mut self) -> Health {
         // The sender lives as long as `self.condition`.
-        let _ = self.said.changed().await;
+        let _ = self.state.changed().await;
         self.current()
     }
 }
@@ -245,53 +244,57 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_gets_worse_and_a_stall_passes() {
+    fn only_a_stall_and_a_storage_failure_are_reversible() {
         let condition = Condition::default();
         let at = |ms: u64| Time(ms * 1_000_000);
-        assert_eq!(condition.at(at(1_000_000)), Health::Serving, "nothing is due");
+        assert_eq!(condition.health_at(at(1_000_000)), Health::Serving, "nothing is due");
         condition.allow(Duration::from_millis(300));
         condition.due(at(100));
-        assert_eq!(condition.at(at(400)), Health::Serving);
-        assert_eq!(condition.at(at(401)), Health::Stalled);
+        assert_eq!(condition.health_at(at(400)), Health::Serving);
+        assert_eq!(condition.health_at(at(401)), Health::Stalled);
         condition.due(at(500));
-        assert_eq!(condition.at(at(401)), Health::Serving);
+        assert_eq!(condition.health_at(at(401)), Health::Serving);
         condition.worsen(Health::StorageFailed);
-        assert_eq!(condition.at(at(401)), Health::StorageFailed);
+        assert_eq!(condition.health_at(at(401)), Health::StorageFailed);
         assert_eq!(
-            condition.at(at(900)),
+            condition.health_at(at(900)),
             Health::Stalled,
             "a loop that stands still heals nothing"
         );
         condition.heal();
-        assert_eq!(condition.at(at(401)), Health::Serving);
+        assert_eq!(condition.health_at(at(401)), Health::Serving);
         condition.worsen(Health::Stopping);
         condition.heal();
         condition.worsen(Health::StorageFailed);
-        assert_eq!(condition.at(at(401)), Health::Stopping);
-        assert_eq!(condition.at(at(900)), Health::Stopping, "whoever leaves may take its time");
+        assert_eq!(condition.health_at(at(401)), Health::Stopping);
+        assert_eq!(
+            condition.health_at(at(900)),
+            Health::Stopping,
+            "whoever leaves may take its time"
+        );
         assert_eq!(condition.unready(at(900)), Some(Unready::Stopping));
     }
 
     #[test]
-    fn alive_is_what_no_restart_would_cure() {
+    fn a_member_is_alive_unless_a_restart_could_help() {
         use Health::{Serving, Stalled, Stopped, Stopping, StorageFailed};
         let alive = [Serving, Stalled, StorageFailed, Stopping, Stopped].map(Health::is_alive);
         assert_eq!(alive, [true, false, true, false, false]);
     }
 
     #[test]
-    fn it_is_ready_once_no_group_lacks_anything() {
+    fn a_member_is_ready_once_all_groups_are() {
         let condition = Condition::default();
-        let lacks = || condition.unready(Time(1));
-        assert_eq!(lacks(), Some(Unready::NoLeaderHeard), "nobody has spoken yet");
+        let unready = || condition.unready(Time(1));
+        assert_eq!(unready(), Some(Unready::NoLeaderHeard), "nobody has spoken yet");
         condition.lack(0, Some(Unready::QuorumUnreached));
         condition.lack(1, Some(Unready::DiskNotAdmitted));
-        assert_eq!(lacks(), Some(Unready::DiskNotAdmitted));
+        assert_eq!(unready(), Some(Unready::DiskNotAdmitted));
         condition.lack(1, None);
-        assert_eq!(lacks(), Some(Unready::QuorumUnreached));
+        assert_eq!(unready(), Some(Unready::QuorumUnreached));
         condition.lack(0, None);
-        assert_eq!(lacks(), None);
+        assert_eq!(unready(), None);
         condition.worsen(Health::StorageFailed);
-        assert_eq!(lacks(), Some(Unready::StorageFailed));
+        assert_eq!(unready(), Some(Unready::StorageFailed));
     }
 }

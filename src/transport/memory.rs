@@ -1,12 +1,9 @@
-//! A network in memory, for tests and demonstrations: links can be cut one way, delayed, lossy and
-//! doubled.
+//! An in-memory network for tests and demos, with one-way partitions, delay, loss and duplication.
 //!
-//! Every message goes through the codec, so that what works here works on a wire. All chance comes
-//! from one seed; the order in which a runtime polls its tasks does not, so that a run is similar
-//! under one seed and not identical.
+//! Every message goes through the wire codec. All randomness comes from one seed, but the runtime's
+//! task order does not, so runs with the same seed are similar, not identical.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -21,15 +18,14 @@ use crate::message::{CallError, Reply, Request};
 use crate::node::Input;
 use crate::observer::Traffic;
 use crate::types::{NodeId, TraceContext};
+use crate::wire::{self, WireError};
 
-mod codec;
-
-/// One direction between two nodes.
+/// The faults of the one-way link from one node to another.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Link {
-    /// Nothing passes, and no error is reported: calls time out.
+    /// Drops all messages without an error, so that calls time out.
     pub cut: bool,
-    /// How long a message is under way, drawn evenly. Default 0.
+    /// The range from which each message's delay is drawn uniformly. Default 0.
     pub delay: Range<Duration>,
     /// The share of messages that are lost, 0 to 1. Default 0.
     pub loss: f64,
@@ -43,7 +39,7 @@ impl Default for Link {
     }
 }
 
-/// The network. Clones are the same network.
+/// An in-memory network that connects [`MemoryTransport`]s. Clones share the same network.
 #[derive(Debug, Clone)]
 pub struct MemoryNetwork {
     state: Arc<Mutex<State>>,
@@ -58,34 +54,33 @@ struct State {
     /// Links that differ from the default one.
     links: BTreeMap<(NodeId, NodeId), Link>,
     default_link: Link,
-    /// Outbound connections that stand, and to which life of the peer.
+    /// The established outbound connections, each with the `start_id` of its peer.
     connections: BTreeMap<(NodeId, NodeId), u64>,
-    lives: u64,
+    starts: u64,
 }
 
 #[derive(Debug, Clone)]
 struct Listener {
     start_id: u64,
     inbox: Inbox,
-    /// Cancelled at its death.
-    death: CancellationToken,
+    /// Cancelled when the node is killed or replaced.
+    killed: CancellationToken,
 }
 
-/// The fate of one message.
-struct Passage {
-    passes: bool,
-    twice: bool,
+/// The faults drawn for one message.
+struct Delivery {
+    arrives: bool,
+    is_duplicated: bool,
     delay: Duration,
 }
 
 impl MemoryNetwork {
-    /// A network without faults; its chances come from `seed`.
+    /// Creates a network without faults. `seed` seeds the faults that are added later.
     #[must_use]
     pub fn new(seed: u64) -> MemoryNetwork {
         MemoryNetwork::with_clock(seed, Clock::default())
     }
 
-    /// A network of which a simulation may keep the time.
     pub(crate) fn with_clock(seed: u64, clock: Clock) -> MemoryNetwork {
         let state = State {
             random: Xoshiro256PlusPlus::seed_from_u64(seed),
@@ -93,12 +88,12 @@ impl MemoryNetwork {
             links: BTreeMap::new(),
             default_link: Link::default(),
             connections: BTreeMap::new(),
-            lives: 0,
+            starts: 0,
         };
         MemoryNetwork { state: Arc::new(Mutex::new(state)), clock }
     }
 
-    /// A transport for one life of a node: to bring a dead node back, ask for another one.
+    /// Returns a transport for one run of a node. To restart the node, create another transport.
     #[must_use]
     pub fn transport(&self, node: &NodeId) -> MemoryTransport {
         MemoryTransport { network: self.clone(), node: node.clone(), start_id: Mutex::new(None) }
@@ -112,7 +107,7 @@ impl MemoryNetwork {
     pub fn kill(&self, node: &NodeId) {
         self.change(|state| {
             if let Some(listener) = state.listeners.remove(node) {
-                listener.death.cancel();
+                listener.killed.cancel();
             }
             state.connections.retain(|(from, _), _| from != node);
         });
@@ -128,7 +123,7 @@ impl MemoryNetwork {
         self.shape(from, to, |link| link.cut = false);
     }
 
-    /// Cuts both directions between a node and every other one, in silence.
+    /// Silently cuts both directions between `node` and each of `others`.
     pub fn isolate(&self, node: &NodeId, others: &[NodeId]) {
         for other in others.iter().filter(|other| *other != node) {
             self.cut(node, other);
@@ -136,12 +131,12 @@ impl MemoryNetwork {
         }
     }
 
-    /// Every link is as the default one again.
+    /// Resets every link to the default link.
     pub fn heal_all(&self) {
         self.change(|state| state.links.clear());
     }
 
-    /// Changes one direction.
+    /// Changes the faults of the link from `from` to `to`.
     pub fn shape(&self, from: &NodeId, to: &NodeId, change: impl FnOnce(&mut Link)) {
         self.change(|state| {
             let default = state.default_link.clone();
@@ -149,12 +144,11 @@ impl MemoryNetwork {
         });
     }
 
-    /// Changes every direction that was not changed on its own.
+    /// Changes the default link, which applies to every link that was not changed individually.
     pub fn shape_all(&self, change: impl FnOnce(&mut Link)) {
         self.change(|state| change(&mut state.default_link));
     }
 
-    /// Whether a node of that name listens.
     #[cfg(feature = "sim")]
     pub(crate) fn listens(&self, node: &NodeId) -> bool {
         self.lock().listeners.contains_key(node)
@@ -163,7 +157,7 @@ impl MemoryNetwork {
     fn change(&self, change: impl FnOnce(&mut State)) {
         let mut state = self.lock();
         change(&mut state);
-        state.connect();
+        state.update_connections();
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -176,15 +170,15 @@ impl State {
         self.links.get(&(from.clone(), to.clone())).unwrap_or(&self.default_link)
     }
 
-    fn passage(&mut self, from: &NodeId, to: &NodeId) -> Passage {
+    fn draw_delivery(&mut self, from: &NodeId, to: &NodeId) -> Delivery {
         let Link { cut, delay, loss, duplication } = self.link(from, to).clone();
         let delay = if delay.is_empty() { delay.start } else { self.random.random_range(delay) };
-        let passes = !cut && self.random.random::<f64>() >= loss;
-        Passage { passes, twice: self.random.random::<f64>() < duplication, delay }
+        let arrives = !cut && self.random.random::<f64>() >= loss;
+        Delivery { arrives, is_duplicated: self.random.random::<f64>() < duplication, delay }
     }
 
-    /// Reports changes of connections to every listener. A cut hides it until it is healed.
-    fn connect(&mut self) {
+    /// Reports connection changes to every listener. A cut link hides them until it is healed.
+    fn update_connections(&mut self) {
         let names: Vec<NodeId> = self.listeners.keys().cloned().collect();
         let gone: Vec<NodeId> = self.connections.keys().map(|(_, to)| to.clone()).collect();
         for from in &names {
@@ -213,7 +207,7 @@ impl State {
         }
     }
 
-    /// Where that node counts its bytes; nowhere once it is dead.
+    /// The node's traffic counters, or throwaway ones if it is dead.
     fn traffic(&self, node: &NodeId) -> Arc<Traffic> {
         self.listeners
             .get(node)
@@ -228,7 +222,7 @@ impl State {
     }
 }
 
-/// One node's end of a [`MemoryNetwork`], for one life of the node.
+/// One node's [`Transport`] on a [`MemoryNetwork`], for one run of the node.
 #[derive(Debug)]
 pub struct MemoryTransport {
     network: MemoryNetwork,
@@ -248,12 +242,17 @@ impl MemoryTransport {
             .is_some_and(|listener| Some(listener.start_id) == self.start_id())
     }
 
-    async fn ask(&self, request: Request, context: TraceContext) -> Result<Reply, CallError> {
+    async fn send_request(
+        &self,
+        request: Request,
+        context: TraceContext,
+    ) -> Result<Reply, CallError> {
         let to = request.to.clone();
-        let frame = codec::encode_request(&request);
+        let mut frame = Vec::new();
+        wire::encode_request(&request, &mut frame);
         let traffic = self.network.lock().traffic(&self.node);
         traffic.count_sent(frame.len());
-        let (listener, there) = {
+        let (listener, outbound) = {
             let mut state = self.network.lock();
             let silent = state.link(&self.node, &to).cut || !self.is_alive(&state);
             let listener = if silent {
@@ -261,90 +260,101 @@ impl MemoryTransport {
             } else {
                 Some(state.listeners.get(&to).cloned().ok_or(CallError::Refused)?)
             };
-            (listener, state.passage(&self.node, &to))
+            (listener, state.draw_delivery(&self.node, &to))
         };
-        let Some(listener) = listener.filter(|_| there.passes) else { return silence().await };
-        let death = listener.death.clone();
+        let Some(listener) = listener.filter(|_| outbound.arrives) else { return no_reply().await };
+        let killed = listener.killed.clone();
         tokio::select! {
             biased;
-            () = death.cancelled() => {
-                // The news of a death takes the way back.
-                let hears = { let state = self.network.lock(); !state.link(&to, &self.node).cut && self.is_alive(&state) };
-                if hears { Err(CallError::Closed) } else { silence().await }
+            () = killed.cancelled() => {
+                // The caller notices the closed connection only if the return link works.
+                let is_noticed = { let state = self.network.lock(); !state.link(&to, &self.node).cut && self.is_alive(&state) };
+                if is_noticed { Err(CallError::Closed) } else { no_reply().await }
             }
-            reply = self.deliver(&listener, &frame, context, &there) => {
+            reply = self.deliver_request(&listener, &frame, context, &outbound) => {
                 let reply = reply?;
                 listener.inbox.traffic().count_sent(reply.len());
-                self.bring_back(&to, reply, &traffic).await
+                self.deliver_reply(&to, reply, &traffic).await
             }
         }
     }
 
-    async fn deliver(
+    async fn deliver_request(
         &self,
         listener: &Listener,
         frame: &[u8],
         context: TraceContext,
-        there: &Passage,
+        outbound: &Delivery,
     ) -> Result<Vec<u8>, CallError> {
-        if there.delay > Duration::ZERO {
-            self.network.clock.sleep(there.delay).await;
+        if outbound.delay > Duration::ZERO {
+            self.network.clock.sleep(outbound.delay).await;
         }
         let arrived = || {
             listener.inbox.traffic().count_received(frame.len());
-            codec::decode_request(frame).map_err(CallError::Malformed)
+            wire::decode_request(frame).map_err(|error| malformed(&error))
         };
-        if there.twice {
+        if outbound.is_duplicated {
             let (inbox, request, peer) = (listener.inbox.clone(), arrived()?, self.node.clone());
             self.network
                 .clock
                 .spawn(async move { drop(inbox.handle(request, context, Some(peer)).await) });
         }
-        let told =
+        let addresses =
             self.network.lock().listeners.get(&self.node).and_then(|me| me.inbox.addresses());
-        let told = told.and_then(|text| str::from_utf8(&text).ok().map(Arc::from));
-        match listener.inbox.handle_with(arrived()?, context, Some(self.node.clone()), told).await {
-            Ok(reply) => Ok(codec::encode_reply(&reply)),
-            // A request that nobody answers is silence for the asker, as it would be on a stream
-            // that stays open.
-            Err(_) => silence().await,
+        let addresses = addresses.and_then(|text| str::from_utf8(&text).ok().map(Arc::from));
+        match listener
+            .inbox
+            .handle_with(arrived()?, context, Some(self.node.clone()), addresses)
+            .await
+        {
+            Ok(reply) => {
+                let mut frame = Vec::new();
+                wire::encode_reply(&reply, &mut frame);
+                Ok(frame)
+            }
+            // The caller of an unanswered request times out, as on a stream that stays open.
+            Err(_) => no_reply().await,
         }
     }
 
-    async fn bring_back(
+    async fn deliver_reply(
         &self,
         from: &NodeId,
         frame: Vec<u8>,
         traffic: &Traffic,
     ) -> Result<Reply, CallError> {
-        let (back, alive) = {
+        let (inbound, alive) = {
             let mut state = self.network.lock();
-            (state.passage(from, &self.node), self.is_alive(&state))
+            (state.draw_delivery(from, &self.node), self.is_alive(&state))
         };
-        if back.delay > Duration::ZERO {
-            self.network.clock.sleep(back.delay).await;
+        if inbound.delay > Duration::ZERO {
+            self.network.clock.sleep(inbound.delay).await;
         }
-        if !back.passes || !alive {
-            return silence().await;
+        if !inbound.arrives || !alive {
+            return no_reply().await;
         }
         traffic.count_received(frame.len());
-        codec::decode_reply(&frame).map_err(CallError::Malformed)
+        wire::decode_reply(&frame).map_err(|error| malformed(&error))
     }
 }
 
-async fn silence<T>() -> T {
+fn malformed(error: &WireError) -> CallError {
+    CallError::Malformed(error.to_string())
+}
+
+async fn no_reply<T>() -> T {
     std::future::pending().await
 }
 
 impl Transport for MemoryTransport {
     fn start(&self, inbox: Inbox) -> impl Future<Output = Result<(), TransportError>> + Send {
         self.network.change(|state| {
-            state.lives += 1;
-            *self.start_id.lock().unwrap_or_else(PoisonError::into_inner) = Some(state.lives);
+            state.starts += 1;
+            *self.start_id.lock().unwrap_or_else(PoisonError::into_inner) = Some(state.starts);
             let listener =
-                Listener { start_id: state.lives, inbox, death: CancellationToken::new() };
+                Listener { start_id: state.starts, inbox, killed: CancellationToken::new() };
             if let Some(former) = state.listeners.insert(self.node.clone(), listener) {
-                former.death.cancel();
+                former.killed.cancel();
             }
             state.connections.retain(|(from, _), _| *from != self.node);
         });
@@ -359,7 +369,7 @@ impl Transport for MemoryTransport {
     ) -> Result<Reply, CallError> {
         self.network
             .clock
-            .timeout(deadline, self.ask(request, context))
+            .timeout(deadline, self.send_request(request, context))
             .await
             .unwrap_or(Err(CallError::Timeout))
     }
@@ -374,7 +384,7 @@ impl Transport for MemoryTransport {
         self.network.clock.spawn(async move {
             let request = heartbeat.request().clone();
             match me.call(request, TraceContext::NONE, deadline).await {
-                // It is sent once more.
+                // Dropping the heartbeat resends it.
                 Err(CallError::Closed) => {}
                 outcome => heartbeat.end(outcome),
             }

@@ -1,18 +1,17 @@
-//! Heartbeats that no task waits for.
+//! The conformance test for [`Transport::send_heartbeat`].
 
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use super::{Cluster, PATIENCE, Peer, patiently, request, stop, until};
+use super::{Cluster, PATIENCE, Peer, request, stop, wait_until, with_timeout};
 use crate::message::{CallError, Reply, Request, RequestBody};
 use crate::transport::{HeartbeatSender, PendingHeartbeat, Transport};
 use crate::types::{NodeId, Time};
 
-/// A heartbeat for [`Transport::send_heartbeat`], and what becomes of it: `None` if it has to be
-/// sent again, by [`Transport::call`].
+/// Returns a heartbeat for [`Transport::send_heartbeat`], and a future of its outcome. The outcome
+/// is `None` if the transport dropped it, to have it resent through [`Transport::call`].
 pub fn heartbeat(
     request: Request,
 ) -> (PendingHeartbeat, impl Future<Output = Option<Result<Reply, CallError>>> + Send) {
@@ -31,16 +30,16 @@ impl HeartbeatSender for Sender {
     fn resend(&self, _: &Request, _: Time) {}
 }
 
-/// A heartbeat is answered, or given back; and also one that nobody answers comes to an end: with
-/// its connection, and by its deadline.
+/// Checks that each heartbeat is answered or dropped for resending, and that an unanswered one ends
+/// by its deadline or with its connection.
 ///
 /// # Panics
 /// When the transport breaks its contract.
 pub async fn a_heartbeat_is_answered_or_given_back<C: Cluster>(cluster: &mut C) {
     let (a, b) = (Peer::start(cluster, "a").await, Peer::start(cluster, "b").await);
-    a.reach(&b).await;
+    a.wait_for(&b).await;
     for id in 0..20 {
-        let reply = match patiently(send(&a, &b.node, id, PATIENCE)).await {
+        let reply = match with_timeout(send(&a, &b.node, id, PATIENCE)).await {
             Some(outcome) => outcome,
             None => a.call(&b, id).await,
         };
@@ -48,7 +47,7 @@ pub async fn a_heartbeat_is_answered_or_given_back<C: Cluster>(cluster: &mut C) 
     }
     b.hold(true);
     let mut first = Box::pin(send(&a, &b.node, 20, Duration::from_millis(50)));
-    until("a heartbeat without an answer is given up", async || {
+    wait_until("a heartbeat without an answer is given up", async || {
         drop(send(&a, &b.node, 21, Duration::from_millis(50)));
         tokio::select! {
             biased;
@@ -62,12 +61,12 @@ pub async fn a_heartbeat_is_answered_or_given_back<C: Cluster>(cluster: &mut C) 
     .await;
     let last = send(&a, &b.node, 22, PATIENCE * 3);
     stop([b]).await;
-    let outcome = patiently(last).await;
+    let outcome = with_timeout(last).await;
     assert!(matches!(outcome, None | Some(Err(_))), "{outcome:?}");
     stop([a]).await;
 }
 
-/// Sends it before the future is awaited.
+/// Sends a heartbeat immediately, not when the future is first polled.
 fn send<T: Transport>(
     from: &Peer<T>,
     to: &NodeId,

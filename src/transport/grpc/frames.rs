@@ -1,16 +1,15 @@
-//! Plain frames: what members speak with each other in place of gRPC, where both know them.
+//! The compact framing that replaces gRPC between members that both support it.
 //!
-//! Who connects sends [`OFFER`], which is a greeting of HTTP/2 with a setting that nobody else knows
-//! and everybody must ignore (RFC 9113, §6.5.2). A member that knows it answers [`ACCEPT`], and both
-//! go on with frames. An earlier release, or a proxy that speaks HTTP/2, answers as ever, and is
-//! called again with gRPC.
+//! The client sends [`OFFER`], an HTTP/2 preface with a private setting that other servers must
+//! ignore (RFC 9113, §6.5.2). A member that supports frames replies [`ACCEPT`]. An earlier release
+//! or an HTTP/2 proxy replies with HTTP/2, and the client reconnects with gRPC.
 //!
-//! | bytes, big-endian | a frame |
+//! | bytes, big-endian | header field |
 //! |---|---|
-//! | 1 | its [`Kind`]; one that is not known is passed over |
-//! | 2 | the slot in which its message is [remembered](repeats), from 1; 0 for none |
-//! | 8 | the number of the call: a request has a new one, and its answer repeats it |
-//! | 4 | the length of its content |
+//! | 1 | [`Kind`]; unknown kinds are skipped |
+//! | 2 | the slot that [caches](repeats) the message, from 1; 0 for none |
+//! | 8 | the call number: new in each request, and echoed by its reply |
+//! | 4 | the length of the content |
 
 mod repeats;
 
@@ -22,58 +21,57 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf as _, BufMut as _};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::metered::{MeteredStream, READ_AT_ONCE};
+use super::metered::{MeteredStream, READ_LEN_MAX};
 use crate::wire::FRAME_LEN_MAX;
 pub(super) use repeats::{Decoder, Encoder, SLOTS_MAX};
 
-/// The preface of HTTP/2, and the setting 0xf857 with the version of these frames.
+/// The HTTP/2 preface, and the setting 0xf857 with the version of this framing.
 pub(super) const OFFER: &[u8] =
     b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\x06\x04\0\0\0\0\0\xf8\x57\0\0\0\x01";
-/// What every client of HTTP/2 begins with.
+/// The HTTP/2 client preface.
 pub(super) const PREFACE: &[u8] = OFFER.split_at(24).0;
-/// What no server of HTTP/2 begins with.
+/// The reply that accepts an [`OFFER`]. No HTTP/2 server starts with these bytes.
 pub(super) const ACCEPT: &[u8] = b"hustings/1\n";
 
-const HEAD_LEN: usize = 15;
-/// A buffer that has grown beyond this is given back once it is empty, in bytes.
-const KEPT_MAX: usize = 32 * 1024;
+const HEADER_LEN: usize = 15;
+/// The capacity to which a drained buffer shrinks, in bytes.
+const IDLE_CAPACITY_MAX: usize = 32 * 1024;
 
-/// What a frame holds.
+/// The type of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Kind(u8);
 
 impl Kind {
-    /// A `Request` or a `Reply` of `hustings.proto`, as the direction says.
+    /// A `Request` or a `Reply` of `hustings.proto`, depending on the direction.
     pub(super) const MESSAGE: Kind = Kind(1);
-    /// The message in that slot once more, with these 8 bytes as its `id`.
+    /// Repeats the message cached in the slot. The content is its new 8-byte `id`.
     pub(super) const REPEAT: Kind = Kind(2);
-    /// In place of a reply: a byte with a status code of gRPC, and a text.
+    /// An error reply: one byte of gRPC status code, then a message.
     pub(super) const FAILURE: Kind = Kind(3);
     /// The `traceparent` of the next request.
     pub(super) const CONTEXT: Kind = Kind(4);
     /// The addresses of added members, for all requests from here on.
     pub(super) const ADDED: Kind = Kind(5);
-    /// Who has connected is known as a member, and may use all slots.
+    /// The server has recognized the client as a member, which may now use all slots.
     pub(super) const WELCOME: Kind = Kind(6);
-    /// Who has connected is asked whether it is still there, and answers with the same.
+    /// A keepalive from the server, which the client echoes.
     pub(super) const PING: Kind = Kind(7);
 }
 
-/// What precedes the content of a frame, but for its length.
+/// A frame header without the length field.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Head {
+pub(super) struct Header {
     pub(super) kind: Kind,
     pub(super) slot: u16,
     pub(super) call: u64,
 }
 
-impl Head {
-    /// Of a frame that belongs to no call.
-    pub(super) fn of(kind: Kind) -> Head {
-        Head { kind, slot: 0, call: 0 }
+impl Header {
+    /// A header for a frame that belongs to no call.
+    pub(super) fn of(kind: Kind) -> Header {
+        Header { kind, slot: 0, call: 0 }
     }
 
-    /// Appends a frame.
     pub(super) fn write(self, content: &[u8], out: &mut Vec<u8>) {
         out.put_u8(self.kind.0);
         out.put_u16(self.slot);
@@ -82,12 +80,12 @@ impl Head {
         out.put_slice(content);
     }
 
-    /// The head that the bytes begin with, and the length of its content.
-    fn read(bytes: &[u8]) -> Option<(Head, usize)> {
-        let mut bytes = bytes.get(..HEAD_LEN)?;
-        let head =
-            Head { kind: Kind(bytes.get_u8()), slot: bytes.get_u16(), call: bytes.get_u64() };
-        Some((head, usize::try_from(bytes.get_u32()).unwrap_or(usize::MAX)))
+    /// Parses a header and its content length; `None` if the header is incomplete.
+    fn read(bytes: &[u8]) -> Option<(Header, usize)> {
+        let mut bytes = bytes.get(..HEADER_LEN)?;
+        let header =
+            Header { kind: Kind(bytes.get_u8()), slot: bytes.get_u16(), call: bytes.get_u64() };
+        Some((header, usize::try_from(bytes.get_u32()).unwrap_or(usize::MAX)))
     }
 }
 
@@ -95,78 +93,79 @@ impl Head {
 #[derive(Debug)]
 pub(super) struct Framed {
     stream: MeteredStream,
-    /// What has arrived and was not taken lies in `taken..filled`.
+    /// The read buffer. The unread bytes are `consumed..filled`.
     incoming: Vec<u8>,
-    taken: usize,
+    consumed: usize,
     filled: usize,
-    /// What has yet to leave: all of it in one write, if the system takes it.
+    /// The write buffer, sent in a single write if possible.
     pub(super) outgoing: Vec<u8>,
 }
 
 impl Framed {
     pub(super) fn new(stream: MeteredStream) -> Framed {
-        Framed { stream, incoming: Vec::new(), taken: 0, filled: 0, outgoing: Vec::new() }
+        Framed { stream, incoming: Vec::new(), consumed: 0, filled: 0, outgoing: Vec::new() }
     }
 
-    /// Reads until it is clear whether the other end begins with that. If so, it is taken.
-    pub(super) async fn begins_with(&mut self, greeting: &[u8]) -> io::Result<bool> {
-        while self.unread().len() < greeting.len() && greeting.starts_with(self.unread()) {
+    /// Reads until it is known whether the stream starts with `prefix`. If so, consumes the prefix.
+    pub(super) async fn begins_with(&mut self, prefix: &[u8]) -> io::Result<bool> {
+        while self.unread().len() < prefix.len() && prefix.starts_with(self.unread()) {
             poll_fn(|context| self.poll_fill(context)).await?;
         }
-        let begins = self.unread().starts_with(greeting);
-        self.taken += if begins { greeting.len() } else { 0 };
+        let begins = self.unread().starts_with(prefix);
+        self.consumed += if begins { prefix.len() } else { 0 };
         Ok(begins)
     }
 
-    /// The connection, as if nothing had been read that was not taken.
+    /// Returns the stream, with the unread bytes put back.
     pub(super) fn into_stream(self) -> MeteredStream {
         let unread = self.unread().to_vec();
         self.stream.preceded_by(unread.into())
     }
 
-    /// What has arrived and was not taken yet.
     pub(super) fn unread(&self) -> &[u8] {
-        &self.incoming[self.taken..self.filled]
+        &self.incoming[self.consumed..self.filled]
     }
 
-    /// The next frame. The end of the connection is an error, and so is a frame that is too long.
+    /// Reads the next frame. End of file and an oversized frame are errors.
     pub(super) fn poll_frame(
         &mut self,
         context: &mut Context<'_>,
-    ) -> Poll<io::Result<(Head, &[u8])>> {
+    ) -> Poll<io::Result<(Header, &[u8])>> {
         loop {
-            match Head::read(self.unread()) {
+            match Header::read(self.unread()) {
                 Some((_, len)) if len > FRAME_LEN_MAX => {
                     return Poll::Ready(Err(io::ErrorKind::InvalidData.into()));
                 }
-                Some((head, len)) if HEAD_LEN + len <= self.unread().len() => {
-                    self.taken += HEAD_LEN + len;
-                    return Poll::Ready(Ok((head, &self.incoming[self.taken - len..self.taken])));
+                Some((header, len)) if HEADER_LEN + len <= self.unread().len() => {
+                    self.consumed += HEADER_LEN + len;
+                    return Poll::Ready(Ok((
+                        header,
+                        &self.incoming[self.consumed - len..self.consumed],
+                    )));
                 }
                 _ => ready!(self.poll_fill(context))?,
             }
         }
     }
 
-    /// Reads some more. Memory grows with what arrives, and not with what is announced.
+    /// Reads more bytes. The buffer grows with the bytes received, not with the announced length.
     fn poll_fill(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.taken > 0 {
-            self.incoming.copy_within(self.taken..self.filled, 0);
-            (self.taken, self.filled) = (0, self.filled - self.taken);
-            self.incoming.truncate(self.filled + READ_AT_ONCE);
-            self.incoming.shrink_to(KEPT_MAX);
+        if self.consumed > 0 {
+            self.incoming.copy_within(self.consumed..self.filled, 0);
+            (self.consumed, self.filled) = (0, self.filled - self.consumed);
+            self.incoming.truncate(self.filled + READ_LEN_MAX);
+            self.incoming.shrink_to(IDLE_CAPACITY_MAX);
         }
-        self.incoming.resize(self.filled + READ_AT_ONCE, 0);
-        let mut room = ReadBuf::new(&mut self.incoming[self.filled..]);
-        ready!(Pin::new(&mut self.stream).poll_read(context, &mut room))?;
-        if room.filled().is_empty() {
+        self.incoming.resize(self.filled + READ_LEN_MAX, 0);
+        let mut spare = ReadBuf::new(&mut self.incoming[self.filled..]);
+        ready!(Pin::new(&mut self.stream).poll_read(context, &mut spare))?;
+        if spare.filled().is_empty() {
             return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
         }
-        self.filled += room.filled().len();
+        self.filled += spare.filled().len();
         Poll::Ready(Ok(()))
     }
 
-    /// Writes what is outgoing.
     pub(super) fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.outgoing.is_empty() {
             match ready!(Pin::new(&mut self.stream).poll_write(context, &self.outgoing))? {
@@ -174,7 +173,7 @@ impl Framed {
                 written => drop(self.outgoing.drain(..written)),
             }
         }
-        self.outgoing.shrink_to(KEPT_MAX);
+        self.outgoing.shrink_to(IDLE_CAPACITY_MAX);
         Pin::new(&mut self.stream).poll_flush(context)
     }
 }

@@ -1,11 +1,11 @@
-//! One connection to one peer, whose end is noticed also while it is idle. It carries plain frames
-//! where the peer knows them, and else gRPC.
+//! One outbound connection, whose end is detected even while it is idle. Uses the compact framing
+//! if the peer supports it, and gRPC otherwise.
 
 use std::future::{Future, poll_fn};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -14,30 +14,31 @@ use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::TokioIo;
 use tokio::sync::oneshot;
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
 use tonic::metadata::{Ascii, MetadataValue};
 
+use super::activity::Activity;
 use super::address::Address;
 use super::error::{call_error, tls_failure};
-use super::exchange::Exchange;
+use super::frame_client::FrameClient;
 use super::frames::{ACCEPT, Framed, OFFER};
-use super::metered::{Activity, MeteredStream};
+use super::metered::MeteredStream;
 use super::net::Net;
 use super::security::Security;
 use super::service::election_client::ElectionClient;
+use super::tasks::ConnectionTasks;
 use super::{ADDED_PEERS, TRACEPARENT};
 use crate::message::{CallError, Reply, Request, RequestKind};
 use crate::observer::Traffic;
 use crate::types::{NodeId, TraceContext};
 use crate::wire::FRAME_LEN_MAX;
 
-/// How many round trips a peer may take until it speaks, once it has taken one to connect.
-const GREETING_ROUND_TRIPS: u32 = 6;
+/// The time allowed for the handshake, in multiples of the time that the TCP connect took.
+const HANDSHAKE_ROUND_TRIPS: u32 = 6;
 
-/// Whom to connect to, and how.
+/// The peer to connect to, and the network and security to use.
 #[derive(Debug, Clone)]
 pub(super) struct Target {
     pub(super) node: NodeId,
@@ -50,41 +51,43 @@ pub(super) struct Target {
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) connection: Connection,
-    pub(super) path: Path,
+    pub(super) route: Route,
     ended: Ended,
     _tasks: ConnectionTasks,
 }
 
-/// The end of a connection, with what HTTP/2 says of it.
+/// Resolves when a connection ends, with the HTTP/2 error if there is one.
 type Ended = oneshot::Receiver<Option<hyper::Error>>;
 
-/// What calls need of a connection.
+/// The part of a [`Link`] that calls share.
 #[derive(Debug, Clone)]
 pub(super) struct Connection {
     pub(super) protocol: Protocol,
     pub(super) activity: Arc<Activity>,
 }
 
-/// What is spoken on a connection.
+/// The negotiated protocol, with its client.
 #[derive(Debug, Clone)]
 pub(super) enum Protocol {
-    Frames(Exchange),
+    Frames(FrameClient),
     Grpc(Box<ElectionClient<Channel>>),
 }
 
 impl Protocol {
-    /// Asks, and waits for the answer for as long as it is polled.
+    /// Sends a request and waits for the reply, without a timeout.
     pub(super) async fn call(
         self,
         request: Request,
         context: TraceContext,
-        added: Option<MetadataValue<Ascii>>,
+        added_peers: Option<MetadataValue<Ascii>>,
     ) -> Result<Reply, CallError> {
         match self {
-            Protocol::Frames(exchange) => exchange.call(&request, context, added.as_ref()).await,
-            // Its future has some kilobytes, which every other call would carry along.
+            Protocol::Frames(frame_client) => {
+                frame_client.call(&request, context, added_peers.as_ref()).await
+            }
+            // Boxed: this future has several kilobytes, which would enlarge every call's future.
             Protocol::Grpc(client) => {
-                Box::pin(call_by_grpc(*client, request, context, added)).await
+                Box::pin(call_by_grpc(*client, request, context, added_peers)).await
             }
         }
     }
@@ -94,12 +97,12 @@ async fn call_by_grpc(
     mut client: ElectionClient<Channel>,
     request: Request,
     context: TraceContext,
-    added: Option<MetadataValue<Ascii>>,
+    added_peers: Option<MetadataValue<Ascii>>,
 ) -> Result<Reply, CallError> {
     let kind = request.body.kind();
     let mut request = tonic::Request::new(request);
     let traceparent = context.to_traceparent().and_then(|text| text.try_into().ok());
-    for (key, value) in [(ADDED_PEERS, added), (TRACEPARENT, traceparent)] {
+    for (key, value) in [(ADDED_PEERS, added_peers), (TRACEPARENT, traceparent)] {
         if let Some(value) = value {
             request.metadata_mut().insert(key, value);
         }
@@ -114,17 +117,17 @@ async fn call_by_grpc(
     reply.map(tonic::Response::into_inner).map_err(|status| call_error(&status))
 }
 
-/// Where a connection leads, and how long it took to make: some round trips.
+/// The remote address of a connection, and the time that connecting took, handshake included.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Path {
+pub(super) struct Route {
     pub(super) address: SocketAddr,
-    pub(super) took: Duration,
+    pub(super) connect_time: Duration,
 }
 
 impl Link {
-    /// Connects to that address, and waits until the peer has spoken: a proxy that accepts and
-    /// closes, or a process that has stopped, is no connection. A peer that is far away has
-    /// longer than `limit` to speak, for it has shown that it is there.
+    /// Connects and waits for the peer's first bytes, so that a proxy that accepts and closes, or a
+    /// suspended process, does not count as connected. After a slow TCP connect, the handshake may
+    /// take longer than `limit`.
     pub(super) async fn connect(
         to: &Target,
         address: SocketAddr,
@@ -132,16 +135,17 @@ impl Link {
         traffic: Arc<Traffic>,
     ) -> io::Result<Link> {
         let (begun, tasks) = (Instant::now(), ConnectionTasks::new());
-        let opened = Opened::to(to, address, limit, &traffic).await?;
-        let (connection, ended) = match by(opened.until, opened.offer_frames(&tasks)).await? {
-            Some(accepted) => accepted,
-            None => {
-                let opened = Opened::to(to, address, limit, &traffic).await?;
-                by(opened.until, opened.speak_grpc(&to.address, &tasks)).await?
-            }
-        };
-        let path = Path { address, took: begun.elapsed() };
-        Ok(Link { connection, path, ended, _tasks: tasks })
+        let opened = OpenStream::open(to, address, limit, &traffic).await?;
+        let (connection, ended) =
+            match with_deadline(opened.deadline, opened.offer_frames(&tasks)).await? {
+                Some(accepted) => accepted,
+                None => {
+                    let opened = OpenStream::open(to, address, limit, &traffic).await?;
+                    with_deadline(opened.deadline, opened.start_grpc(&to.address, &tasks)).await?
+                }
+            };
+        let route = Route { address, connect_time: begun.elapsed() };
+        Ok(Link { connection, route, ended, _tasks: tasks })
     }
 
     /// Waits until the connection has ended: closed by the peer, reset or broken.
@@ -150,76 +154,80 @@ impl Link {
     }
 }
 
-async fn by<T>(until: Instant, what: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    tokio::time::timeout_at(until, what)
+async fn with_deadline<T>(
+    deadline: Instant,
+    future: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
+    tokio::time::timeout_at(deadline, future)
         .await
         .unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "no answer")))
 }
 
-/// A connection on which nothing was said yet, but for the handshake of TLS.
-struct Opened {
+/// A connection after the TCP and TLS handshakes, before any protocol is negotiated.
+struct OpenStream {
     stream: MeteredStream,
     activity: Arc<Activity>,
-    /// When the peer must have spoken.
-    until: Instant,
+    /// The deadline for the peer's first bytes.
+    deadline: Instant,
 }
 
-impl Opened {
-    async fn to(
+impl OpenStream {
+    async fn open(
         to: &Target,
         address: SocketAddr,
         limit: Duration,
         traffic: &Arc<Traffic>,
-    ) -> io::Result<Opened> {
+    ) -> io::Result<OpenStream> {
         let begun = Instant::now();
-        let stream = by(begun + limit, to.net.connect(address)).await?;
-        let until = begun + limit.max(begun.elapsed() * (1 + GREETING_ROUND_TRIPS));
+        let stream = with_deadline(begun + limit, to.net.connect(address)).await?;
+        let deadline = begun + limit.max(begun.elapsed() * (1 + HANDSHAKE_ROUND_TRIPS));
         stream.set_nodelay()?;
-        let stream = by(until, to.security.connect(stream, &to.address, &to.node)).await?;
+        let stream =
+            with_deadline(deadline, to.security.connect(stream, &to.address, &to.node)).await?;
         let activity = Arc::new(Activity::new());
         let stream = MeteredStream::new(stream, activity.clone(), traffic.clone());
-        Ok(Opened { stream, activity, until })
+        Ok(OpenStream { stream, activity, deadline })
     }
 
-    /// `None` if the peer answers with something else.
+    /// Negotiates the compact framing. Returns `None` if the peer does not accept it.
     async fn offer_frames(
         self,
         tasks: &ConnectionTasks,
     ) -> io::Result<Option<(Connection, Ended)>> {
-        let Opened { stream, activity, .. } = self;
+        let OpenStream { stream, activity, .. } = self;
         let mut framed = Framed::new(stream);
         framed.outgoing.extend(OFFER);
-        // If it cannot be written, what is read says why.
+        // If the write fails, the following read reports the cause.
         let _ = poll_fn(|context| framed.poll_flush(context)).await;
-        if !framed.begins_with(ACCEPT).await.map_err(|cause| never_spoke(Some(cause)))? {
+        if !framed.begins_with(ACCEPT).await.map_err(|cause| handshake_error(Some(cause)))? {
             return Ok(None);
         }
-        let (exchange, carrying) = Exchange::on(framed, activity.clone());
-        let (over, ended) = oneshot::channel();
+        let (frame_client, io_task) = FrameClient::new(framed, activity.clone());
+        let (end_sender, ended) = oneshot::channel();
         tasks.spawner().spawn(async move {
-            carrying.await;
-            drop(over);
+            io_task.await;
+            drop(end_sender);
         });
-        Ok(Some((Connection { protocol: Protocol::Frames(exchange), activity }, ended)))
+        Ok(Some((Connection { protocol: Protocol::Frames(frame_client), activity }, ended)))
     }
 
-    async fn speak_grpc(
+    async fn start_grpc(
         self,
         address: &Address,
         tasks: &ConnectionTasks,
     ) -> io::Result<(Connection, Ended)> {
-        let Opened { stream, activity, .. } = self;
+        let OpenStream { stream, activity, .. } = self;
         let builder = Builder::new(tasks.spawner());
         let (sender, connection) =
             builder.handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        let (over, mut ended) = oneshot::channel();
+        let (end_sender, mut ended) = oneshot::channel();
         tasks.spawner().spawn(async move {
-            let _ = over.send(connection.await.err());
+            let _ = end_sender.send(connection.await.err());
         });
         tokio::select! {
             biased;
-            () = activity.first.notified() => {}
-            cause = &mut ended => return Err(never_spoke(cause.ok().flatten())),
+            () = activity.first_bytes.notified() => {}
+            cause = &mut ended => return Err(handshake_error(cause.ok().flatten())),
         }
         let origin: Uri =
             format!("http://{}", address.authority()).parse().map_err(io::Error::other)?;
@@ -229,8 +237,9 @@ impl Opened {
     }
 }
 
-/// Closed before it spoke. Who refuses a certificate says so only then.
-fn never_spoke(cause: Option<impl std::error::Error + 'static>) -> io::Error {
+/// The error for a connection that closed before the peer's first bytes. A peer's rejection of our
+/// certificate shows only at this point.
+fn handshake_error(cause: Option<impl std::error::Error + 'static>) -> io::Error {
     match cause.and_then(|cause| tls_failure(&cause)) {
         Some(failure) => failure,
         None => io::Error::new(
@@ -240,7 +249,7 @@ fn never_spoke(cause: Option<impl std::error::Error + 'static>) -> io::Error {
     }
 }
 
-/// The client end of a connection, as the generated client wants it.
+/// Adapts an HTTP/2 connection to the `Service` that the generated client needs.
 #[derive(Debug, Clone)]
 pub(super) struct Channel {
     sender: SendRequest<Body>,
@@ -257,55 +266,5 @@ impl Service<http::Request<Body>> for Channel {
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         Box::pin(self.sender.send_request(request))
-    }
-}
-
-/// The tasks of one connection, which end with it: hyper would let them go on until their last call
-/// has ended.
-#[derive(Debug)]
-pub(super) struct ConnectionTasks(Spawner);
-
-impl ConnectionTasks {
-    pub(super) fn new() -> ConnectionTasks {
-        ConnectionTasks(Spawner { tasks: Arc::new(Mutex::new(Some(JoinSet::new()))) })
-    }
-
-    pub(super) fn spawner(&self) -> Spawner {
-        self.0.clone()
-    }
-}
-
-impl Drop for ConnectionTasks {
-    fn drop(&mut self) {
-        let tasks = self.0.tasks.lock().unwrap_or_else(PoisonError::into_inner).take();
-        drop(tasks);
-    }
-}
-
-/// Adds tasks to a [`ConnectionTasks`], and none any more once that is gone.
-#[derive(Debug, Clone)]
-pub(super) struct Spawner {
-    tasks: Arc<Mutex<Option<JoinSet<()>>>>,
-}
-
-impl Spawner {
-    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(tasks) = &mut *tasks {
-            while tasks.try_join_next().is_some() {}
-            tasks.spawn(task);
-        }
-    }
-}
-
-impl<F> hyper::rt::Executor<F> for Spawner
-where
-    F: Future + Send + 'static,
-    F::Output: Send,
-{
-    fn execute(&self, task: F) {
-        self.spawn(async {
-            task.await;
-        });
     }
 }

@@ -1,4 +1,4 @@
-//! The sockets: the system's own, or those that a simulation keeps.
+//! DNS and TCP sockets, either the operating system's or simulated.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
@@ -14,17 +14,15 @@ use crate::clock;
 #[cfg(feature = "sim")]
 pub use simulated::{Answer, Connection, Listening, Sockets};
 
-/// The most that one segment of TCP carries, in bytes: it fits into packets of 1,200, the least that
-/// the Internet is expected to carry (RFC 9000, §14). Where a path carries less than its ends
-/// believe and swallows what says so, a larger segment is sent again for ever, and everything behind
-/// it waits.
+/// The maximum TCP segment size, in bytes. It fits the 1,200-byte packets that any Internet path
+/// should carry (RFC 9000, §14). On a path with a smaller MTU that drops ICMP, a larger segment is
+/// retransmitted forever and blocks the connection.
 const SEGMENT_LEN_MAX: u32 = 1_160;
 
-/// What a name server says, or why nothing is known.
-pub(super) type Found = Result<Vec<SocketAddr>, (io::ErrorKind, String)>;
+/// The addresses of a name, or the lookup error in a form that can be cloned.
+pub(super) type LookupResult = Result<Vec<SocketAddr>, (io::ErrorKind, String)>;
 
-/// Where connections come from. Without the feature `sim` it is nothing at all, and asking it is
-/// asking the system.
+/// The source of sockets. Without the feature `sim` it is zero-sized and always uses the system.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Net {
     #[cfg(feature = "sim")]
@@ -32,34 +30,33 @@ pub(crate) struct Net {
 }
 
 impl Net {
-    /// The sockets that a simulation keeps.
     #[cfg(feature = "sim")]
     pub(crate) fn simulated(by: std::sync::Arc<dyn Sockets>) -> Net {
         Net { simulated: Some(by) }
     }
 
-    /// Looks up the addresses of a name, the best one first. Nothing ends a question to the system
-    /// before it has its answer: it has a thread of its own until then.
-    pub(super) fn look_up(&self, host: &str, port: u16) -> watch::Receiver<Option<Found>> {
-        let (answer, answered) = watch::channel(None);
+    /// Looks up the addresses of a name, best first. A system lookup cannot be cancelled, so it
+    /// runs on its own thread.
+    pub(super) fn look_up(&self, host: &str, port: u16) -> watch::Receiver<Option<LookupResult>> {
+        let (sender, receiver) = watch::channel(None);
         let host = host.to_owned();
-        let told = |error: io::Error| (error.kind(), error.to_string());
+        let to_pair = |error: io::Error| (error.kind(), error.to_string());
         #[cfg(feature = "sim")]
         if let Some(sockets) = self.simulated.clone() {
             tokio::spawn(async move {
                 tokio::select! {
                     biased;
-                    () = answer.closed() => {}
-                    found = sockets.lookup(&host, port) => drop(answer.send(Some(found.map_err(told)))),
+                    () = sender.closed() => {}
+                    found = sockets.lookup(&host, port) => drop(sender.send(Some(found.map_err(to_pair)))),
                 }
             });
-            return answered;
+            return receiver;
         }
-        clock::aside(move || {
+        clock::spawn_lookup(move || {
             let found = (host.as_str(), port).to_socket_addrs().map(Iterator::collect);
-            let _ = answer.send(Some(found.map_err(told)));
+            let _ = sender.send(Some(found.map_err(to_pair)));
         });
-        answered
+        receiver
     }
 
     pub(super) async fn connect(&self, to: SocketAddr) -> io::Result<Stream> {
@@ -80,7 +77,7 @@ impl Net {
         }
         #[cfg(unix)]
         if host.parse() == Ok(std::net::Ipv6Addr::UNSPECIFIED) {
-            return listen_everywhere(TcpSocket::new_v6(), port).map(Listener::own);
+            return listen_dual_stack(TcpSocket::new_v6(), port).map(Listener::own);
         }
         TcpListener::bind((host, port)).await.map(Listener::own)
     }
@@ -88,7 +85,7 @@ impl Net {
 
 /// Listens on both families whatever the system's default is, or on IPv4 if the kernel has no IPv6.
 #[cfg(unix)]
-fn listen_everywhere(ipv6: io::Result<TcpSocket>, port: u16) -> io::Result<TcpListener> {
+fn listen_dual_stack(ipv6: io::Result<TcpSocket>, port: u16) -> io::Result<TcpListener> {
     use rustix::io::Errno;
 
     let (socket, any) = match ipv6 {
@@ -109,8 +106,8 @@ fn listen_everywhere(ipv6: io::Result<TcpSocket>, port: u16) -> io::Result<TcpLi
     socket.listen(1024)
 }
 
-/// Also those that the other side sends, since it is told while the connection is made. Without the
-/// limit the connection works as well as its path does.
+/// Limits the segment size in both directions, since the TCP handshake announces it. Errors are
+/// ignored: the limit is only a precaution.
 #[cfg(unix)]
 fn limit_segments(socket: &impl std::os::fd::AsFd) {
     let _ = socket2::SockRef::from(socket).set_tcp_mss(SEGMENT_LEN_MAX);
@@ -121,7 +118,6 @@ fn limit_segments<T>(_: &T) {
     let _ = SEGMENT_LEN_MAX;
 }
 
-/// A socket that listens.
 pub(super) enum Listener {
     Own(TcpListener),
     /// From the application or a service manager, which may listen on it after the transport stops.
@@ -149,7 +145,7 @@ impl Listener {
         }
     }
 
-    /// The next connection. May be dropped and called again.
+    /// Accepts the next connection. Cancel-safe.
     pub(super) async fn accept(&self) -> io::Result<Stream> {
         match self {
             Listener::Own(listener) | Listener::Given(listener) => {
@@ -172,13 +168,12 @@ impl Drop for Listener {
     }
 }
 
-/// A connection.
 #[derive(Debug)]
 pub(super) enum Stream {
     System(TcpStream),
     #[cfg(feature = "sim")]
     Simulated(Box<dyn Connection>),
-    /// One of those, encrypted.
+    /// TLS over one of the other variants.
     #[cfg(feature = "tls-no-provider")]
     Tls(Box<tokio_rustls::TlsStream<Stream>>),
 }
@@ -205,7 +200,7 @@ impl Stream {
         }
     }
 
-    /// Waits for the first byte, and leaves it there: that of a handshake of TLS is 22.
+    /// Peeks at the first byte, and returns whether it does not start a TLS handshake.
     #[cfg(feature = "tls-no-provider")]
     pub(super) async fn is_plaintext(&self) -> io::Result<bool> {
         const HANDSHAKE: u8 = 22;
@@ -216,8 +211,8 @@ impl Stream {
     }
 }
 
-/// The same call to whichever it is.
-macro_rules! whichever {
+/// Forwards a call to the stream inside any variant of [`Stream`].
+macro_rules! delegate {
     ($stream:expr, $one:ident => $call:expr) => {
         match $stream {
             Stream::System($one) => $call,
@@ -235,7 +230,7 @@ impl AsyncRead for Stream {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        whichever!(&mut *self, stream => Pin::new(stream).poll_read(cx, buf))
+        delegate!(&mut *self, stream => Pin::new(stream).poll_read(cx, buf))
     }
 }
 
@@ -245,23 +240,23 @@ impl AsyncWrite for Stream {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        whichever!(&mut *self, stream => Pin::new(stream).poll_write(cx, buf))
+        delegate!(&mut *self, stream => Pin::new(stream).poll_write(cx, buf))
     }
     fn poll_write_vectored(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        whichever!(&mut *self, stream => Pin::new(stream).poll_write_vectored(cx, bufs))
+        delegate!(&mut *self, stream => Pin::new(stream).poll_write_vectored(cx, bufs))
     }
     fn is_write_vectored(&self) -> bool {
-        whichever!(self, stream => stream.is_write_vectored())
+        delegate!(self, stream => stream.is_write_vectored())
     }
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        whichever!(&mut *self, stream => Pin::new(stream).poll_flush(cx))
+        delegate!(&mut *self, stream => Pin::new(stream).poll_flush(cx))
     }
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        whichever!(&mut *self, stream => Pin::new(stream).poll_shutdown(cx))
+        delegate!(&mut *self, stream => Pin::new(stream).poll_shutdown(cx))
     }
 }
 
@@ -274,27 +269,27 @@ mod simulated {
 
     use tokio::io::{AsyncRead, AsyncWrite};
 
-    /// What comes of a call, later.
+    /// The boxed future of a simulated socket operation.
     pub type Answer<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
 
-    /// The names and the sockets of one machine of a simulation.
+    /// The DNS resolver and sockets of one simulated machine.
     pub trait Sockets: Debug + Send + Sync + 'static {
-        /// The addresses of a name, the best one first.
+        /// Resolves a host name to its addresses, best first.
         fn lookup<'a>(&'a self, host: &'a str, port: u16) -> Answer<'a, Vec<SocketAddr>>;
         /// Connects to an address.
         fn connect(&self, to: SocketAddr) -> Answer<'_, Box<dyn Connection>>;
-        /// Listens.
+        /// Binds a listening socket to `host` and `port`.
         fn listen<'a>(&'a self, host: &'a str, port: u16) -> Answer<'a, Box<dyn Listening>>;
     }
 
     /// A simulated socket that listens.
     pub trait Listening: Send + Sync {
-        /// Where.
+        /// Returns the bound address.
         ///
         /// # Errors
-        /// What a system may say.
+        /// Any I/O error that the simulation injects.
         fn local_addr(&self) -> io::Result<SocketAddr>;
-        /// The next connection. A call that is dropped takes none away.
+        /// Accepts the next connection. Must be cancel-safe: a dropped call loses no connection.
         fn accept(&self) -> Answer<'_, Box<dyn Connection>>;
     }
 
@@ -326,11 +321,11 @@ mod tests {
             socket2::SockRef::from(socket).set_only_v6(true).expect("as net.ipv6.bindv6only does");
         });
         for socket in [Err(rustix::io::Errno::AFNOSUPPORT.into()), ipv6_only] {
-            let listener = listen_everywhere(socket, 0).expect("it listens");
+            let listener = listen_dual_stack(socket, 0).expect("it listens");
             let port = listener.local_addr().expect("it is bound").port();
             TcpStream::connect(("127.0.0.1", port)).await.expect("it accepts IPv4");
         }
-        assert!(listen_everywhere(Err(rustix::io::Errno::MFILE.into()), 0).is_err());
+        assert!(listen_dual_stack(Err(rustix::io::Errno::MFILE.into()), 0).is_err());
     }
 
     #[tokio::test]

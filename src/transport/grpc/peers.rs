@@ -1,5 +1,5 @@
-//! The peers by name: those of the list, and those that were added since.
-//! Where a rule tells addresses by names, a peer is looked for when it is first called.
+//! The table of peers: the configured ones, and those added since. With an address rule, an unknown
+//! peer is added when it is first called.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -11,15 +11,14 @@ use tonic::metadata::{Ascii, MetadataValue};
 
 use super::Security;
 use super::link::Target;
-use super::names::Names;
 use super::net::Net;
 use super::peer::Peer;
+use super::resolver::Resolver;
 use super::security::Caller;
 use crate::message::{CallError, Reply, Request};
 use crate::transport::{AddressRule, Inbox, TransportError};
 use crate::types::NodeId;
 
-/// The context that all connections of this node share.
 #[derive(Debug)]
 pub(super) struct PeerContext {
     pub(super) node: NodeId,
@@ -30,7 +29,6 @@ pub(super) struct PeerContext {
     pub(super) inbox: Inbox,
 }
 
-/// The peers of a node, and the connections to them.
 #[derive(Debug)]
 pub(super) struct Peers {
     context: PeerContext,
@@ -48,14 +46,11 @@ struct PeerTable {
 struct Entry {
     peer: Arc<Peer>,
     address: String,
-    keeping: Option<AbortHandle>,
+    task: Option<AbortHandle>,
 }
 
 impl Peers {
-    /// The peers of the list; nothing connects yet.
-    ///
-    /// # Errors
-    /// [`TransportError`]: one of the addresses cannot be used.
+    /// Creates the configured peers without connecting. Fails if an address is unusable.
     pub(super) fn new(
         context: PeerContext,
         list: &[(NodeId, String)],
@@ -63,40 +58,28 @@ impl Peers {
         let mut table = PeerTable::default();
         for (node, text) in list.iter().filter(|(node, _)| *node != context.node) {
             let peer = context.peer(node, text)?;
-            table
-                .entries
-                .insert(node.clone(), Entry { peer, address: text.clone(), keeping: None });
+            table.entries.insert(node.clone(), Entry { peer, address: text.clone(), task: None });
         }
         Ok(Peers { context, listed: list.iter().cloned().collect(), table: Mutex::new(table) })
     }
 
     #[cfg(test)]
     pub(super) fn none() -> Peers {
-        let node = NodeId::new("a").expect("a name");
-        let context = PeerContext {
-            node,
-            security: Security::Loopback,
-            backoff_max: Duration::from_secs(1),
-            rule: None,
-            net: Net::default(),
-            inbox: crate::transport::contract::inbox().0,
-        };
-        Peers { context, listed: BTreeMap::new(), table: Mutex::default() }
+        tests::peers("a", &[])
     }
 
     pub(super) fn security(&self) -> &Security {
         &self.context.security
     }
 
-    /// Begins to keep a connection to each.
+    /// Starts the task that maintains the connection to each peer.
     pub(super) fn connect(&self) {
         let PeerTable { entries, tasks, .. } = &mut *self.table();
         for entry in entries.values_mut() {
-            entry.keeping = Some(tasks.spawn(entry.peer.clone().keep()));
+            entry.task = Some(tasks.spawn(entry.peer.clone().maintain()));
         }
     }
 
-    /// Closes every connection.
     pub(super) async fn disconnect(&self) {
         let mut tasks = std::mem::take(&mut self.table().tasks);
         tasks.shutdown().await;
@@ -106,7 +89,7 @@ impl Peers {
         self.table().entries.get(node).map(|entry| entry.peer.clone())
     }
 
-    /// The peer of that name. One that is unknown so far is looked for by the rule.
+    /// Returns the named peer. Adds an unknown one if the address rule gives its address.
     pub(super) fn find(&self, node: &NodeId) -> Option<Arc<Peer>> {
         if let Some(peer) = self.get(node) {
             return Some(peer);
@@ -116,20 +99,17 @@ impl Peers {
         self.get(node)
     }
 
-    /// How many peers were reached at that address last.
+    /// The number of peers that were last reached at `address`.
     pub(super) fn count_at(&self, address: IpAddr) -> usize {
         self.table().entries.values().filter(|entry| entry.peer.is_at(address)).count()
     }
 
-    /// Whether one of the peers has connected; `None` if nothing vouches for it.
-    pub(super) fn list(&self, caller: &Caller) -> Option<bool> {
+    /// Whether the caller is one of the peers; `None` if its identity is unverified.
+    pub(super) fn is_member(&self, caller: &Caller) -> Option<bool> {
         caller.is_one_of(self.table().entries.keys())
     }
 
-    /// Keeps a connection to a node at that address from now on, wherever it was before.
-    ///
-    /// # Errors
-    /// [`TransportError`]: the address cannot be used.
+    /// Sets a node's address and connects to it. Fails if the address is unusable.
     pub(super) fn reach(&self, node: &NodeId, text: &str) -> Result<(), TransportError> {
         let peer = self.context.peer(node, text)?;
         let table = &mut *self.table();
@@ -138,12 +118,12 @@ impl Peers {
             return Ok(());
         }
         table.drop_entry(node);
-        let keeping = Some(table.tasks.spawn(peer.clone().keep()));
-        table.entries.insert(node.clone(), Entry { peer, address: text.to_owned(), keeping });
+        let task = Some(table.tasks.spawn(peer.clone().maintain()));
+        table.entries.insert(node.clone(), Entry { peer, address: text.to_owned(), task });
         Ok(())
     }
 
-    /// Goes back to what the list says of a node that is no member any more.
+    /// Reverts a former member to its configured address, or removes it if it has none.
     pub(super) fn forget(&self, node: &NodeId) {
         match self.listed.get(node) {
             // The list was checked at the start.
@@ -152,15 +132,15 @@ impl Peers {
         }
     }
 
-    /// Asks at that address, on a connection of its own.
+    /// Sends one request to the address `text`, on a new connection.
     pub(super) async fn call_at(&self, text: &str, request: Request) -> Result<Reply, CallError> {
         let peer = self.context.peer(&request.to, text);
         let peer = peer.map_err(|error| CallError::Unreachable(error.to_string()))?;
         peer.call_once(request, self.context.inbox.traffic()).await
     }
 
-    /// The addresses for requests to carry.
-    pub(super) fn added(&self) -> Option<MetadataValue<Ascii>> {
+    /// The addresses of added or moved members, which each request carries.
+    pub(super) fn added_peers(&self) -> Option<MetadataValue<Ascii>> {
         MetadataValue::try_from(self.context.inbox.addresses()?).ok()
     }
 
@@ -171,8 +151,8 @@ impl Peers {
 
 impl PeerTable {
     fn drop_entry(&mut self, node: &NodeId) {
-        if let Some(Entry { keeping: Some(keeping), .. }) = self.entries.remove(node) {
-            keeping.abort();
+        if let Some(Entry { task: Some(task), .. }) = self.entries.remove(node) {
+            task.abort();
         }
         while self.tasks.try_join_next().is_some() {}
     }
@@ -182,9 +162,9 @@ impl PeerContext {
     fn peer(&self, node: &NodeId, text: &str) -> Result<Arc<Peer>, TransportError> {
         let address = self.security.parse_address(text)?;
         let (node, net, security) = (node.clone(), self.net.clone(), self.security.clone());
-        let names = Names::new(address.clone(), net.clone());
+        let resolver = Resolver::new(address.clone(), net.clone());
         let to = Target { node, address, net, security };
-        Ok(Arc::new(Peer::new(to, names, self.backoff_max, self.inbox.clone())))
+        Ok(Arc::new(Peer::new(to, resolver, self.backoff_max, self.inbox.clone())))
     }
 }
 
@@ -196,7 +176,7 @@ mod tests {
         NodeId::new(name).expect("a name")
     }
 
-    fn peers(node: &str, list: &[&str]) -> Peers {
+    pub(super) fn peers(node: &str, list: &[&str]) -> Peers {
         let context = PeerContext {
             node: name(node),
             security: Security::Loopback,
@@ -216,7 +196,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_is_on_no_list_is_found_by_the_rule() {
+    async fn an_unlisted_peer_is_found_by_the_address_rule() {
         let a = peers("a", &["a", "b"]);
         assert!(a.get(&name("pod-3")).is_none());
         assert!(a.find(&name("pod-3")).is_some() && a.find(&name("x")).is_none());

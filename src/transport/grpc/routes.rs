@@ -1,4 +1,4 @@
-//! Plain HTTP on the members' port: which request goes where, and the routes for probes and proxies.
+//! Routes plain HTTP on the members' port, and handles probes, `/status` and admin commands.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -12,19 +12,22 @@ use tonic::codegen::http::uri::Authority;
 use tonic::codegen::http::{Method, Request, Response, StatusCode, Version};
 
 use super::journal::{self, Downloads, JOURNAL};
+use super::response::{JSON, NO_GROUP, respond, text_response};
 use super::security::Rights;
 use super::service::election_server::SERVICE_NAME;
-use super::status::{self, GROUP, JSON, ORDER, STATUS, TEXT};
+use super::status::{self, GROUP, ORDER, STATUS};
 use super::{Security, health};
+use crate::status::Order;
 use crate::transport::{Inbox, Unready};
 
 const LEADER: &str = "/leader";
 const READY: &str = "/ready";
 const LIVE: &str = "/live";
 
-pub(super) const NO_GROUP: &str = "no such group is here, or this member is starting or leaving";
+/// The maximum length of an admin command, in bytes.
+const ORDER_LEN_MAX: usize = 4 * 1024;
 const NO_ROUTE: &str = "no such path: a member serves /leader, /ready, /live, /status and /journal";
-const NO_PAGES: &str = "requests with an Origin header are refused, so that web pages cannot use this port: remove the header";
+const NO_ORIGIN: &str = "requests with an Origin header are refused, so that web pages cannot use this port: remove the header";
 const NO_HTTP1: &str = "admin commands are not accepted over HTTP/1, so that web pages cannot send them: use the `hustings` command, or curl --http2-prior-knowledge";
 const OTHER_HOST: &str = "this member listens on loopback, and the Host header names another host: use localhost or an IP address";
 
@@ -32,7 +35,8 @@ const OTHER_HOST: &str = "this member listens on loopback, and the Host header n
 pub(super) fn is_grpc(request: &Request<Incoming>) -> bool {
     let (path, headers) = (request.uri().path(), request.headers());
     let kind = headers.get(header::CONTENT_TYPE).map_or(&[][..], HeaderValue::as_bytes);
-    let is_service = || health::is_asked(request) || path.split('/').nth(1) == Some(SERVICE_NAME);
+    let is_service =
+        || health::is_health_request(request) || path.split('/').nth(1) == Some(SERVICE_NAME);
     request.version() == Version::HTTP_2
         && request.method() == Method::POST
         && !headers.contains_key(header::ORIGIN)
@@ -40,10 +44,10 @@ pub(super) fn is_grpc(request: &Request<Incoming>) -> bool {
         && (kind.starts_with(b"application/grpc") || is_service())
 }
 
-/// The rights of one request.
+/// Returns the rights of one request: the caller's, unless it looks like DNS rebinding.
 ///
-/// By DNS rebinding, a web page can read a loopback port as its own origin, and then sends no
-/// `Origin` with a `GET`. Its `Host` gives it away. Browsers speak no HTTP/2 in plaintext.
+/// With DNS rebinding, a web page can read a loopback port as its own origin, and its `GET` has no
+/// `Origin`. The `Host` header reveals it. Browsers do not use plaintext HTTP/2.
 pub(super) fn rights(
     of_caller: Rights,
     security: &Security,
@@ -87,7 +91,7 @@ async fn route(
     request: Request<Incoming>,
 ) -> Response<Body> {
     if request.headers().contains_key(header::ORIGIN) {
-        return say(StatusCode::FORBIDDEN, NO_PAGES);
+        return text_response(StatusCode::FORBIDDEN, NO_ORIGIN);
     }
     let group = group(&request);
     // HAProxy checks with OPTIONS unless it is told otherwise.
@@ -96,26 +100,88 @@ async fn route(
         ORDER if request.method() != Method::POST => {
             wrong_method("POST", "use POST for admin commands")
         }
-        ORDER if request.version() != Version::HTTP_2 => say(StatusCode::FORBIDDEN, NO_HTTP1),
-        ORDER => status::carry_out(inbox, rights, group, request.into_body()).await,
+        ORDER if request.version() != Version::HTTP_2 => {
+            text_response(StatusCode::FORBIDDEN, NO_HTTP1)
+        }
+        ORDER => run_admin_command(inbox, rights, group, request.into_body()).await,
         LEADER | READY | LIVE | STATUS | JOURNAL if !reads => {
             wrong_method("GET, HEAD, OPTIONS", "use GET for this path")
         }
-        STATUS => status::status(inbox, rights, group).await,
+        STATUS => status(inbox, rights, group).await,
         JOURNAL => journal::answer(inbox, rights, group.as_deref(), downloads).await,
         path @ (LEADER | READY | LIVE) => {
-            let answer = probe(inbox, path, group.as_deref(), rights.to_ask().is_ok());
+            let answer = probe(inbox, path, group.as_deref(), rights.check_read().is_ok());
             let (is_yes, text) =
                 answer.unwrap_or_else(|| (false, json!({ "error": NO_GROUP }).to_string()));
             let code = if is_yes { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
             respond(code, JSON, text)
         }
-        _ => say(StatusCode::NOT_FOUND, NO_ROUTE),
+        _ => text_response(StatusCode::NOT_FOUND, NO_ROUTE),
     }
 }
 
-/// Yes or no, and the JSON for it; `None` if the group is not here. Without `in_detail` it says no more
-/// than the gRPC health service does.
+async fn status(inbox: &Inbox, rights: &Rights, group: Option<String>) -> Response<Body> {
+    if let Err(reason) = rights.check_read() {
+        return text_response(StatusCode::FORBIDDEN, reason);
+    }
+    let status = match inbox.reception() {
+        Some(reception) => reception.status(group).await,
+        None => None,
+    };
+    match status {
+        Some(status) => respond(StatusCode::OK, JSON, status.to_string()),
+        None => no_group(),
+    }
+}
+
+async fn run_admin_command(
+    inbox: &Inbox,
+    rights: &Rights,
+    group: Option<String>,
+    body: Incoming,
+) -> Response<Body> {
+    let operator = match rights.check_admin() {
+        Ok(operator) => operator,
+        Err(reason) => return text_response(StatusCode::FORBIDDEN, reason),
+    };
+    let order = status::read_body(body, ORDER_LEN_MAX).await;
+    let order = order.and_then(|text| Ok(serde_json::from_slice::<Order>(&text)?));
+    let order = match order {
+        Ok(order) => order,
+        Err(error) => {
+            return text_response(
+                StatusCode::BAD_REQUEST,
+                format!("invalid admin command: {error}"),
+            );
+        }
+    };
+    log_order(inbox, operator, group.as_deref(), &order);
+    let done = match inbox.reception() {
+        Some(reception) => reception.carry_out(group, order).await,
+        None => None,
+    };
+    match done {
+        Some(Ok(done)) => text_response(StatusCode::OK, done),
+        Some(Err(reason)) => text_response(StatusCode::CONFLICT, reason),
+        None => no_group(),
+    }
+}
+
+fn log_order(inbox: &Inbox, operator: &str, group: Option<&str>, order: &Order) {
+    let first = inbox.admission().default_identity();
+    let group = group.or(first.as_ref().map(|identity| identity.group.as_str())).map(str::to_owned);
+    let (operator, order) = (operator.to_owned(), order.clone());
+    crate::logging::defer(move || {
+        tracing::info!(target: "hustings::election", operator, group, ?order, "admin command received");
+    });
+}
+
+fn no_group() -> Response<Body> {
+    text_response(StatusCode::SERVICE_UNAVAILABLE, NO_GROUP)
+}
+
+/// Returns a probe's result and JSON body; `None` for an unknown group. Without `in_detail` the
+/// body reveals no more than the gRPC health service does.
 fn probe(
     inbox: &Inbox,
     path: &str,
@@ -131,9 +197,9 @@ fn probe(
             ("leads", leads, detail)
         }
         READY => {
-            let lack = inbox.health().unready();
-            let (reason, message) = (lack.map(Unready::code), lack.map(Unready::sentence));
-            ("ready", lack.is_none(), json!({ "reason": reason, "message": message }))
+            let unready = inbox.health().unready();
+            let (reason, message) = (unready.map(Unready::code), unready.map(Unready::sentence));
+            ("ready", unready.is_none(), json!({ "reason": reason, "message": message }))
         }
         _ => {
             let health = inbox.health().current();
@@ -145,31 +211,14 @@ fn probe(
     Some((is_yes, answer.to_string()))
 }
 
-/// The group that is meant: `?group=billing`. The first one if none is named.
+/// The group named in the query: `?group=billing`. `None` stands for the first group.
 fn group(request: &Request<Incoming>) -> Option<String> {
     let named = request.uri().query()?.split('&').find_map(|part| part.strip_prefix(GROUP))?;
     Some(percent_decode_str(named).decode_utf8_lossy().into_owned())
 }
 
 fn wrong_method(allowed: &'static str, text: &str) -> Response<Body> {
-    let mut response = say(StatusCode::METHOD_NOT_ALLOWED, text);
+    let mut response = text_response(StatusCode::METHOD_NOT_ALLOWED, text);
     response.headers_mut().insert(header::ALLOW, HeaderValue::from_static(allowed));
-    response
-}
-
-pub(super) fn say(status: StatusCode, text: impl Into<String>) -> Response<Body> {
-    respond(status, TEXT, text.into())
-}
-
-pub(super) fn respond(status: StatusCode, kind: &'static str, text: String) -> Response<Body> {
-    let mut response = Response::new(Body::new(text));
-    *response.status_mut() = status;
-    for (name, value) in [
-        (header::CONTENT_TYPE, kind),
-        (header::CACHE_CONTROL, "no-store"),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    ] {
-        response.headers_mut().insert(name, HeaderValue::from_static(value));
-    }
     response
 }

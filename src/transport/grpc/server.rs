@@ -1,11 +1,11 @@
-//! The listener: bounded in every direction, because anyone who reaches the port may talk to it.
+//! The server on the members' port. Every resource is bounded, since any client may connect.
 
 mod bodies;
+mod client;
 mod connections;
-mod exchange;
-mod refused;
-mod standing;
-mod turns;
+mod frame_server;
+mod handshake_log;
+mod scheduler;
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -19,70 +19,68 @@ use tonic::Status;
 use tonic::codegen::{Service as _, http};
 use tonic::metadata::MetadataMap;
 
+use self::client::{Client, ServerState};
 use self::connections::Connections;
-use self::standing::{Port, Standing};
-use self::turns::Turns;
+use self::scheduler::Scheduler;
+use super::activity::Activity;
 use super::error::status_of_handle;
 use super::frames::{Framed, OFFER, PREFACE};
 use super::journal::Downloads;
-use super::link::{ConnectionTasks, Spawner};
-use super::metered::{Activity, MeteredStream};
+use super::metered::MeteredStream;
 use super::net::{Listener, Stream};
 use super::peers::Peers;
 use super::security::{Caller, Rights};
 use super::service::election_server::{Election, ElectionServer};
+use super::tasks::{ConnectionTasks, Spawner};
 use super::{ADDED_PEERS, TRACEPARENT};
-use super::{health, routes};
+use super::{health, response, routes};
 use crate::message::{Reason, Reply, Request, RequestKind, Verdict};
 use crate::transport::inbox::RateLimit;
 use crate::transport::{ADDRESSES_LEN_MAX, HandleError, Inbox};
 use crate::types::{NodeId, TraceContext};
 use crate::wire::FRAME_LEN_MAX;
 
-/// How long a connection may take for the handshake of TLS, and then to say what it speaks.
-const GREETING_MAX: Duration = Duration::from_secs(2);
-/// How often a connection is asked whether it is still there.
+/// The timeout for the TLS handshake, and again for the bytes that identify the protocol.
+const HANDSHAKE_MAX: Duration = Duration::from_secs(2);
+/// The interval and timeout of keepalive pings.
 const KEEPALIVE: Duration = Duration::from_secs(20);
-/// How many requests of one connection may be under way: those of all groups share it, and more of
-/// them queue.
+/// The maximum concurrent requests on one connection, for all groups. Further ones queue.
 const STREAMS_MAX: u32 = 256;
-/// How much of one request, and of all of one connection, may lie here unread, in bytes.
+/// The HTTP/2 flow control windows, in bytes.
 const STREAM_WINDOW: u32 = 64 * 1024;
 const CONNECTION_WINDOW: u32 = 256 * 1024;
-/// How long one request may take, from its first header to the first of its answer. Members have
-/// shorter deadlines; this is for requests that never end.
+/// The timeout from a request's headers to its response's. Members use shorter deadlines; this
+/// catches requests that never end.
 const REQUEST_MAX: Duration = Duration::from_secs(60);
-/// How many requests of one connection may be refused in a second. The answers to further ones are
-/// delayed, so that a sender that repeats itself leaves the loop's thread to the node's own
-/// messages.
+/// The refusals per second and connection that are sent at once. Further ones are delayed, so that
+/// a client that keeps retrying does not monopolize the driver's thread.
 const REFUSALS_PER_SECOND: u32 = 8;
-/// How long they are held back.
-const HELD_BACK: Duration = Duration::from_secs(1);
+const REFUSAL_DELAY: Duration = Duration::from_secs(1);
 /// The largest list of headers, in bytes.
 const HEADERS_LEN_MAX: u32 = 8 * 1024;
-/// The pause after the system refused to accept: it is out of file descriptors.
+/// The delay after `accept` fails, usually for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
 
-/// Accepts for as long as it is polled. Dropping it closes the listener and every connection.
+/// Accepts connections forever. Dropping the future closes the listener and every connection.
 pub(super) async fn serve(listener: Listener, inbox: Inbox, peers: Arc<Peers>) {
-    let port = Arc::new(Port::new(peers));
+    let server = Arc::new(ServerState::new(peers));
     let mut connections = Connections::new();
-    let turns = Turns::new();
+    let accepts = Scheduler::new();
     loop {
         tokio::select! {
             biased;
             Some(_) = connections.tasks.join_next() => {}
             accepted = listener.accept() => match accepted {
                 Ok(stream) => {
-                    let standing = Arc::new(Standing::new(port.clone(), stream.peer_ip()));
+                    let client = Arc::new(Client::new(server.clone(), stream.peer_ip()));
                     let activity = Arc::new(Activity::new());
                     let serving =
-                        connection(stream, inbox.clone(), standing.clone(), activity.clone());
-                    let admission = async { connections.admit(standing, activity, serving) };
-                    turns::run(|| &turns, admission).await;
+                        connection(stream, inbox.clone(), client.clone(), activity.clone());
+                    let admission = async { connections.admit(client, activity, serving) };
+                    scheduler::run(|| &accepts, admission).await;
                 }
                 Err(_) => {
-                    connections.make_room();
+                    connections.evict_one();
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
             },
@@ -90,51 +88,48 @@ pub(super) async fn serve(listener: Listener, inbox: Inbox, peers: Arc<Peers>) {
     }
 }
 
-async fn connection(
-    stream: Stream,
-    inbox: Inbox,
-    standing: Arc<Standing>,
-    activity: Arc<Activity>,
-) {
+async fn connection(stream: Stream, inbox: Inbox, client: Arc<Client>, activity: Arc<Activity>) {
     let serving = async {
         if stream.set_nodelay().is_err() {
             return;
         }
-        let peers = standing.port().peers().clone();
-        let greeted = tokio::time::timeout(GREETING_MAX, peers.security().accept(stream)).await;
-        let (stream, caller) = match greeted {
-            Ok(Ok(greeted)) => greeted,
-            Ok(Err(error)) => return standing.port().refused.note(standing.address, &error),
+        let peers = client.server().peers().clone();
+        let accepted = tokio::time::timeout(HANDSHAKE_MAX, peers.security().accept(stream)).await;
+        let (stream, caller) = match accepted {
+            Ok(Ok(accepted)) => accepted,
+            Ok(Err(error)) => {
+                return client.server().handshake_log.record_failure(client.address, &error);
+            }
             Err(_) => return,
         };
-        if let Some(is_member) = peers.list(&caller) {
-            standing.set_member(is_member);
+        if let Some(is_member) = peers.is_member(&caller) {
+            client.set_member(is_member);
         }
         let mut framed = Framed::new(MeteredStream::new(stream, activity, inbox.traffic().clone()));
         let session = Session { inbox, peers, caller, refusals: Mutex::default() };
-        match tokio::time::timeout(GREETING_MAX, framed.begins_with(OFFER)).await {
-            Ok(Ok(true)) => exchange::serve(framed, session, standing.clone()).await,
+        match tokio::time::timeout(HANDSHAKE_MAX, framed.begins_with(OFFER)).await {
+            Ok(Ok(true)) => frame_server::serve(framed, session, client.clone()).await,
             Ok(Ok(false)) if framed.unread().starts_with(PREFACE) => {
-                serve_http2(framed.into_stream(), session, standing.clone()).await;
+                serve_http2(framed.into_stream(), session, client.clone()).await;
             }
             Ok(Ok(false)) => {
-                // Boxed, so that the connections of members need no room for it.
-                Box::pin(serve_http1(framed.into_stream(), session, standing.clone())).await;
+                // Boxed, to keep the future of a member's connection small.
+                Box::pin(serve_http1(framed.into_stream(), session, client.clone())).await;
             }
             Ok(Err(_)) | Err(_) => {}
         }
     };
-    standing.run(serving).await;
-    // `Connections` may hold the standing until the next connection comes.
-    standing.leave_place();
+    client.run(serving).await;
+    // `Connections` may keep the `Client` alive until the next connection arrives.
+    client.release_claim();
 }
 
-async fn serve_http1(stream: MeteredStream, session: Session, standing: Arc<Standing>) {
-    let (calls, asked) = (Calls::new(session, standing), Notify::new());
-    let downloads = calls.downloads.clone();
+async fn serve_http1(stream: MeteredStream, session: Session, client: Arc<Client>) {
+    let (router, request_seen) = (Router::new(session, client), Notify::new());
+    let downloads = router.downloads.clone();
     let service = service_fn(|request| {
-        asked.notify_one();
-        calls.clone().answer(request)
+        request_seen.notify_one();
+        router.clone().answer(request)
     });
     let serving = http1::Builder::new()
         .header_read_timeout(None)
@@ -142,11 +137,11 @@ async fn serve_http1(stream: MeteredStream, session: Session, standing: Arc<Stan
         .max_buf_size(HEADERS_LEN_MAX as usize)
         .serve_connection(TokioIo::new(stream), service);
     // One limit for clients that are idle, that send slowly, and that do not read their answers.
-    let silence = async {
+    let idle = async {
         loop {
             tokio::select! {
                 biased;
-                () = asked.notified() => {}
+                () = request_seen.notified() => {}
                 () = downloads.progress.notified() => {}
                 () = tokio::time::sleep(bodies::ARRIVAL_MAX) => return,
             }
@@ -155,15 +150,15 @@ async fn serve_http1(stream: MeteredStream, session: Session, standing: Arc<Stan
     tokio::select! {
         biased;
         _ = serving => {}
-        () = silence => {}
+        () = idle => {}
         () = downloads.overdue.notified() => {}
     }
 }
 
-async fn serve_http2(stream: MeteredStream, session: Session, standing: Arc<Standing>) {
+async fn serve_http2(stream: MeteredStream, session: Session, client: Arc<Client>) {
     let tasks = ConnectionTasks::new();
-    let executor = InTurns { spawner: tasks.spawner(), standing: standing.clone() };
-    let service = Calls::new(session, standing);
+    let executor = ScheduledExecutor { spawner: tasks.spawner(), client: client.clone() };
+    let service = Router::new(session, client);
     let downloads = service.downloads.clone();
     let service = service_fn(move |request| service.clone().answer(request));
     let serving = http2::Builder::new(executor)
@@ -182,71 +177,71 @@ async fn serve_http2(stream: MeteredStream, session: Session, standing: Arc<Stan
     }
 }
 
-/// Runs the tasks of a connection in its turns.
+/// Runs hyper's tasks for a connection under that client's [`Scheduler`].
 #[derive(Clone)]
-struct InTurns {
+struct ScheduledExecutor {
     spawner: Spawner,
-    standing: Arc<Standing>,
+    client: Arc<Client>,
 }
 
-impl<F> hyper::rt::Executor<F> for InTurns
+impl<F> hyper::rt::Executor<F> for ScheduledExecutor
 where
     F: Future + Send + 'static,
     F::Output: Send,
 {
     fn execute(&self, task: F) {
-        let standing = self.standing.clone();
+        let client = self.client.clone();
         self.spawner.spawn(async move {
-            standing.run(task).await;
+            client.run(task).await;
         });
     }
 }
 
-/// Answers whatever is asked on one connection.
+/// Dispatches the HTTP requests of one connection.
 #[derive(Clone)]
-struct Calls {
+struct Router {
     inbox: Inbox,
     rights: Rights,
     election: ElectionServer<ElectionService>,
     downloads: Arc<Downloads>,
-    standing: Arc<Standing>,
+    client: Arc<Client>,
 }
 
-impl Calls {
-    fn new(session: Session, standing: Arc<Standing>) -> Calls {
+impl Router {
+    fn new(session: Session, client: Arc<Client>) -> Router {
         let inbox = session.inbox.clone();
-        let rights = session.peers.security().rights(&session.caller, standing.address);
+        let rights = session.peers.security().rights(&session.caller, client.address);
         let election =
             ElectionServer::new(ElectionService(session)).max_decoding_message_size(FRAME_LEN_MAX);
-        let downloads = Arc::new(Downloads::new(standing.port().downloads.clone()));
-        Calls { inbox, rights, election, downloads, standing }
+        let downloads = Arc::new(Downloads::new(client.server().downloads.clone()));
+        Router { inbox, rights, election, downloads, client }
     }
 
-    /// Too many requests of strangers are refused before anything is made for them.
+    /// Handles a request. A non-member over its limit is refused before anything is allocated.
     fn answer(
         mut self,
         request: http::Request<Incoming>,
-    ) -> impl Future<Output = Result<http::Response<bodies::Answer>, tokio::time::error::Elapsed>> + Send
+    ) -> impl Future<Output = Result<http::Response<bodies::Response>, tokio::time::error::Elapsed>> + Send
     {
-        self.standing.look_at_address();
+        self.client.identify_by_address();
         let is_grpc = routes::is_grpc(&request);
-        let admitted = self.standing.begin_request().map(|room| (request, room));
+        let admitted = self.client.begin_request().map(|permit| (request, permit));
         if admitted.is_none() {
             self.inbox.driver_gauges().count_turned_away();
         }
-        let answer = admitted.map(|(request, room)| {
+        let answer = admitted.map(|(request, permit)| {
             Box::pin(tokio::time::timeout(REQUEST_MAX, async move {
                 let answer = if !is_grpc {
-                    let security = self.standing.port().peers().security();
+                    let security = self.client.server().peers().security();
                     let rights = routes::rights(self.rights, security, &request);
                     routes::answer(&self.inbox, &rights, &self.downloads, request).await
-                } else if health::is_asked(&request) {
+                } else if health::is_health_request(&request) {
                     health::answer(self.inbox, request).await
                 } else {
-                    let request = request.map(|body| bodies::Request::new(body, &self.standing));
+                    let request = request.map(|body| bodies::Request::new(body, &self.client));
                     self.election.call(request).await.unwrap_or_else(|never| match never {})
                 };
-                answer.map(|body| bodies::Answer { body, _room: Some(room) })
+                answer.map(|body| bodies::Response { body, _permit: Some(permit) })
             }))
         });
         async move {
@@ -257,30 +252,31 @@ impl Calls {
                     // A gRPC error has the HTTP status 200, which on /leader means yes.
                     let busy = match is_grpc {
                         true => Status::resource_exhausted(reason).into_http(),
-                        false => routes::say(http::StatusCode::SERVICE_UNAVAILABLE, reason),
+                        false => {
+                            response::text_response(http::StatusCode::SERVICE_UNAVAILABLE, reason)
+                        }
                     };
-                    Ok(busy.map(|body| bodies::Answer { body, _room: None }))
+                    Ok(busy.map(|body| bodies::Response { body, _permit: None }))
                 }
             }
         }
     }
 }
 
-/// Answers the calls of one connection.
+/// The gRPC election service of one connection.
 struct ElectionService(Session);
 
-/// A connection, as its calls see it.
+/// The state that the election requests of one connection share.
 struct Session {
     inbox: Inbox,
     peers: Arc<Peers>,
     caller: Caller,
-    /// Of this connection.
     refusals: Mutex<RateLimit>,
 }
 
 impl Session {
-    /// Whether an answer may leave at once: refusals of nodes that are no members are limited.
-    fn is_quick(&self, reply: Result<&Reply, &HandleError>) -> bool {
+    /// Whether a reply may be sent without delay. Refusals of non-members are rate-limited.
+    fn may_reply_now(&self, reply: Result<&Reply, &HandleError>) -> bool {
         let refused = match reply {
             Ok(reply) => matches!(
                 reply.verdict,
@@ -298,13 +294,14 @@ impl Session {
         !refused || refusals.allows(self.inbox.admission().now(), REFUSALS_PER_SECOND)
     }
 
-    async fn ask(
+    async fn handle(
         &self,
         request: tonic::Request<Request>,
         kind: RequestKind,
     ) -> Result<tonic::Response<Reply>, Status> {
         let context = trace_context(request.metadata());
-        let added = request.metadata().get(ADDED_PEERS).and_then(|text| addresses(text.as_bytes()));
+        let added_peers =
+            request.metadata().get(ADDED_PEERS).and_then(|text| addresses(text.as_bytes()));
         let request = request.into_inner();
         if request.body.kind() != kind {
             return Err(Status::invalid_argument(format!(
@@ -312,21 +309,21 @@ impl Session {
                 request.body.kind()
             )));
         }
-        let sender = self.hear(&request)?;
-        let reply = self.inbox.handle_with(request, context, sender, added).await;
-        if !self.is_quick(reply.as_ref()) {
-            tokio::time::sleep(HELD_BACK).await;
+        let sender = self.authenticate(&request)?;
+        let reply = self.inbox.handle_with(request, context, sender, added_peers).await;
+        if !self.may_reply_now(reply.as_ref()) {
+            tokio::time::sleep(REFUSAL_DELAY).await;
         }
         reply.map(tonic::Response::new).map_err(status_of_handle)
     }
 
-    /// Notes who speaks. Returns the sender, if it is authenticated.
-    fn hear(&self, request: &Request) -> Result<Option<NodeId>, Status> {
+    /// Returns the sender if it is authenticated, and notifies its `Peer` that it is alive.
+    fn authenticate(&self, request: &Request) -> Result<Option<NodeId>, Status> {
         let sender = self.caller.authenticate(&request.from.node)?;
         if sender.as_ref().is_none_or(|sender| *sender == request.from.node)
             && let Some(peer) = self.peers.get(&request.from.node)
         {
-            peer.hear();
+            peer.notify_alive();
         }
         Ok(sender)
     }
@@ -338,39 +335,39 @@ impl Election for ElectionService {
         &self,
         request: tonic::Request<Request>,
     ) -> Result<tonic::Response<Reply>, Status> {
-        self.0.ask(request, RequestKind::PreVote).await
+        self.0.handle(request, RequestKind::PreVote).await
     }
     async fn request_vote(
         &self,
         request: tonic::Request<Request>,
     ) -> Result<tonic::Response<Reply>, Status> {
-        self.0.ask(request, RequestKind::RequestVote).await
+        self.0.handle(request, RequestKind::RequestVote).await
     }
     async fn append_entries(
         &self,
         request: tonic::Request<Request>,
     ) -> Result<tonic::Response<Reply>, Status> {
-        self.0.ask(request, RequestKind::AppendEntries).await
+        self.0.handle(request, RequestKind::AppendEntries).await
     }
     async fn timeout_now(
         &self,
         request: tonic::Request<Request>,
     ) -> Result<tonic::Response<Reply>, Status> {
-        self.0.ask(request, RequestKind::TimeoutNow).await
+        self.0.handle(request, RequestKind::TimeoutNow).await
     }
     async fn resign(
         &self,
         request: tonic::Request<Request>,
     ) -> Result<tonic::Response<Reply>, Status> {
-        self.0.ask(request, RequestKind::Resign).await
+        self.0.handle(request, RequestKind::Resign).await
     }
 }
 
-/// The addresses that a request carries, unless they are too long or no text.
+/// Validates the address list of a request: `None` if it is empty, too long or not printable ASCII.
 fn addresses(text: &[u8]) -> Option<Arc<str>> {
-    let is_sound =
+    let is_valid =
         (1..=ADDRESSES_LEN_MAX).contains(&text.len()) && text.iter().all(u8::is_ascii_graphic);
-    str::from_utf8(text).ok().filter(|_| is_sound).map(Arc::from)
+    str::from_utf8(text).ok().filter(|_| is_valid).map(Arc::from)
 }
 
 fn trace_context(metadata: &MetadataMap) -> TraceContext {

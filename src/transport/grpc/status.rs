@@ -1,4 +1,4 @@
-//! Who leads, asked from outside: `GET /status` and `POST /order` on the members' port.
+//! A client for a member's status (`GET /status`) and for admin commands (`POST /order`).
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
@@ -15,89 +15,23 @@ use tonic::codegen::http::{HeaderValue, Method, Request, Response, StatusCode, h
 
 use super::address::Address;
 use super::error::connect_error;
-use super::link::ConnectionTasks;
-use super::names::Names;
 use super::net::Net;
 use super::race;
-use super::routes::{NO_GROUP, respond, say};
-use super::security::{Rights, Security};
+use super::resolver::Resolver;
+use super::response::{JSON, TEXT};
+use super::security::Security;
+use super::tasks::ConnectionTasks;
 use crate::message::CallError;
 use crate::status::{Order, Status};
-use crate::transport::Inbox;
 use crate::types::GroupId;
 
 pub(super) const STATUS: &str = "/status";
 pub(super) const ORDER: &str = "/order";
 pub(super) const GROUP: &str = "group=";
-pub(super) const JSON: &str = "application/json";
-pub(super) const TEXT: &str = "text/plain; charset=utf-8";
-/// The longest order, in bytes.
-const ORDER_LEN_MAX: usize = 4 * 1024;
-/// The longest answer, in bytes: a hundred members and as many elections need less.
+/// The maximum response length, in bytes: enough for a hundred members and as many elections.
 const ANSWER_LEN_MAX: usize = 16 * 1024 * 1024;
 
-pub(super) async fn status(
-    inbox: &Inbox,
-    rights: &Rights,
-    group: Option<String>,
-) -> Response<Body> {
-    if let Err(reason) = rights.to_ask() {
-        return say(StatusCode::FORBIDDEN, reason);
-    }
-    let status = match inbox.reception() {
-        Some(reception) => reception.status(group).await,
-        None => None,
-    };
-    match status {
-        Some(status) => respond(StatusCode::OK, JSON, status.to_string()),
-        None => nobody(),
-    }
-}
-
-pub(super) async fn carry_out(
-    inbox: &Inbox,
-    rights: &Rights,
-    group: Option<String>,
-    body: Incoming,
-) -> Response<Body> {
-    let operator = match rights.to_order() {
-        Ok(operator) => operator,
-        Err(reason) => return say(StatusCode::FORBIDDEN, reason),
-    };
-    let order = read(body, ORDER_LEN_MAX).await;
-    let order = order.and_then(|text| Ok(serde_json::from_slice::<Order>(&text)?));
-    let order = match order {
-        Ok(order) => order,
-        Err(error) => {
-            return say(StatusCode::BAD_REQUEST, format!("invalid admin command: {error}"));
-        }
-    };
-    log_order(inbox, operator, group.as_deref(), &order);
-    let done = match inbox.reception() {
-        Some(reception) => reception.carry_out(group, order).await,
-        None => None,
-    };
-    match done {
-        Some(Ok(done)) => say(StatusCode::OK, done),
-        Some(Err(reason)) => say(StatusCode::CONFLICT, reason),
-        None => nobody(),
-    }
-}
-
-fn log_order(inbox: &Inbox, operator: &str, group: Option<&str>, order: &Order) {
-    let first = inbox.admission().first();
-    let group = group.or(first.as_ref().map(|who| who.group.as_str())).map(str::to_owned);
-    let (operator, order) = (operator.to_owned(), order.clone());
-    crate::logging::defer(move || {
-        tracing::info!(target: "hustings::election", operator, group, ?order, "admin command received");
-    });
-}
-
-fn nobody() -> Response<Body> {
-    say(StatusCode::SERVICE_UNAVAILABLE, NO_GROUP)
-}
-
-async fn read(mut body: Incoming, len_max: usize) -> io::Result<Vec<u8>> {
+pub(super) async fn read_body(mut body: Incoming, len_max: usize) -> io::Result<Vec<u8>> {
     let mut read = Vec::new();
     while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
         if let Ok(data) = frame.map_err(io::Error::other)?.into_data() {
@@ -110,30 +44,31 @@ async fn read(mut body: Incoming, len_max: usize) -> io::Result<Vec<u8>> {
     Ok(read)
 }
 
-/// Asks a member what it knows of a group, or of its first one. `address` is that of the members'
-/// port.
+/// Fetches a member's status for `group`, or for its first group. `address` is that of the members'
+/// port, and `limit` is the timeout.
 ///
 /// # Errors
-/// [`CallError`]: nobody answers there, or no member of a release that can.
+/// [`CallError`] if the request fails or is refused, or the server does not serve `/status`.
 pub async fn ask(
     address: &str,
     group: Option<&GroupId>,
     security: &Security,
     limit: Duration,
 ) -> Result<Status, CallError> {
-    let path = about(STATUS, group);
+    let path = path_for_group(STATUS, group);
     let (code, answer) =
-        exchange(address, security, Method::GET, &path, String::new(), limit).await?;
+        round_trip(address, security, Method::GET, &path, String::new(), limit).await?;
     if code != StatusCode::OK {
         return Err(CallError::Malformed(String::from_utf8_lossy(&answer).into_owned()));
     }
     serde_json::from_slice(&answer).map_err(|error| CallError::Malformed(error.to_string()))
 }
 
-/// Has a member do something in a group, or in its first one, and returns what has come of it in a sentence.
+/// Sends an admin command for `group`, or for the member's first group, and returns the member's
+/// success message. `limit` is the timeout.
 ///
 /// # Errors
-/// [`OrderError`].
+/// [`OrderError`] if the call fails or the member refuses the command.
 pub async fn order(
     address: &str,
     group: Option<&GroupId>,
@@ -142,28 +77,28 @@ pub async fn order(
     limit: Duration,
 ) -> Result<String, OrderError> {
     let body = serde_json::to_string(order).unwrap_or_default();
-    let path = about(ORDER, group);
-    let (code, answer) = exchange(address, security, Method::POST, &path, body, limit).await?;
+    let path = path_for_group(ORDER, group);
+    let (code, answer) = round_trip(address, security, Method::POST, &path, body, limit).await?;
     match code {
         StatusCode::OK => Ok(String::from_utf8_lossy(&answer).into_owned()),
         _ => Err(OrderError::Refused(String::from_utf8_lossy(&answer).into_owned())),
     }
 }
 
-/// Why an order was not carried out.
+/// Why an admin command failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum OrderError {
-    /// The member was not reached, or did not answer. After [`CallError::Timeout`] and
-    /// [`CallError::Closed`] it may have carried it out.
+    /// The member was not reached, or did not respond. After [`CallError::Timeout`] or
+    /// [`CallError::Closed`], the command may still have run.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// It says why not.
+    /// The member refused the command. Holds its error message.
     #[error("{0}")]
     Refused(String),
 }
 
-fn about(path: &str, group: Option<&GroupId>) -> String {
+fn path_for_group(path: &str, group: Option<&GroupId>) -> String {
     match group {
         Some(group) => {
             format!("{path}?{GROUP}{}", utf8_percent_encode(group.as_str(), NON_ALPHANUMERIC))
@@ -172,7 +107,7 @@ fn about(path: &str, group: Option<&GroupId>) -> String {
     }
 }
 
-/// Refuses an answer that no member gives, such as a proxy's error page, without repeating it.
+/// Rejects a response that no member would send, such as a proxy's error page, without quoting it.
 pub(super) fn check_sender(response: &Parts) -> Result<(), CallError> {
     let (code, kind) = (response.status, response.headers.get(header::CONTENT_TYPE));
     let is_gateway = matches!(code, StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT);
@@ -186,7 +121,7 @@ pub(super) fn check_sender(response: &Parts) -> Result<(), CallError> {
     }))
 }
 
-async fn exchange(
+async fn round_trip(
     address: &str,
     security: &Security,
     method: Method,
@@ -198,7 +133,7 @@ async fn exchange(
     let (response, _connection) = send(address, security, method, path, body, limit).await?;
     let (head, body) = response.into_parts();
     let left = limit.saturating_sub(began.elapsed());
-    let answer = tokio::time::timeout(left, read(body, ANSWER_LEN_MAX)).await;
+    let answer = tokio::time::timeout(left, read_body(body, ANSWER_LEN_MAX)).await;
     let answer = answer.map_err(|_| CallError::Timeout)?.map_err(|error| connect_error(&error))?;
     check_sender(&head)?;
     Ok((head.status, answer))
@@ -216,11 +151,11 @@ pub(super) async fn send(
 ) -> Result<(Response<Incoming>, ConnectionTasks), CallError> {
     let address =
         Address::parse(address).map_err(|error| CallError::Unreachable(error.to_string()))?;
-    let exchanged = tokio::time::timeout(limit, async {
-        let names = Names::new(address.clone(), Net::default());
+    let result = tokio::time::timeout(limit, async {
+        let resolver = Resolver::new(address.clone(), Net::default());
         let connect = |to| async move { Net::default().connect(to).await };
-        let stream = race::first(names.addresses(limit).await?, connect).await?;
-        let stream = security.greet(stream, &address).await?;
+        let stream = race::first(resolver.addresses(limit).await?, connect).await?;
+        let stream = security.connect_any(stream, &address).await?;
         let request = Request::builder()
             .method(method)
             .uri(format!("http://{}{path}", address.authority()))
@@ -242,5 +177,5 @@ pub(super) async fn send(
         });
         Ok((response, tasks))
     });
-    exchanged.await.map_err(|_| CallError::Timeout)?.map_err(|error| connect_error(&error))
+    result.await.map_err(|_| CallError::Timeout)?.map_err(|error| connect_error(&error))
 }

@@ -1,5 +1,5 @@
-//! Mutual TLS between members. Both sides show a certificate, and the nodes that it names are those
-//! for which its owner may speak: what a message claims is held against it.
+//! Mutual TLS between members. Each side presents a certificate, and the sender that a message
+//! claims must be a node that the certificate names.
 //!
 //! A certificate names a node by a DNS name that is the node's, or the node's followed by the
 //! [domain](Tls::domain), or by the URI `spiffe://TRUST-DOMAIN/CLUSTER/NODE`. It needs both
@@ -23,10 +23,10 @@
 //! ```
 
 mod chain;
+mod context;
 mod files;
 mod names;
 mod reload;
-mod session;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -34,17 +34,21 @@ use std::{fmt, io};
 
 use tokio_rustls::TlsStream;
 
+pub(super) use self::context::TlsFailure;
 use self::files::Pem;
-pub(super) use self::names::Certified;
+pub(super) use self::names::CertificateNames;
 use self::names::Member;
 use self::reload::Store;
-pub(super) use self::session::TlsFailure;
 use super::net::Stream;
 use crate::observer::DriverGauges;
 use crate::transport::crypto;
 use crate::types::{ClusterId, NodeId};
 
-/// How this node shows who it is, and whom it believes. A clone shares its certificates.
+const AUTHORITIES: &str = "the CA certificates";
+const CERTIFICATE: &str = "the certificate";
+const KEY: &str = "the key";
+
+/// A node's TLS configuration: its certificate, key and trusted CAs. Clones share the certificates.
 #[derive(Clone)]
 pub struct Tls {
     domain: Option<String>,
@@ -54,18 +58,18 @@ pub struct Tls {
     store: Arc<Store>,
 }
 
-/// What becomes of members that do not speak TLS yet. A cluster in plaintext gets there without a
-/// pause in three rolling restarts: the first with [`Spoken`](Plaintext::Spoken), the second with
-/// [`Accepted`](Plaintext::Accepted), the last without either.
+/// The treatment of members that do not use TLS yet. Three rolling restarts migrate a plaintext
+/// cluster without downtime: with [`Spoken`](Plaintext::Spoken), then with
+/// [`Accepted`](Plaintext::Accepted), then with the default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum Plaintext {
-    /// They are refused. Probes of the service `grpc.health.v1.Health` are answered all the same.
+    /// Refuses plaintext from members. Plaintext health probes are still answered.
     #[default]
     Refused,
-    /// They are believed, like anyone else who reaches the port: this node itself speaks TLS.
+    /// Dials with TLS, but accepts plaintext without authentication from any client.
     Accepted,
-    /// The same, and this node speaks plaintext with the others.
+    /// Dials in plaintext, and accepts both plaintext and TLS.
     Spoken,
 }
 
@@ -81,12 +85,12 @@ pub enum TlsError {
         /// The system's error.
         source: io::Error,
     },
-    /// Something is not the PEM that it should be.
+    /// A certificate or key is missing from its PEM text, or is invalid.
     #[error("{what}: {reason}")]
     Pem {
-        /// Which of the three: the CA certificates, the certificate, or the key.
+        /// The faulty input: the CA certificates, the certificate, or the key.
         what: &'static str,
-        /// What is wrong.
+        /// The cause and the remedy.
         reason: String,
     },
     /// No other member would accept the certificate of this node.
@@ -94,7 +98,7 @@ pub enum TlsError {
     Own {
         /// This node.
         node: NodeId,
-        /// Why.
+        /// The cause and the remedy.
         reason: String,
     },
     /// The feature `tls-no-provider` is used without `tls`, and no rustls provider is installed.
@@ -102,9 +106,13 @@ pub enum TlsError {
     NoProvider,
 }
 
+fn pem_error(what: &'static str, error: &dyn fmt::Display) -> TlsError {
+    TlsError::Pem { what, reason: error.to_string() }
+}
+
 impl Tls {
-    /// From PEM texts: the authorities whose certificates are accepted, the certificate of this node
-    /// with its intermediate ones, and its key.
+    /// Creates a configuration from PEM texts: the trusted CA certificates, this node's certificate
+    /// with its intermediates, and its private key.
     ///
     /// # Errors
     /// [`TlsError::Pem`], [`TlsError::NoProvider`].
@@ -118,10 +126,10 @@ impl Tls {
             certificate: certificate.into(),
             key: key.into(),
         };
-        Tls::of(None, pem)
+        Tls::new(None, pem)
     }
 
-    /// From the files `ca.crt`, `tls.crt` and `tls.key`, as a secret of Kubernetes has them.
+    /// Loads `ca.crt`, `tls.crt` and `tls.key` from a directory, such as a Kubernetes TLS secret.
     ///
     /// New files are used within a second, without a restart and without an election. If a start
     /// would refuse them, the previous ones stay in use and the member raises the condition
@@ -132,10 +140,10 @@ impl Tls {
     pub fn from_directory(directory: impl AsRef<Path>) -> Result<Tls, TlsError> {
         let directory = directory.as_ref().to_owned();
         let pem = Pem::read(&directory)?;
-        Tls::of(Some(directory), pem)
+        Tls::new(Some(directory), pem)
     }
 
-    fn of(directory: Option<PathBuf>, pem: Pem) -> Result<Tls, TlsError> {
+    fn new(directory: Option<PathBuf>, pem: Pem) -> Result<Tls, TlsError> {
         Ok(Tls {
             domain: None,
             cluster: None,
@@ -145,22 +153,22 @@ impl Tls {
         })
     }
 
-    /// A certificate for `planner-0.DOMAIN` names the node `planner-0`, too.
+    /// Sets a DNS suffix, so that a certificate for `planner-0.DOMAIN` also names node `planner-0`.
     #[must_use]
     pub fn domain(mut self, domain: impl Into<String>) -> Tls {
         self.domain = Some(domain.into().trim_matches('.').to_owned());
         self
     }
 
-    /// Reads the URIs of that cluster. An elector does so by itself.
+    /// Sets the cluster that SPIFFE URIs must name. An elector sets this automatically.
     #[must_use]
     pub fn cluster(mut self, cluster: ClusterId) -> Tls {
         self.cluster = Some(cluster);
         self
     }
 
-    /// Whose certificates may give [orders](crate::status::Order): DNS names and URIs, as the
-    /// certificates have them. By default none may, and all may ask for the
+    /// Sets the DNS names and URIs whose certificates may send [admin
+    /// commands](crate::status::Order). Default: none. Any trusted certificate may read the
     /// [status](crate::status).
     #[must_use]
     pub fn operators(mut self, names: impl IntoIterator<Item = impl Into<String>>) -> Tls {
@@ -169,11 +177,11 @@ impl Tls {
     }
 
     /// The operator that a certificate names, if it names one.
-    pub(super) fn operator(&self, named: &Certified) -> Option<&str> {
-        self.operators.iter().map(String::as_str).find(|name| named.has_name(name))
+    pub(super) fn operator(&self, names: &CertificateNames) -> Option<&str> {
+        self.operators.iter().map(String::as_str).find(|name| names.has_name(name))
     }
 
-    /// What becomes of members that do not speak TLS yet. Default [`Plaintext::Refused`].
+    /// Sets the treatment of members that do not use TLS yet. Default: [`Plaintext::Refused`].
     #[must_use]
     pub fn plaintext(mut self, plaintext: Plaintext) -> Tls {
         self.plaintext = plaintext;
@@ -189,68 +197,65 @@ impl Tls {
     }
 
     /// Checks that other members would accept this node's certificate, now and at each reload.
-    ///
-    /// # Errors
-    /// [`TlsError::Own`].
     pub(crate) fn check(&self, node: &NodeId) -> Result<(), TlsError> {
         let (domain, cluster) = (self.domain.clone(), self.cluster.clone());
         self.store.start(Member { node: node.clone(), domain, cluster })
     }
 
-    /// Reloads the files, and reports rejected files and a near expiry. Open connections notice
-    /// neither.
+    /// Reloads the files, and reports rejected files and a near expiry. Open connections are kept.
     pub(super) async fn watch(self, gauges: Arc<DriverGauges>) {
         self.store.watch(gauges).await;
     }
 
-    /// The handshake of a member that dials `peer`.
+    /// Runs the client handshake, and verifies that the server's certificate names `peer`.
     pub(super) async fn connect(
         &self,
         host: &str,
         stream: Stream,
         peer: &NodeId,
     ) -> io::Result<Stream> {
-        let session = self.store.session_for(peer);
-        let stream = session.connect(host, stream).await.inspect_err(|error| {
+        let context = self.store.context_for(peer);
+        let stream = context.connect(host, stream).await.inspect_err(|error| {
             if error.kind() == io::ErrorKind::InvalidData {
-                self.store.record_mismatch(peer, &session);
+                self.store.record_mismatch(peer, &context);
             }
         })?;
-        let named = self.certified(&stream)?;
-        if !named.speaks_for(peer) {
-            let reason = format!("the certificate there names {named}, and not {peer}");
+        let names = self.certified(&stream)?;
+        if !names.identifies(peer) {
+            let reason = format!("the certificate there names {names}, and not {peer}");
             return Err(io::Error::other(TlsFailure(reason)));
         }
-        self.store.record_match(&session);
+        self.store.record_match(&context);
         Ok(Stream::Tls(Box::new(stream)))
     }
 
-    /// The handshake of a client that dials any member. No task reloads a client's files.
-    pub(super) async fn greet(&self, host: &str, stream: Stream) -> io::Result<Stream> {
+    /// Runs the client handshake with any member. Reloads first: a client has no reload task.
+    pub(super) async fn connect_any(&self, host: &str, stream: Stream) -> io::Result<Stream> {
         self.store.reload_if_due();
-        Ok(Stream::Tls(Box::new(self.store.session().connect(host, stream).await?)))
+        Ok(Stream::Tls(Box::new(self.store.context().connect(host, stream).await?)))
     }
 
-    /// The handshake of a member that was dialled.
-    pub(super) async fn accept(&self, stream: Stream) -> io::Result<(Stream, Certified)> {
-        let stream = self.store.session().accept(stream).await?;
-        let named = self.certified(&stream)?;
-        Ok((Stream::Tls(Box::new(stream)), named))
+    /// Runs the server handshake.
+    pub(super) async fn accept(&self, stream: Stream) -> io::Result<(Stream, CertificateNames)> {
+        let stream = self.store.context().accept(stream).await?;
+        let names = self.certified(&stream)?;
+        Ok((Stream::Tls(Box::new(stream)), names))
     }
 
     /// The nodes that the certificate of the other end names.
-    fn certified(&self, stream: &TlsStream<Stream>) -> io::Result<Certified> {
-        let shown = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-        let shown = shown.ok_or_else(|| "it presented no certificate".to_owned());
+    fn certified(&self, stream: &TlsStream<Stream>) -> io::Result<CertificateNames> {
+        let leaf = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+        let leaf = leaf.ok_or_else(|| "it presented no certificate".to_owned());
         let (domain, cluster) = (self.domain.as_deref(), self.cluster.as_ref());
-        let named = shown.and_then(|certificate| Certified::read(certificate, domain, cluster));
-        named.map_err(|reason| io::Error::other(TlsFailure(reason)))
+        let names =
+            leaf.and_then(|certificate| CertificateNames::read(certificate, domain, cluster));
+        names.map_err(|reason| io::Error::other(TlsFailure(reason)))
     }
 }
 
 impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Never the key.
+        // Never print the key.
         f.debug_struct("Tls")
             .field("directory", &self.store.directory)
             .field("domain", &self.domain)

@@ -1,4 +1,4 @@
-//! The way back of an answer.
+//! Routes the driver's reply back to the transport that received the request.
 
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{mpsc, oneshot};
@@ -6,49 +6,51 @@ use tokio::sync::{mpsc, oneshot};
 use crate::message::Reply;
 use crate::transport::HandleError;
 
-/// What became of the request with that number.
-pub(crate) type Answered = (u64, Result<Reply, HandleError>);
+/// A call number and the outcome of that call.
+pub(crate) type NumberedReply = (u64, Result<Reply, HandleError>);
 
-/// Takes the answer to one request. Dropped before that, it says that there will be none.
+/// Sends the reply to one request. If dropped first, sends [`HandleError::Unanswered`].
 #[derive(Debug)]
-pub(crate) struct Responder(Option<Asker>);
+pub(crate) struct Responder(Option<Destination>);
 
 #[derive(Debug)]
-enum Asker {
-    Alone(oneshot::Sender<Result<Reply, HandleError>>),
-    Numbered(u64, mpsc::UnboundedSender<Answered>),
+enum Destination {
+    Oneshot(oneshot::Sender<Result<Reply, HandleError>>),
+    Numbered(u64, mpsc::UnboundedSender<NumberedReply>),
 }
 
 impl Responder {
-    /// For who waits for this one answer.
+    /// Returns a responder and the future of its reply.
     pub(crate) fn alone() -> (Responder, impl Future<Output = Result<Reply, HandleError>>) {
         let (sender, mut answer) = oneshot::channel();
         let answer = async move {
             match answer.try_recv() {
-                // A refusal at the door comes at once, also to a task that has used up its turn.
+                // An immediate refusal is returned even if the task's tokio budget is used up.
                 Ok(answer) => answer,
                 Err(TryRecvError::Empty) => answer.await.unwrap_or(Err(HandleError::Unanswered)),
                 Err(TryRecvError::Closed) => Err(HandleError::Unanswered),
             }
         };
-        (Responder(Some(Asker::Alone(sender))), answer)
+        (Responder(Some(Destination::Oneshot(sender))), answer)
     }
 
-    /// For who takes many answers from one channel: nothing is allocated for each.
+    /// Returns a responder that sends to a shared channel, without allocating per request.
     #[cfg_attr(not(feature = "grpc"), allow(dead_code, reason = "only a connection has many"))]
-    pub(crate) fn numbered(number: u64, answers: mpsc::UnboundedSender<Answered>) -> Responder {
-        Responder(Some(Asker::Numbered(number, answers)))
+    pub(crate) fn numbered(
+        number: u64,
+        answers: mpsc::UnboundedSender<NumberedReply>,
+    ) -> Responder {
+        Responder(Some(Destination::Numbered(number, answers)))
     }
 
-    /// Answers, if anybody still waits.
     pub(crate) fn send(mut self, answer: Result<Reply, HandleError>) {
-        self.tell(answer);
+        self.deliver(answer);
     }
 
-    fn tell(&mut self, answer: Result<Reply, HandleError>) {
+    fn deliver(&mut self, answer: Result<Reply, HandleError>) {
         match self.0.take() {
-            Some(Asker::Alone(sender)) => drop(sender.send(answer)),
-            Some(Asker::Numbered(number, answers)) => drop(answers.send((number, answer))),
+            Some(Destination::Oneshot(sender)) => drop(sender.send(answer)),
+            Some(Destination::Numbered(number, answers)) => drop(answers.send((number, answer))),
             None => {}
         }
     }
@@ -56,6 +58,6 @@ impl Responder {
 
 impl Drop for Responder {
     fn drop(&mut self) {
-        self.tell(Err(HandleError::Unanswered));
+        self.deliver(Err(HandleError::Unanswered));
     }
 }

@@ -1,4 +1,4 @@
-//! Certificates and keys as they are given.
+//! Reads and parses the PEM texts of the CAs, the certificate and the key.
 
 use std::io;
 use std::path::Path;
@@ -8,15 +8,10 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::sign::CertifiedKey;
 use webpki::EndEntityCert;
 
-use super::TlsError;
 use super::chain::explain;
+use super::{AUTHORITIES, CERTIFICATE, KEY, TlsError, pem_error};
 use crate::transport::crypto::pem::PemFile;
 
-pub(super) const AUTHORITIES: &str = "the CA certificates";
-pub(super) const CERTIFICATE: &str = "the certificate";
-const KEY: &str = "the key";
-
-/// PEM texts.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Pem {
     pub(super) authorities: Vec<u8>,
@@ -25,8 +20,7 @@ pub(super) struct Pem {
 }
 
 impl Pem {
-    /// Reads them from files that are named as in a secret of Kubernetes. Without `tls.key`, the
-    /// key may be in `tls.crt`.
+    /// Reads `ca.crt`, `tls.crt` and `tls.key`. Without `tls.key`, the key may be in `tls.crt`.
     pub(super) fn read(directory: &Path) -> Result<Pem, TlsError> {
         let read = |name| {
             let path = directory.join(name);
@@ -47,20 +41,20 @@ impl Pem {
 
     pub(super) fn authorities(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let found = PemFile::parse(&self.authorities).and_then(|file| file.certificates());
-        found.map_err(|reason| wrong(AUTHORITIES, &format_args!("ca.crt {reason}")))
+        found.map_err(|reason| pem_error(AUTHORITIES, &format_args!("ca.crt {reason}")))
     }
 
     /// The key with its chain. The key's own certificate comes first, wherever the file has it.
     pub(super) fn identity(&self, provider: &CryptoProvider) -> Result<CertifiedKey, TlsError> {
         let chain = PemFile::parse(&self.certificate).and_then(|file| file.certificates());
         let mut chain =
-            chain.map_err(|reason| wrong(CERTIFICATE, &format_args!("tls.crt {reason}")))?;
+            chain.map_err(|reason| pem_error(CERTIFICATE, &format_args!("tls.crt {reason}")))?;
         let key = PemFile::parse(&self.key).and_then(|file| file.key());
-        let key = key.map_err(|reason| wrong(KEY, &format_args!("tls.key {reason}")))?;
+        let key = key.map_err(|reason| pem_error(KEY, &format_args!("tls.key {reason}")))?;
         let key = provider.key_provider.load_private_key(key).map_err(|_| {
             let reason = "tls.key is damaged or of an unsupported type: use ECDSA with the named \
                           curve P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits";
-            wrong(KEY, &reason)
+            pem_error(KEY, &reason)
         })?;
         if let Some(public) = key.public_key() {
             let own = position_of(&public, &chain)?;
@@ -70,7 +64,7 @@ impl Pem {
     }
 }
 
-/// Where the certificate of that public key is.
+/// Returns the index of the certificate that has the public key.
 fn position_of(public: &[u8], chain: &[CertificateDer<'_>]) -> Result<usize, TlsError> {
     let mut unreadable = None;
     for (at, certificate) in chain.iter().enumerate() {
@@ -81,14 +75,10 @@ fn position_of(public: &[u8], chain: &[CertificateDer<'_>]) -> Result<usize, Tls
         }
     }
     Err(match unreadable {
-        Some(error) => wrong(CERTIFICATE, &explain(&error)),
-        None => wrong(
+        Some(error) => pem_error(CERTIFICATE, &explain(&error)),
+        None => pem_error(
             "the certificate and its key",
             &"tls.key does not match any certificate in tls.crt: replace both files together",
         ),
     })
-}
-
-pub(super) fn wrong(what: &'static str, error: &dyn std::fmt::Display) -> TlsError {
-    TlsError::Pem { what, reason: error.to_string() }
 }

@@ -1,4 +1,4 @@
-//! The nodes that a certificate names.
+//! Extracts node names from a certificate's subject alternative names.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -16,22 +16,23 @@ pub(super) struct Member {
     pub(super) cluster: Option<ClusterId>,
 }
 
-/// The nodes for which the owner of a certificate may speak.
+/// The subject alternative names of a certificate, and the nodes that they identify.
 #[derive(Debug, Clone)]
-pub(in crate::transport::grpc) struct Certified {
+pub(in crate::transport::grpc) struct CertificateNames {
     /// Named by DNS names, in which case does not matter.
     by_dns: BTreeSet<NodeId>,
     by_uri: BTreeSet<NodeId>,
-    /// As the certificate has them.
+    /// The unparsed names.
     dns_names: Vec<String>,
     uris: Vec<String>,
 }
 
 impl Member {
-    /// Whether the certificate names this member; if not, what it names and what it needs.
+    /// Checks that the certificate names this member. The error lists the names found and needed.
     pub(super) fn check_name(&self, certificate: &[u8]) -> Result<(), String> {
-        let named = Certified::read(certificate, self.domain.as_deref(), self.cluster.as_ref())?;
-        if named.speaks_for(&self.node) {
+        let named =
+            CertificateNames::read(certificate, self.domain.as_deref(), self.cluster.as_ref())?;
+        if named.identifies(&self.node) {
             return Ok(());
         }
         let node = self.node.as_str();
@@ -48,12 +49,12 @@ impl Member {
     }
 }
 
-impl Certified {
+impl CertificateNames {
     pub(super) fn read(
         certificate: &[u8],
         domain: Option<&str>,
         cluster: Option<&ClusterId>,
-    ) -> Result<Certified, String> {
+    ) -> Result<CertificateNames, String> {
         let certificate = CertificateDer::from(certificate);
         let certificate = EndEntityCert::try_from(&certificate).map_err(|e| e.to_string())?;
         let dns_names: Vec<String> = certificate.valid_dns_names().map(str::to_owned).collect();
@@ -62,10 +63,10 @@ impl Certified {
         let names = dns_names.iter().map(String::as_str).chain(labels);
         let by_dns = names.filter_map(|name| NodeId::new(name).ok()).collect();
         let by_uri = uris.iter().filter_map(|uri| of_spiffe(uri, cluster)).collect();
-        Ok(Certified { by_dns, by_uri, dns_names, uris })
+        Ok(CertificateNames { by_dns, by_uri, dns_names, uris })
     }
 
-    pub(in crate::transport::grpc) fn speaks_for(&self, node: &NodeId) -> bool {
+    pub(in crate::transport::grpc) fn identifies(&self, node: &NodeId) -> bool {
         let is_same = |named: &NodeId| named.as_str().eq_ignore_ascii_case(node.as_str());
         self.by_dns.iter().any(is_same) || self.by_uri.contains(node)
     }
@@ -76,7 +77,7 @@ impl Certified {
             || self.uris.iter().any(|own| own == name)
     }
 
-    /// Any of them.
+    /// The alphabetically first node that the certificate identifies.
     pub(in crate::transport::grpc) fn first(&self) -> Option<&NodeId> {
         self.by_dns.iter().chain(&self.by_uri).min()
     }
@@ -87,14 +88,14 @@ fn without_domain<'a>(name: &'a str, domain: &str) -> Option<&'a str> {
     label.strip_suffix('.').filter(|_| suffix.eq_ignore_ascii_case(domain))
 }
 
-/// `spiffe://TRUST-DOMAIN/CLUSTER/NODE`. Whose trust domain it may be, the authorities decide.
+/// Parses `spiffe://TRUST-DOMAIN/CLUSTER/NODE`. Restricting the trust domain is left to the CAs.
 fn of_spiffe(uri: &str, cluster: Option<&ClusterId>) -> Option<NodeId> {
     let (_, path) = uri.strip_prefix("spiffe://")?.split_once('/')?;
     let (of, node) = path.split_once('/')?;
     NodeId::new(node).ok().filter(|_| cluster.is_some_and(|cluster| cluster.as_str() == of))
 }
 
-impl fmt::Display for Certified {
+impl fmt::Display for CertificateNames {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names: Vec<&str> =
             self.dns_names.iter().chain(&self.uris).map(String::as_str).collect();

@@ -1,4 +1,4 @@
-//! The certificates in use, and how new files replace them.
+//! Holds the current certificates, and replaces them when their files change.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -6,44 +6,43 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::TlsError;
+use super::context::TlsContext;
 use super::files::Pem;
 use super::names::Member;
-use super::session::Session;
 use crate::clock;
 use crate::observer::DriverGauges;
 use crate::observer::condition::CertificateReport;
 use crate::types::NodeId;
 
-/// How often the files are read.
 const RELOAD_EVERY: Duration = Duration::from_millis(500);
 
 const UNRELATED_CA: &str = "they replace the CA in one step, and members with the previous CA \
     would refuse them: put both CAs in ca.crt first. If all members have the new files, restart one, \
     and the others follow";
 
-/// What the clones of a [`Tls`](super::Tls) share.
+/// The certificates that all clones of a [`Tls`](super::Tls) share.
 pub(super) struct Store {
     pub(super) directory: Option<PathBuf>,
     state: Mutex<State>,
 }
 
 struct State {
-    session: Arc<Session>,
-    /// Who has started with these certificates. New ones must be valid for each.
+    context: Arc<TlsContext>,
+    /// The members that started with these certificates. New certificates must be valid for each.
     members: Vec<Member>,
     read_at: Instant,
     /// Why the files are not in use.
     rejected: Option<String>,
     /// Valid files of an unrelated CA. They are used once a peer turns out to have that CA.
-    pending: Option<Arc<Session>>,
-    /// The peers to dial with `pending` next, since a handshake with `session` failed.
+    pending: Option<Arc<TlsContext>>,
+    /// The peers to dial with `pending` next, since a handshake with `context` failed.
     mismatched: BTreeSet<NodeId>,
 }
 
 impl Store {
     pub(super) fn new(directory: Option<PathBuf>, pem: Pem) -> Result<Store, TlsError> {
         let state = State {
-            session: Arc::new(Session::new(pem)?),
+            context: Arc::new(TlsContext::new(pem)?),
             members: Vec::new(),
             read_at: Instant::now(),
             rejected: None,
@@ -57,39 +56,38 @@ impl Store {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn session(&self) -> Arc<Session> {
-        self.state().session.clone()
+    pub(super) fn context(&self) -> Arc<TlsContext> {
+        self.state().context.clone()
     }
 
     /// Validates the certificates for a member that starts, and later ones for it too.
     pub(super) fn start(&self, member: Member) -> Result<(), TlsError> {
         self.reload_if_due();
         let mut state = self.state();
-        state.session.validate(&member)?;
+        state.context.validate(&member)?;
         if !state.members.contains(&member) {
             state.members.push(member);
         }
         Ok(())
     }
 
-    /// The certificates to dial that peer with.
-    pub(super) fn session_for(&self, peer: &NodeId) -> Arc<Session> {
+    pub(super) fn context_for(&self, peer: &NodeId) -> Arc<TlsContext> {
         let mut state = self.state();
         let is_mismatched = state.mismatched.remove(peer);
-        state.pending.as_ref().filter(|_| is_mismatched).unwrap_or(&state.session).clone()
+        state.pending.as_ref().filter(|_| is_mismatched).unwrap_or(&state.context).clone()
     }
 
-    /// TLS itself refused a handshake with that peer.
-    pub(super) fn record_mismatch(&self, peer: &NodeId, used: &Arc<Session>) {
+    /// Records that the TLS handshake with `peer` failed under `used`.
+    pub(super) fn record_mismatch(&self, peer: &NodeId, used: &Arc<TlsContext>) {
         let mut state = self.state();
-        if state.pending.is_some() && Arc::ptr_eq(used, &state.session) {
+        if state.pending.is_some() && Arc::ptr_eq(used, &state.context) {
             state.mismatched.insert(peer.clone());
         }
     }
 
-    /// A peer has proved its name under these certificates.
-    pub(super) fn record_match(&self, used: &Arc<Session>) {
-        let is_pending = self.state().pending.as_ref().is_some_and(|it| it.pem == used.pem);
+    /// Records a successful handshake under `used`, and adopts it if it was pending.
+    pub(super) fn record_match(&self, used: &Arc<TlsContext>) {
+        let is_pending = self.state().pending.as_ref().is_some_and(|new| new.pem == used.pem);
         if is_pending {
             self.adopt(used.clone());
         }
@@ -98,11 +96,11 @@ impl Store {
     /// Reloads the files and publishes the state of the certificates, for as long as a member runs.
     pub(super) async fn watch(self: Arc<Store>, gauges: Arc<DriverGauges>) {
         loop {
-            let (session, rejected) = {
+            let (context, rejected) = {
                 let state = self.state();
-                (state.session.clone(), state.rejected.clone())
+                (state.context.clone(), state.rejected.clone())
             };
-            let expiry = session.expiry();
+            let expiry = context.expiry();
             gauges.set_certificate_threshold(expiry.threshold());
             gauges.set_certificate_end(clock::now() + expiry.remaining());
             gauges.report_certificate(CertificateReport { rejected, expiring: expiry.warning() });
@@ -128,14 +126,14 @@ impl Store {
         let (current, members) = {
             let mut state = self.state();
             state.read_at = Instant::now();
-            (state.session.clone(), state.members.clone())
+            (state.context.clone(), state.members.clone())
         };
         match load(directory, &current, &members) {
             Ok(None) => {
                 let mut state = self.state();
                 (state.rejected, state.pending) = (None, None);
             }
-            Ok(Some(new)) if !members.is_empty() && current.is_cut_off_by(&new) => {
+            Ok(Some(new)) if !members.is_empty() && current.has_unrelated_ca(&new) => {
                 self.reject(UNRELATED_CA, Some(Arc::new(new)));
             }
             Ok(Some(new)) => self.adopt(Arc::new(new)),
@@ -143,9 +141,9 @@ impl Store {
         }
     }
 
-    fn adopt(&self, session: Arc<Session>) {
+    fn adopt(&self, context: Arc<TlsContext>) {
         let mut state = self.state();
-        (state.session, state.rejected, state.pending) = (session, None, None);
+        (state.context, state.rejected, state.pending) = (context, None, None);
         state.mismatched.clear();
         drop(state);
         let directory =
@@ -155,7 +153,7 @@ impl Store {
         });
     }
 
-    fn reject(&self, error: &str, pending: Option<Arc<Session>>) {
+    fn reject(&self, error: &str, pending: Option<Arc<TlsContext>>) {
         let mut state = self.state();
         let is_new = state.rejected.as_deref() != Some(error);
         (state.rejected, state.pending) = (Some(error.to_owned()), pending);
@@ -172,16 +170,16 @@ impl Store {
 /// The files, validated; `None` if they are those in use.
 fn load(
     directory: &Path,
-    current: &Session,
+    current: &TlsContext,
     members: &[Member],
-) -> Result<Option<Session>, TlsError> {
+) -> Result<Option<TlsContext>, TlsError> {
     let pem = Pem::read(directory)?;
     if pem == current.pem {
         return Ok(None);
     }
-    let new = Session::new(pem)?;
+    let new = TlsContext::new(pem)?;
     members.iter().try_for_each(|member| new.validate(member))?;
-    // A client need not trust its own CA. One that did must go on doing so.
+    // A client need not trust its own CA. If it did before, it still must.
     if members.is_empty() && current.validate_client().is_ok() {
         new.validate_client()?;
     }

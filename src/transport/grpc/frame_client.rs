@@ -1,0 +1,244 @@
+//! The client end of a connection that carries [frames](super::frames).
+//!
+//! Requests are buffered until the connection's task runs, so the heartbeats of all groups, which
+//! the driver sends together, leave in one write. No task waits for a heartbeat's reply: the
+//! connection's task completes it, and each new heartbeat expires the overdue ones.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
+use std::future::poll_fn;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+use tonic::metadata::{Ascii, MetadataValue};
+use tonic::{Code, Status};
+
+use super::activity::Activity;
+use super::error::call_error;
+use super::frames::{Decoder, Encoder, Framed, Header, Kind, SLOTS_MAX};
+use crate::message::{CallError, Reply, Request};
+use crate::transport::PendingHeartbeat;
+use crate::types::TraceContext;
+
+/// The maximum bytes buffered for a peer that does not read: a request for each of many groups.
+const SEND_BUFFER_MAX: usize = 4 * 1024 * 1024;
+
+type Outcome = Result<Reply, CallError>;
+
+/// A handle for sending requests on one connection.
+#[derive(Debug, Clone)]
+pub(super) struct FrameClient(Arc<Mutex<Calls>>);
+
+#[derive(Debug)]
+struct Calls {
+    is_closed: bool,
+    last_call: u64,
+    encoder: Encoder<Request>,
+    /// The addresses of added members, as last sent to the peer.
+    added_peers: Option<MetadataValue<Ascii>>,
+    /// The bytes of the next write, and the waker of the task that writes them.
+    send_buffer: Vec<u8>,
+    writer: Option<Waker>,
+    /// Unanswered heartbeats with their call numbers and deadlines, oldest first.
+    heartbeats: VecDeque<(u64, Instant, PendingHeartbeat)>,
+    waiters: BTreeMap<u64, oneshot::Sender<Outcome>>,
+}
+
+impl FrameClient {
+    /// Returns the client and the future that does its I/O. The future ends with the connection,
+    /// and dropping it ends every call.
+    pub(super) fn new(
+        framed: Framed,
+        activity: Arc<Activity>,
+    ) -> (FrameClient, impl Future<Output = ()> + Send) {
+        let client = FrameClient(Arc::new(Mutex::new(Calls {
+            is_closed: false,
+            last_call: 0,
+            encoder: Encoder::new(),
+            added_peers: None,
+            send_buffer: Vec::new(),
+            writer: None,
+            heartbeats: VecDeque::new(),
+            waiters: BTreeMap::new(),
+        })));
+        let decoder = Decoder::new();
+        let mut io = FrameIo { client: client.clone(), framed, decoder, activity };
+        (client, poll_fn(move |context| io.poll(context).map(drop)))
+    }
+
+    /// Sends a request and waits for the reply, without a timeout.
+    pub(super) async fn call(
+        &self,
+        request: &Request,
+        context: TraceContext,
+        added_peers: Option<&MetadataValue<Ascii>>,
+    ) -> Outcome {
+        let (sender, outcome) = oneshot::channel();
+        let _guard = {
+            let mut calls = self.lock();
+            let call = calls.send(request, context, added_peers)?;
+            calls.waiters.insert(call, sender);
+            CallGuard { client: self, call }
+        };
+        outcome.await.unwrap_or(Err(CallError::Closed))
+    }
+
+    /// Queues a heartbeat for the next write.
+    pub(super) fn send_heartbeat(
+        &self,
+        heartbeat: PendingHeartbeat,
+        added_peers: Option<&MetadataValue<Ascii>>,
+        now: Instant,
+        deadline: Duration,
+    ) {
+        let mut calls = self.lock();
+        calls.expire_heartbeats(now);
+        match calls.send(heartbeat.request(), TraceContext::NONE, added_peers) {
+            Ok(call) => calls.heartbeats.push_back((call, now + deadline, heartbeat)),
+            Err(error) => heartbeat.end(Err(error)),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Calls> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Calls {
+    /// Queues a request, and returns its call number.
+    fn send(
+        &mut self,
+        request: &Request,
+        context: TraceContext,
+        added_peers: Option<&MetadataValue<Ascii>>,
+    ) -> Result<u64, CallError> {
+        if self.is_closed {
+            return Err(CallError::Closed);
+        }
+        if self.send_buffer.len() > SEND_BUFFER_MAX {
+            return Err(CallError::Unreachable("it does not read what it is sent".to_owned()));
+        }
+        if self.added_peers.as_ref() != added_peers {
+            self.added_peers = added_peers.cloned();
+            Header::of(Kind::ADDED)
+                .write(added_peers.map_or(&[], MetadataValue::as_bytes), &mut self.send_buffer);
+        }
+        let before = self.send_buffer.len();
+        if let Some(traceparent) = context.to_traceparent() {
+            Header::of(Kind::CONTEXT).write(traceparent.as_bytes(), &mut self.send_buffer);
+        }
+        self.last_call += 1;
+        if let Err(error) = self.encoder.write(self.last_call, request, &mut self.send_buffer) {
+            self.send_buffer.truncate(before);
+            return Err(CallError::Malformed(error.to_string()));
+        }
+        self.wake_writer();
+        Ok(self.last_call)
+    }
+
+    fn wake_writer(&mut self) {
+        if let Some(writer) = self.writer.take() {
+            writer.wake();
+        }
+    }
+
+    fn expire_heartbeats(&mut self, now: Instant) {
+        while self.heartbeats.front().is_some_and(|(_, expires_at, _)| *expires_at <= now)
+            && let Some((.., heartbeat)) = self.heartbeats.pop_front()
+        {
+            heartbeat.end(Err(CallError::Timeout));
+        }
+    }
+
+    /// Delivers the outcome of a call. Ignores call numbers that are not pending.
+    fn complete(&mut self, call: u64, outcome: Outcome, activity: &Activity) {
+        if let Some(waiters) = self.waiters.remove(&call) {
+            let _ = waiters.send(outcome);
+        } else if let Some(heartbeat) = self.take_heartbeat(call) {
+            if let Ok(reply) = &outcome {
+                let Request { from, to, .. } = heartbeat.request();
+                activity.check_responder(from, to, reply);
+            }
+            heartbeat.end(outcome);
+        }
+    }
+
+    /// Removes a pending heartbeat, usually the first.
+    fn take_heartbeat(&mut self, call: u64) -> Option<PendingHeartbeat> {
+        let mut earlier = self.heartbeats.iter().take_while(|(sent, ..)| *sent <= call);
+        let at = earlier.position(|(sent, ..)| *sent == call)?;
+        self.heartbeats.remove(at).map(|(.., heartbeat)| heartbeat)
+    }
+}
+
+/// Unregisters a call when its future is dropped.
+struct CallGuard<'a> {
+    client: &'a FrameClient,
+    call: u64,
+}
+
+impl Drop for CallGuard<'_> {
+    fn drop(&mut self) {
+        self.client.lock().waiters.remove(&self.call);
+    }
+}
+
+/// Writes the requests and reads the replies.
+struct FrameIo {
+    client: FrameClient,
+    framed: Framed,
+    decoder: Decoder<Reply>,
+    activity: Arc<Activity>,
+}
+
+impl FrameIo {
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<io::Result<Infallible>> {
+        while self.framed.poll_flush(context)?.is_ready() {
+            let mut calls = self.client.lock();
+            if calls.send_buffer.is_empty() {
+                calls.writer = Some(context.waker().clone());
+                break;
+            }
+            std::mem::swap(&mut calls.send_buffer, &mut self.framed.outgoing);
+        }
+        loop {
+            let (header, content) = ready!(self.framed.poll_frame(context))?;
+            let mut calls = self.client.lock();
+            match header.kind {
+                Kind::MESSAGE | Kind::REPEAT => {
+                    let reply = self.decoder.read(header, content);
+                    let reply = reply.map_err(|error| CallError::Malformed(error.to_string()));
+                    calls.complete(header.call, reply, &self.activity);
+                }
+                Kind::FAILURE => calls.complete(header.call, Err(failure(content)), &self.activity),
+                Kind::WELCOME => {
+                    (calls.encoder.slots_max, self.decoder.slots_max) = (SLOTS_MAX, SLOTS_MAX);
+                }
+                // Any other queued frame also answers the ping.
+                Kind::PING if calls.send_buffer.is_empty() => {
+                    Header::of(Kind::PING).write(&[], &mut calls.send_buffer);
+                    calls.wake_writer();
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+impl Drop for FrameIo {
+    fn drop(&mut self) {
+        let mut calls = self.client.lock();
+        calls.is_closed = true;
+        calls.heartbeats.clear();
+        calls.waiters.clear();
+    }
+}
+
+fn failure(content: &[u8]) -> CallError {
+    let Some((code, text)) = content.split_first() else { return CallError::Closed };
+    call_error(&Status::new(Code::from_i32((*code).into()), String::from_utf8_lossy(text)))
+}
