@@ -1,5 +1,6 @@
 //! Tracks whether the other end of a connection responds, and whether it is the expected peer.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -12,6 +13,8 @@ use crate::types::{ClusterHash, NodeId, nanos};
 
 /// The number of consecutive invalid replies after which the other end counts as a wrong peer.
 const INVALID_REPLIES_MAX: u32 = 8;
+/// The most round trips that connecting takes: TCP, TLS and the choice of the protocol.
+const CONNECT_ROUND_TRIPS: u32 = 4;
 
 /// The liveness and identity of the other end of a connection.
 #[derive(Debug)]
@@ -21,6 +24,9 @@ pub(super) struct Activity {
     /// The send time of the first request since the last received byte, in nanoseconds after
     /// `since`; 0 if there is none.
     unanswered_since: AtomicU64,
+    first_request: OnceLock<Instant>,
+    /// The time from the first request to the first reply: at least one round trip.
+    round_trip: OnceLock<Duration>,
     /// The number of consecutive replies that were malformed or did not prove the peer's identity.
     invalid_replies: AtomicU32,
     /// Whether the expected peer has replied.
@@ -36,6 +42,8 @@ impl Activity {
             since: Instant::now(),
             has_received: AtomicBool::new(false),
             unanswered_since: AtomicU64::new(0),
+            first_request: OnceLock::new(),
+            round_trip: OnceLock::new(),
             invalid_replies: AtomicU32::new(0),
             is_verified: AtomicBool::new(false),
             is_shared: AtomicBool::new(false),
@@ -55,7 +63,15 @@ impl Activity {
         }
     }
 
+    /// Returns the longest silence that the link's latency explains. A handshake that waited for a
+    /// partition to heal overstates the latency, so the first reply corrects it.
+    pub(super) fn latency_allowance(&self, connect_time: Duration) -> Duration {
+        let handshake = self.round_trip.get().map(|time| *time * CONNECT_ROUND_TRIPS);
+        handshake.map_or(connect_time, |time| time.min(connect_time)) * 2
+    }
+
     pub(super) fn record_request(&self, now: Instant) {
+        self.first_request.get_or_init(|| now);
         let now = nanos(now - self.since).max(1);
         let _ =
             self.unanswered_since.compare_exchange(0, now, Ordering::Relaxed, Ordering::Relaxed);
@@ -75,6 +91,9 @@ impl Activity {
 
     /// Records whether the reply to a request from `me` came from the `expected` peer.
     pub(super) fn check_responder(&self, me: &Identity, expected: &NodeId, reply: &Reply) {
+        if let Some(sent) = self.first_request.get() {
+            self.round_trip.get_or_init(|| sent.elapsed());
+        }
         // One group's mismatch must not close a connection that works for another group.
         let serves_others = || self.is_shared.load(Ordering::Relaxed) && self.is_verified();
         // A node that has no record and refuses this one as unverified may be of any cluster.
@@ -142,6 +161,19 @@ mod tests {
             newer_start: None,
         };
         (0..times).for_each(|_| activity.check_responder(&me, &from.node, &reply));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_first_reply_corrects_the_latency_of_a_delayed_handshake() {
+        let ms = Duration::from_millis;
+        for (round_trip, allowance) in [(ms(5), ms(40)), (ms(400), ms(2000))] {
+            let activity = Activity::new();
+            activity.record_request(Instant::now());
+            assert_eq!(activity.latency_allowance(ms(1000)), ms(2000));
+            tokio::time::advance(round_trip).await;
+            answer(&activity, 1, 7, Verdict::Granted);
+            assert_eq!(activity.latency_allowance(ms(1000)), allowance);
+        }
     }
 
     #[test]

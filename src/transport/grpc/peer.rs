@@ -248,10 +248,11 @@ impl Peer {
         self.set(State::Up(link.connection.clone()));
         inbox.peer_connected(self.to.node.clone()).await;
         let activity = link.connection.activity.clone();
-        let wait_max = (self.backoff_max * 2).max(link.route.connect_time * 2);
+        let connect_time = link.route.connect_time;
         let unusable = async {
             loop {
                 self.suspect.notified().await;
+                let wait_max = (self.backoff_max * 2).max(activity.latency_allowance(connect_time));
                 if activity.is_wrong_peer() || activity.silence(Instant::now()) > wait_max {
                     break;
                 }
