@@ -69,16 +69,15 @@
 //! A member serves its journal at `GET /journal`: see [the guide](crate::guide::http).
 
 use std::collections::VecDeque;
-use std::fs::{File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::path::{Path, PathBuf};
+use std::io::{self, Write};
+use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use self::sink::{Named, Sink, Unsynced};
 use crate::event::Event;
 use crate::observer::{MemberReport, Notice, Observer};
-use crate::storage::file::leads_to;
 
 pub use crate::observer::repeats::Repeated;
 
@@ -86,6 +85,7 @@ mod former;
 mod in_data_dir;
 mod reader;
 mod report;
+mod sink;
 mod snapshot;
 mod space;
 mod writer;
@@ -390,109 +390,4 @@ impl State {
     fn has_ended(&self) -> bool {
         self.flush_done == u64::MAX
     }
-}
-
-/// What lines are written to.
-trait Sink: Write + Send + 'static {
-    fn sync(&mut self) -> io::Result<()>;
-
-    /// Goes over to another file if that has taken this one's place. Says then whether its last
-    /// line is torn.
-    fn renew(&mut self) -> io::Result<Option<bool>> {
-        Ok(None)
-    }
-
-    /// Everything that was written so far.
-    fn snapshot(&mut self) -> io::Result<snapshot::Snapshot> {
-        Err(snapshot::not_a_file())
-    }
-}
-
-/// A file, and the name under which people look for it.
-struct Named {
-    path: PathBuf,
-    file: File,
-    /// A file of that length is full.
-    len_max: u64,
-}
-
-impl Named {
-    /// Whether its last line is torn, too.
-    fn open(path: &Path, len_max: u64) -> io::Result<(Named, bool)> {
-        // The process may change its working directory before the file is opened again.
-        let path = std::path::absolute(path)?;
-        let mut file = OpenOptions::new().read(true).append(true).create(true).open(&path)?;
-        let torn = ends_torn(&mut file)?;
-        Ok((Named { path, file, len_max }, torn))
-    }
-
-    /// The name of the file before this one.
-    fn former(&self) -> PathBuf {
-        let mut name = self.path.clone().into_os_string();
-        name.push(".1");
-        PathBuf::from(name)
-    }
-}
-
-impl Write for Named {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.file.write(bytes)
-    }
-    fn flush(&mut self) -> io::Result<()> {
-        self.file.flush()
-    }
-}
-
-impl Sink for Named {
-    fn snapshot(&mut self) -> io::Result<snapshot::Snapshot> {
-        snapshot::Snapshot::of_files([&self.former(), &self.path])
-    }
-
-    fn sync(&mut self) -> io::Result<()> {
-        self.file.sync_data()
-    }
-
-    fn renew(&mut self) -> io::Result<Option<bool>> {
-        if leads_to(&self.path, &self.file)? {
-            let len = self.file.metadata()?.len();
-            if len > 0 && len < self.len_max {
-                return Ok(None);
-            }
-            if len > 0 {
-                std::fs::rename(&self.path, self.former())?;
-            }
-        }
-        let (renewed, torn) = Named::open(&self.path, self.len_max)?;
-        // Whoever flushes later asks for what is in the old one, too.
-        std::mem::replace(self, renewed).sync()?;
-        Ok(Some(torn))
-    }
-}
-
-struct Unsynced<W>(W);
-
-impl<W: Write> Write for Unsynced<W> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.write(bytes)
-    }
-    fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
-    }
-}
-
-impl<W: Write + Send + 'static> Sink for Unsynced<W> {
-    fn sync(&mut self) -> io::Result<()> {
-        self.0.flush()
-    }
-}
-
-/// Whether the last line has no end. Leaves the position at the end.
-fn ends_torn(file: &mut File) -> io::Result<bool> {
-    if file.seek(SeekFrom::End(0))? == 0 {
-        return Ok(false);
-    }
-    file.seek(SeekFrom::End(-1))?;
-    let mut last = [0];
-    file.read_exact(&mut last)?;
-    Ok(last != *b"\n")
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::repeats::{Repeated, Repeats, Told};
+use super::repeats::{Repeated, Repeats, Told, peer};
 use crate::event::{Alarm, Event, EventKind, Revocation, event_kinds};
 use crate::message::{Reason, RequestKind, Verdict};
 use crate::observer::{ConditionNews, ConditionStage, Notice, Observer};
@@ -140,20 +140,6 @@ impl Observer for Log {
         if let Notice::Condition(news) = notice {
             self.write_condition(news);
         }
-    }
-}
-
-/// The node that asks, is asked, or answers.
-pub(super) fn peer(kind: &EventKind) -> Option<&NodeId> {
-    match kind {
-        EventKind::RequestSent { to, .. }
-        | EventKind::CallFailed { to, .. }
-        | EventKind::RequestAnswered { to, .. }
-        | EventKind::TransferStarted { to, .. }
-        | EventKind::TransferEnded { to, .. } => Some(to),
-        EventKind::ReplyReceived { from, .. } => Some(from),
-        EventKind::RequestReceived { from, .. } => Some(&from.node),
-        _ => None,
     }
 }
 

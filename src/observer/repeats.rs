@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::log::peer;
 use crate::event::{Event, EventKind, Outcome};
 use crate::message::{Identity, RequestKind};
 use crate::types::{ClusterId, GroupId, NodeId, Time};
@@ -223,5 +222,19 @@ impl Sameness {
         };
         let (kind, peer) = (std::mem::discriminant(kind), peer(kind).cloned());
         Some(Sameness { kind, peer, request, how })
+    }
+}
+
+/// The node that asks, is asked, or answers.
+pub(super) fn peer(kind: &EventKind) -> Option<&NodeId> {
+    match kind {
+        EventKind::RequestSent { to, .. }
+        | EventKind::CallFailed { to, .. }
+        | EventKind::RequestAnswered { to, .. }
+        | EventKind::TransferStarted { to, .. }
+        | EventKind::TransferEnded { to, .. } => Some(to),
+        EventKind::ReplyReceived { from, .. } => Some(from),
+        EventKind::RequestReceived { from, .. } => Some(&from.node),
+        _ => None,
     }
 }

@@ -73,6 +73,8 @@ pub(crate) use self::directory::leads_to;
 mod addresses;
 mod directory;
 mod drained;
+mod errors;
+mod layout;
 mod log;
 mod probe;
 pub mod recovery;

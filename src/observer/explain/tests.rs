@@ -161,10 +161,8 @@ impl Teller {
         self.calls.insert(call, at);
         let (call, id) = (CallId(call), RequestId(call));
         let (asked_term, last, context) = (Term(4), None, TraceContext::NONE);
-        self.tell(
-            at,
-            EventKind::RequestReceived { call, id, from, kind, asked_term, last, context },
-        );
+        let event = EventKind::RequestReceived { call, id, from, kind, asked_term, last, context };
+        self.tell(at, event);
     }
 
     fn answer(
@@ -383,10 +381,8 @@ fn an_open_campaign_and_a_lost_leadership_say_so() {
     n2.round_over(11_000, Ballot::Vote, 1, RoundOutcome::Won, 2, 0);
     n2.tell(11_000, EventKind::Elected { barrier: Duration::ZERO });
     let (cause, since) = (LeadershipEnd::NotEstablished, Time(11_000_000));
-    n2.tell(
-        161_000,
-        EventKind::LeadershipEnded { cause, since, work_running: false, missing: vec![] },
-    );
+    let event = EventKind::LeadershipEnded { cause, since, work_running: false, missing: vec![] };
+    n2.tell(161_000, event);
     assert_tree(
         &n2.only(),
         &format!(

@@ -9,10 +9,10 @@ use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 use std::sync::Arc;
 
+use super::sink::{Sink, ends_torn};
 use super::snapshot::Snapshot;
 use super::space::Space;
 use super::writer::{BUFFER_KEPT, dropped_line};
-use super::{Sink, ends_torn};
 
 /// The bytes that the journal leaves free: a new state file takes a quarter of them.
 const RESERVED_BYTES: u64 = 1024 * 1024;

@@ -166,8 +166,8 @@ impl<S: Storage> Storage for Reclaiming<S> {
 mod tests {
     use std::fs;
 
-    use super::super::Sink;
     use super::super::in_data_dir::InDataDir;
+    use super::super::sink::Sink;
     use super::*;
     use crate::types::DiskId;
 

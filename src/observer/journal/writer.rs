@@ -9,7 +9,8 @@ use serde::Serialize;
 
 use super::reader::Run;
 use super::report::ReportLine;
-use super::{Entry, JOURNAL_VERSION, Shared, Sink};
+use super::sink::Sink;
+use super::{Entry, JOURNAL_VERSION, Shared};
 use crate::clock::Anchor;
 use crate::event::Event;
 use crate::message::Identity;
@@ -344,7 +345,7 @@ mod tests {
             &HardState::new(DiskId(1), config.timing.promise_max),
             StartId(1),
         ));
-        let sink = super::super::Unsynced(Vec::new());
+        let sink = super::super::sink::Unsynced(Vec::new());
         let mut writer = Writer::new(sink, false);
         writer.clocks = || anchor(1_000_000, 5_000);
         let told = |writer: &mut Writer<_>| {

@@ -4,7 +4,8 @@ use std::fs::File;
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
-use super::directory::{io_error, sync_directory};
+use super::directory::sync_directory;
+use super::errors::io_error;
 use crate::storage::StorageError;
 
 const NAME: &str = "addresses.json";

@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use super::directory::io_error;
-use super::slot::{self, SLOT_LEN, Slot, SlotError, VERSION, unreadable};
-use super::store::{ReadError, read_frame};
+use super::errors::corrupt;
+use super::layout::{ReadError, read_frame, tolerate_one_io_error};
+use super::slot::{self, SLOT_LEN, Slot, SlotError, unknown_version, unreadable};
 use crate::storage::StorageError;
 use crate::types::GroupId;
 
@@ -129,15 +129,9 @@ fn choose(
     path: &Path,
     slots: [Result<(Head, Vec<u8>), ReadError>; 2],
 ) -> Result<Newest, StorageError> {
-    let slots = match slots {
-        [Err(ReadError::Io(source)), Err(ReadError::Io(_))] => {
-            return Err(io_error("read", path, source));
-        }
-        slots => slots.map(|slot| slot.map_err(ReadError::into_slot_error)),
-    };
-    let (at, (head, log), other) = match slots {
+    let (at, (head, log), other) = match tolerate_one_io_error(path, slots)? {
         [Err(SlotError::UnknownVersion(found)), _] | [_, Err(SlotError::UnknownVersion(found))] => {
-            return Err(StorageError::UnknownVersion { path: path.into(), found, known: VERSION });
+            return Err(unknown_version(path, found));
         }
         [Ok(first), Ok(second)] if first == second => (0, first, Other::Copy),
         [Ok(first), Ok(second)] if first.0.sequence > second.0.sequence => (0, first, Other::Older),
@@ -172,12 +166,4 @@ fn read_log(
         return Err(ReadError::Slot(unreadable("the checksum of its log does not match")));
     }
     Ok(log)
-}
-
-fn corrupt(path: &Path, first: &impl ToString, second: &impl ToString) -> StorageError {
-    StorageError::Corrupt {
-        path: path.into(),
-        first: first.to_string(),
-        second: second.to_string(),
-    }
 }

@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use super::directory::{BlockFile, Directory, io_error};
+use super::directory::{BlockFile, Directory};
+use super::errors::io_error;
+use super::layout::slot_offset;
 use super::slot::SLOT_LEN;
-use super::store::slot_offset;
 use crate::storage::StorageError;
 
 /// No release reads a file of this name. One that a crash left is replaced.

@@ -5,7 +5,8 @@
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use super::directory::{io_error, is_held};
+use super::directory::is_held;
+use super::errors::{corrupt, io_error};
 use super::log::Newest;
 use super::slot::{self, SLOT_LEN, Slot};
 use super::{FileStorage, shared};
@@ -72,11 +73,7 @@ fn read_file(path: &Path) -> Result<Slot, StorageError> {
     let slots = [slot::decode(first), slot::decode(second)];
     // Whose it is, it says itself.
     match slots {
-        [Err(first), Err(second)] => Err(StorageError::Corrupt {
-            path: path.to_owned(),
-            first: first.to_string(),
-            second: second.to_string(),
-        }),
+        [Err(first), Err(second)] => Err(corrupt(path, &first, &second)),
         [Ok(Slot { ref owner, .. }), _] | [_, Ok(Slot { ref owner, .. })] => {
             let owner = owner.clone();
             slot::newest(path, &owner, slots).map(|newest| newest.slot)

@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 
-use super::directory::{BlockFile, Directory, io_error};
+use super::directory::{BlockFile, Directory};
+use super::errors::{found, io_error, read_back_differs};
+use super::layout::{file_name, slot_offset};
 use super::log::{Head, Newest, Other};
 use super::probe;
 use super::slot::{self, Owner, SLOT_LEN};
-use super::store::{file_name, found, slot_offset};
 use crate::record::HardState;
 use crate::storage::StorageError;
 use crate::types::{ClusterId, GroupId, NodeId};
@@ -320,11 +321,7 @@ fn stage<D: Directory>(directory: &mut D, head: Head, log: &[u8]) -> Result<D::F
     file.drop_cache();
     match Newest::read(&path, |offset, into| file.read_exact_at(offset, into)) {
         Ok(read) if read.head == head && read.other == Other::Copy => Ok(file),
-        _ => Err(io_error(
-            "read",
-            &path,
-            io::Error::other("the data read back differs from what was written"),
-        )),
+        _ => Err(read_back_differs(&path)),
     }
 }
 

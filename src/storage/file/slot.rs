@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::errors::corrupt;
 use crate::record::{HardState, Member, Record, RecordId};
 use crate::storage::StorageError;
 use crate::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, Term};
@@ -128,19 +129,12 @@ pub fn newest(
     owner: &Owner,
     slots: [Result<Slot, SlotError>; 2],
 ) -> Result<Newest, StorageError> {
-    let path = || path.to_owned();
     for slot in &slots {
         match slot {
-            Err(SlotError::UnknownVersion(found)) => {
-                return Err(StorageError::UnknownVersion {
-                    path: path(),
-                    found: *found,
-                    known: VERSION,
-                });
-            }
+            &Err(SlotError::UnknownVersion(found)) => return Err(unknown_version(path, found)),
             Ok(slot) if slot.owner != *owner => {
                 let (found, wanted) = (slot.owner.to_string(), owner.to_string());
-                return Err(StorageError::WrongOwner { path: path(), found, wanted });
+                return Err(StorageError::WrongOwner { path: path.into(), found, wanted });
             }
             Ok(_) | Err(SlotError::Unreadable(_)) => {}
         }
@@ -150,7 +144,7 @@ pub fn newest(
             if first.sequence == second.sequence && first.state != second.state =>
         {
             let text = format!("both slots have the sequence number {}", first.sequence);
-            Err(StorageError::Corrupt { path: path(), first: text.clone(), second: text })
+            Err(corrupt(path, &text, &text))
         }
         [Ok(first), Ok(second)] => {
             let copied = first.sequence == second.sequence;
@@ -164,11 +158,7 @@ pub fn newest(
         [Err(fault), Ok(slot)] => {
             Ok(Newest { at: 1, slot, copied: false, fault: Some(fault.to_string()) })
         }
-        [Err(first), Err(second)] => Err(StorageError::Corrupt {
-            path: path(),
-            first: first.to_string(),
-            second: second.to_string(),
-        }),
+        [Err(first), Err(second)] => Err(corrupt(path, &first, &second)),
     }
 }
 
@@ -216,6 +206,10 @@ pub(super) fn frame_len(bytes: &[u8]) -> Result<usize, SlotError> {
         Some(len) if len <= SLOT_LEN => Ok(len),
         _ => Err(unreadable("its length field exceeds the slot size")),
     }
+}
+
+pub(super) fn unknown_version(path: &Path, found: u16) -> StorageError {
+    StorageError::UnknownVersion { path: path.into(), found, known: VERSION }
 }
 
 pub(super) fn unreadable(what: &str) -> SlotError {
@@ -338,7 +332,7 @@ impl<'a> Reader<'a> {
     fn state(&mut self) -> Result<HardState, SlotError> {
         let disk = self.disk()?;
         let incarnation = Incarnation(self.u64()?);
-        let (is_named, named) = (self.flag()?, Term(self.u64()?));
+        let votes_above = self.flag()?.then_some(Term(self.u64()?));
         let cluster_hash = ClusterHash(self.u64()?);
         let term = Term(self.u64()?);
         let voted_for = match self.text()? {
@@ -356,11 +350,10 @@ impl<'a> Reader<'a> {
             part => Some(Arc::new(Reader(part).record()?)),
         };
         let promise_max = Duration::new(seconds, nanos);
-        let named = is_named.then_some(named);
         Ok(HardState {
             disk,
             incarnation,
-            votes_above: named,
+            votes_above,
             cluster_hash,
             term,
             voted_for,

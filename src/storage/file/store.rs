@@ -1,12 +1,14 @@
 //! The two slots of each group: which one is written, when, and what a crash leaves.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use super::directory::{BlockFile, Directory, io_error};
+use super::directory::{BlockFile, Directory};
+use super::errors::{found, io_error, read_back_differs};
+use super::layout::{file_name, read_slot, slot_offset, staged_name, tolerate_one_io_error};
 use super::probe;
 use super::shared::{self, Batch, Shared, own_file};
-use super::slot::{self, HEADER_LEN, Newest, Owner, SLOT_LEN, Slot, SlotError};
+use super::slot::{self, Newest, Owner, SLOT_LEN, Slot};
 use crate::record::HardState;
 use crate::storage::{FEW_GROUPS, StorageError};
 use crate::types::{ClusterId, GroupId, NodeId};
@@ -234,17 +236,9 @@ impl<D: Directory> Store<D> {
             let write = self.prepare(group, state)?;
             let mut file = self.stage(&write)?;
             file.drop_cache();
-            for at in [0, 1] {
-                let path = || self.directory.path().join(staged_name(group));
-                let read = read_slot(&mut file, at).map_err(ReadError::into_slot_error);
-                let same = read
-                    .as_ref()
-                    .is_ok_and(|slot| slot.sequence == write.sequence && slot.state == *state);
-                if !same {
-                    let source =
-                        std::io::Error::other("the data read back differs from what was written");
-                    return Err(io_error("read", &path(), source));
-                }
+            let is_intact = |slot: Slot| slot.sequence == write.sequence && slot.state == *state;
+            if !(0..2).all(|at| read_slot(&mut file, at).is_ok_and(is_intact)) {
+                return Err(read_back_differs(&self.directory.path().join(staged_name(group))));
             }
             // What takes the place of a file could take that of another process's, which a write to
             // an open one never does.
@@ -467,12 +461,7 @@ impl<D: Directory> Store<D> {
 
 impl<F: BlockFile> Group<F> {
     fn open(mut file: F, path: PathBuf, owner: &Owner) -> Result<Group<F>, StorageError> {
-        let slots = match [read_slot(&mut file, 0), read_slot(&mut file, 1)] {
-            [Err(ReadError::Io(source)), Err(ReadError::Io(_))] => {
-                return Err(io_error("read", &path, source));
-            }
-            slots => slots.map(|slot| slot.map_err(ReadError::into_slot_error)),
-        };
+        let slots = tolerate_one_io_error(&path, [0, 1].map(|at| read_slot(&mut file, at)))?;
         let Newest { at, slot, copied, fault } = slot::newest(&path, owner, slots)?;
         if let Some(fault) = fault {
             let bad = 1 - at;
@@ -510,91 +499,4 @@ impl<F: BlockFile> Group<F> {
         }
         Ok(())
     }
-}
-
-pub(super) enum ReadError {
-    Io(std::io::Error),
-    Slot(SlotError),
-}
-
-impl ReadError {
-    pub(super) fn into_slot_error(self) -> SlotError {
-        match self {
-            ReadError::Io(error) => SlotError::Unreadable(format!("it cannot be read: {error}")),
-            ReadError::Slot(error) => error,
-        }
-    }
-}
-
-impl From<std::io::Error> for ReadError {
-    fn from(error: std::io::Error) -> ReadError {
-        match error.kind() {
-            std::io::ErrorKind::UnexpectedEof => {
-                ReadError::Slot(slot::unreadable("the file is truncated"))
-            }
-            _ => ReadError::Io(error),
-        }
-    }
-}
-
-/// [`StorageError::Lost`] unless the path leads to what is open.
-pub(super) fn found(path: &Path, leads: std::io::Result<bool>) -> Result<(), StorageError> {
-    match leads {
-        Ok(true) => Ok(()),
-        Ok(false) => Err(StorageError::Lost { path: path.to_owned() }),
-        Err(source) => Err(io_error("find", path, source)),
-    }
-}
-
-fn read_slot(file: &mut impl BlockFile, at: usize) -> Result<Slot, ReadError> {
-    let frame = read_frame(|offset, into| file.read_exact_at(offset, into), at)?;
-    slot::decode(&frame).map_err(ReadError::Slot)
-}
-
-/// Reads no more than the frame, so that a bad sector behind it does no harm.
-pub(super) fn read_frame(
-    mut read: impl FnMut(u64, &mut [u8]) -> std::io::Result<()>,
-    at: usize,
-) -> Result<Vec<u8>, ReadError> {
-    let mut frame = vec![0; HEADER_LEN];
-    read(slot_offset(at), &mut frame)?;
-    let frame_len = slot::frame_len(&frame).map_err(ReadError::Slot)?;
-    frame.resize(frame_len, 0);
-    read(slot_offset(at), &mut frame)?;
-    Ok(frame)
-}
-
-pub(super) fn slot_offset(at: usize) -> u64 {
-    (at * SLOT_LEN) as u64
-}
-
-/// The name of a group's file. Two groups never share one, not even where the file system ignores
-/// case or reserves names; what is not a lower-case letter, a digit, `-` or `_` is escaped, and
-/// long names end in a hash.
-pub(super) fn file_name(group: &GroupId) -> String {
-    const ESCAPED_LEN_MAX: usize = 150;
-    let mut escaped = String::new();
-    for &byte in group.as_str().as_bytes() {
-        match byte {
-            b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' => escaped.push(char::from(byte)),
-            _ => escaped.push_str(&format!("%{byte:02x}")),
-        }
-    }
-    if escaped.len() > ESCAPED_LEN_MAX {
-        escaped.truncate(ESCAPED_LEN_MAX);
-        // `~` is never left unescaped, so that no short name looks like this.
-        escaped.push_str(&format!("~{:016x}", hash(group.as_str().as_bytes())));
-    }
-    format!("group-{escaped}.state")
-}
-
-fn staged_name(group: &GroupId) -> String {
-    format!("{}.new", file_name(group))
-}
-
-/// FNV-1a, 64 bit. Should two long names ever collide, the second group is refused as the wrong
-/// owner.
-fn hash(bytes: &[u8]) -> u64 {
-    let eat = |hash: u64, &byte: &u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
-    bytes.iter().fold(0xcbf2_9ce4_8422_2325, eat)
 }

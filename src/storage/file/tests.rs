@@ -2,9 +2,10 @@
 //! is refused.
 
 use super::faults::{Chance, Fate, FaultyDisk};
+use super::layout::file_name;
 use super::samples::{cluster, group, largest, node, owner, small};
 use super::slot::{self, SLOT_LEN};
-use super::store::{Store, file_name};
+use super::store::Store;
 use crate::record::HardState;
 use crate::storage::StorageError;
 use crate::types::GroupId;

@@ -1,0 +1,125 @@
+//! Builds the errors of the file storage, with advice for the operator.
+
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use crate::storage::StorageError;
+
+/// [`StorageError::Lost`] unless the path leads to what is open.
+pub(super) fn found(path: &Path, leads: io::Result<bool>) -> Result<(), StorageError> {
+    match leads {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(StorageError::Lost { path: path.to_owned() }),
+        Err(source) => Err(io_error("find", path, source)),
+    }
+}
+
+pub(super) fn corrupt(path: &Path, first: &impl ToString, second: &impl ToString) -> StorageError {
+    StorageError::Corrupt {
+        path: path.into(),
+        first: first.to_string(),
+        second: second.to_string(),
+    }
+}
+
+pub(super) fn read_back_differs(path: &Path) -> StorageError {
+    io_error("read", path, io::Error::other("the data read back differs from what was written"))
+}
+
+/// An [`StorageError::Io`] with advice for what the system said, or [`StorageError::Locked`].
+pub(super) fn io_error(action: &'static str, path: &Path, source: io::Error) -> StorageError {
+    if source.kind() == ErrorKind::WouldBlock {
+        return StorageError::Locked { path: path.to_owned(), by_this_process: false };
+    }
+    let advice = match (source.kind(), action) {
+        (ErrorKind::PermissionDenied, _) => "let the user that runs this node read and write it",
+        (ErrorKind::StorageFull | ErrorKind::QuotaExceeded, _) => "free some space on that disk",
+        (ErrorKind::ReadOnlyFilesystem, _) => {
+            "mount its file system writable, or choose another directory"
+        }
+        (ErrorKind::NotADirectory | ErrorKind::AlreadyExists | ErrorKind::IsADirectory, _) => {
+            "the path has a file where a directory is expected, or the reverse: choose another directory"
+        }
+        (ErrorKind::StaleNetworkFileHandle, _) => {
+            "the network file handle is stale: choose a directory on a local disk, not on a network file system"
+        }
+        _ if is(&source, Lack::OpenFiles) => {
+            "raise the limit of open files: each state file is kept open"
+        }
+        (_, "lock") if is(&source, Lack::Support) => {
+            "its file system has no locks, so two processes could vote as this node: choose a directory on a \
+             local disk, such as ext4, XFS, ZFS or APFS"
+        }
+        (_, "sync") if is(&source, Lack::Support) => {
+            "its file system does not support fsync, so a power failure could lose a vote: choose a directory on \
+             a local disk, such as ext4, XFS, ZFS or APFS"
+        }
+        _ => "check that disk and the system's log",
+    };
+    StorageError::Io { action, path: path.to_owned(), source, advice }
+}
+
+/// What the standard library has no word for on every system.
+#[derive(Debug, Clone, Copy)]
+enum Lack {
+    OpenFiles,
+    Support,
+}
+
+#[cfg(unix)]
+fn is(error: &io::Error, lack: Lack) -> bool {
+    use rustix::io::Errno;
+
+    let lacks: &[Errno] = match lack {
+        Lack::OpenFiles => &[Errno::MFILE, Errno::NFILE],
+        // What file systems answer that have no such call: shared folders of virtual machines, some
+        // of FUSE and of networks.
+        Lack::Support => &[
+            Errno::INVAL,
+            Errno::NOTSUP,
+            Errno::OPNOTSUPP,
+            Errno::NOSYS,
+            Errno::NOLCK,
+            Errno::BADF,
+        ],
+    };
+    Errno::from_io_error(error).is_some_and(|errno| lacks.contains(&errno))
+}
+
+#[cfg(not(unix))]
+fn is(error: &io::Error, lack: Lack) -> bool {
+    matches!(lack, Lack::Support) && error.kind() == ErrorKind::Unsupported
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::super::directory::is_cleaned;
+    use super::*;
+
+    #[test]
+    fn what_a_file_system_lacks_is_told_by_name() {
+        use rustix::io::Errno;
+
+        assert!(
+            is_cleaned(Path::new("/tmp/hustings/a")) && !is_cleaned(Path::new("/var/lib/hustings"))
+        );
+        for (action, errno, advice) in [
+            ("sync", Errno::INVAL, "does not support fsync"),
+            ("sync", Errno::NOTSUP, "does not support fsync"),
+            ("lock", Errno::NOLCK, "has no locks"),
+            ("lock", Errno::NOTSUP, "has no locks"),
+            ("lock", Errno::NOSYS, "on a local disk"),
+            ("open", Errno::ROFS, "mount its file system writable"),
+            ("write", Errno::NOSPC, "free some space"),
+            ("write", Errno::DQUOT, "free some space"),
+            ("open", Errno::ACCESS, "let the user"),
+            ("sync", Errno::STALE, "not on a network file system"),
+            ("open", Errno::MFILE, "open files"),
+            ("sync", Errno::IO, "check that disk"),
+            ("write", Errno::INVAL, "check that disk"),
+        ] {
+            let text = io_error(action, Path::new("/data"), errno.into()).to_string();
+            assert!(text.contains(advice) && text.contains("/data"), "{action}, {errno:?}: {text}");
+        }
+    }
+}

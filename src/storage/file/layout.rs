@@ -1,0 +1,93 @@
+//! Locates states on disk: names each group's file, and reads a slot at its offset.
+
+use std::path::Path;
+
+use super::directory::BlockFile;
+use super::errors::io_error;
+use super::slot::{self, HEADER_LEN, SLOT_LEN, Slot, SlotError};
+use crate::storage::StorageError;
+use crate::types::GroupId;
+
+pub(super) enum ReadError {
+    Io(std::io::Error),
+    Slot(SlotError),
+}
+
+/// Treats an I/O error in one slot as an unreadable slot. An I/O error in both is a failed disk.
+pub(super) fn tolerate_one_io_error<T>(
+    path: &Path,
+    slots: [Result<T, ReadError>; 2],
+) -> Result<[Result<T, SlotError>; 2], StorageError> {
+    let slot_error = |error: ReadError| match error {
+        ReadError::Io(error) => SlotError::Unreadable(format!("it cannot be read: {error}")),
+        ReadError::Slot(error) => error,
+    };
+    match slots {
+        [Err(ReadError::Io(source)), Err(ReadError::Io(_))] => Err(io_error("read", path, source)),
+        slots => Ok(slots.map(|slot| slot.map_err(slot_error))),
+    }
+}
+
+impl From<std::io::Error> for ReadError {
+    fn from(error: std::io::Error) -> ReadError {
+        match error.kind() {
+            std::io::ErrorKind::UnexpectedEof => {
+                ReadError::Slot(slot::unreadable("the file is truncated"))
+            }
+            _ => ReadError::Io(error),
+        }
+    }
+}
+
+pub(super) fn read_slot(file: &mut impl BlockFile, at: usize) -> Result<Slot, ReadError> {
+    let frame = read_frame(|offset, into| file.read_exact_at(offset, into), at)?;
+    slot::decode(&frame).map_err(ReadError::Slot)
+}
+
+/// Reads no more than the frame, so that a bad sector behind it does no harm.
+pub(super) fn read_frame(
+    mut read: impl FnMut(u64, &mut [u8]) -> std::io::Result<()>,
+    at: usize,
+) -> Result<Vec<u8>, ReadError> {
+    let mut frame = vec![0; HEADER_LEN];
+    read(slot_offset(at), &mut frame)?;
+    let frame_len = slot::frame_len(&frame).map_err(ReadError::Slot)?;
+    frame.resize(frame_len, 0);
+    read(slot_offset(at), &mut frame)?;
+    Ok(frame)
+}
+
+pub(super) fn slot_offset(at: usize) -> u64 {
+    (at * SLOT_LEN) as u64
+}
+
+/// The name of a group's file. Two groups never share one, not even where the file system ignores
+/// case or reserves names; what is not a lower-case letter, a digit, `-` or `_` is escaped, and
+/// long names end in a hash.
+pub(super) fn file_name(group: &GroupId) -> String {
+    const ESCAPED_LEN_MAX: usize = 150;
+    let mut escaped = String::new();
+    for &byte in group.as_str().as_bytes() {
+        match byte {
+            b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' => escaped.push(char::from(byte)),
+            _ => escaped.push_str(&format!("%{byte:02x}")),
+        }
+    }
+    if escaped.len() > ESCAPED_LEN_MAX {
+        escaped.truncate(ESCAPED_LEN_MAX);
+        // `~` is never left unescaped, so that no short name looks like this.
+        escaped.push_str(&format!("~{:016x}", hash(group.as_str().as_bytes())));
+    }
+    format!("group-{escaped}.state")
+}
+
+pub(super) fn staged_name(group: &GroupId) -> String {
+    format!("{}.new", file_name(group))
+}
+
+/// FNV-1a, 64 bit. Should two long names ever collide, the second group is refused as the wrong
+/// owner.
+fn hash(bytes: &[u8]) -> u64 {
+    let eat = |hash: u64, &byte: &u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
+    bytes.iter().fold(0xcbf2_9ce4_8422_2325, eat)
+}
