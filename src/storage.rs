@@ -173,7 +173,7 @@ fn volatile_incarnation(clock: &Clock) -> Incarnation {
     Incarnation(crate::types::nanos(clock.since_epoch()).max(1))
 }
 
-fn instance(by_this_process: bool) -> &'static str {
+fn lock_holder_advice(by_this_process: bool) -> &'static str {
     match by_this_process {
         true => {
             "another member in this process: await its shutdown(), or give this one a directory of its own"
@@ -199,7 +199,7 @@ pub enum StorageError {
         advice: &'static str,
     },
     /// Another process holds the file, or this one does. Nothing was changed.
-    #[error("{} is in use by {}", path.display(), instance(*by_this_process))]
+    #[error("{} is in use by {}", path.display(), lock_holder_advice(*by_this_process))]
     Locked {
         /// The file.
         path: PathBuf,

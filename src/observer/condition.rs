@@ -225,12 +225,12 @@ pub struct TimingSeen {
 }
 
 /// The longest heartbeat interval, in milliseconds, that is looked for behind a fingerprint.
-const HEARTBEAT_SOUGHT_MAX_MS: u64 = 2_000;
+const HEARTBEAT_SEARCH_MAX_MS: u64 = 2_000;
 
 impl TimingSeen {
     pub(crate) fn of(theirs: u32, own: &Timing) -> TimingSeen {
         let fits = |heartbeat: &Duration| Timing::of(*heartbeat).fingerprint() == theirs;
-        let heartbeat = (1..=HEARTBEAT_SOUGHT_MAX_MS).map(Duration::from_millis).find(fits);
+        let heartbeat = (1..=HEARTBEAT_SEARCH_MAX_MS).map(Duration::from_millis).find(fits);
         TimingSeen { theirs, heartbeat, own_heartbeat: own.heartbeat }
     }
 }
@@ -257,27 +257,31 @@ pub(crate) const NO_SUCH_GROUP: &str = "it does not run this group";
 impl PeerCause {
     /// What a failed call says.
     pub(crate) fn of(error: &CallError) -> PeerCause {
-        let says = |text: &str, words: &[&str]| words.iter().any(|word| text.contains(word));
+        let mentions = |text: &str, words: &[&str]| words.iter().any(|word| text.contains(word));
         match error {
             CallError::Timeout => PeerCause::Silent,
             CallError::Refused => PeerCause::Refused,
             CallError::Closed => PeerCause::Closed,
             CallError::Tls(text) => PeerCause::Tls(text.clone()),
             CallError::Malformed(text) => PeerCause::Malformed(text.clone()),
-            CallError::Unreachable(text) if says(text, &["no connection yet"]) => {
+            CallError::Unreachable(text) if mentions(text, &["no connection yet"]) => {
                 PeerCause::Untried
             }
-            CallError::Unreachable(text) if says(text, &["does not resolve", "lookup address"]) => {
+            CallError::Unreachable(text)
+                if mentions(text, &["does not resolve", "lookup address"]) =>
+            {
                 PeerCause::Unresolved
             }
             CallError::Unreachable(text) if text == NO_SUCH_GROUP => PeerCause::NoSuchGroup,
-            CallError::Unreachable(text) if says(text, &["no address of"]) => PeerCause::NoAddress,
+            CallError::Unreachable(text) if mentions(text, &["no address of"]) => {
+                PeerCause::NoAddress
+            }
             CallError::Unreachable(text)
-                if says(text, &["no route", "No route", "etwork is unreachable"]) =>
+                if mentions(text, &["no route", "No route", "etwork is unreachable"]) =>
             {
                 PeerCause::NoRoute
             }
-            CallError::Unreachable(text) if says(text, &["no answer"]) => PeerCause::Silent,
+            CallError::Unreachable(text) if mentions(text, &["no answer"]) => PeerCause::Silent,
             CallError::Unreachable(text) => PeerCause::Unreachable(text.clone()),
         }
     }

@@ -29,7 +29,7 @@ pub const CAPACITY: usize = 16;
 #[derive(Debug, Clone)]
 pub struct Recent {
     capacity: usize,
-    groups: Arc<Mutex<BTreeMap<GroupId, fold::Group>>>,
+    groups: Arc<Mutex<BTreeMap<GroupId, fold::GroupHistory>>>,
 }
 
 impl Recent {
@@ -44,10 +44,10 @@ impl Recent {
     /// The observers wait while they are copied, which takes some microseconds.
     #[must_use]
     pub fn elections(&self, group: &GroupId) -> Vec<ElectionSummary> {
-        self.lock().get(group).map(fold::Group::elections).unwrap_or_default()
+        self.lock().get(group).map(fold::GroupHistory::elections).unwrap_or_default()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<GroupId, fold::Group>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<GroupId, fold::GroupHistory>> {
         // A panic leaves an incomplete summary at worst.
         self.groups.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -64,9 +64,9 @@ impl Observer for Recent {
         let capacity = self.capacity;
         let mut groups = self.lock();
         if let Some(group) = groups.get_mut(&event.who.group) {
-            return group.take(event, capacity);
+            return group.apply(event, capacity);
         }
-        groups.entry(event.who.group.clone()).or_default().take(event, capacity);
+        groups.entry(event.who.group.clone()).or_default().apply(event, capacity);
     }
 }
 

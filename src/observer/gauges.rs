@@ -18,7 +18,7 @@ const ROLES: [Role; 5] =
     [Role::Follower, Role::PreCandidate, Role::Candidate, Role::Leader, Role::Stopped];
 
 /// Why heartbeats failed, by [`CallError::code`].
-const FAILURES: [&str; 6] =
+const FAILURE_CODES: [&str; 6] =
     ["timeout", "connection_refused", "connection_closed", "unreachable", "tls", "malformed_reply"];
 
 /// How long the largest lag is remembered, at least; at most twice as long.
@@ -34,7 +34,7 @@ pub struct Gauges {
     term: AtomicU64,
     sent: AtomicU64,
     received: AtomicU64,
-    failed: [AtomicU64; FAILURES.len()],
+    failed: [AtomicU64; FAILURE_CODES.len()],
     leader_contact: AtomicU64,
     /// Zero while this node does not lead.
     quorum_contact: AtomicU64,
@@ -92,7 +92,7 @@ pub struct Lag {
     newest: AtomicU64,
     largest: AtomicU64,
     /// When the present window began.
-    began: AtomicU64,
+    window_start: AtomicU64,
     current: AtomicU64,
     previous: AtomicU64,
 }
@@ -106,7 +106,7 @@ impl Gauges {
             term: AtomicU64::new(0),
             sent: AtomicU64::new(0),
             received: AtomicU64::new(0),
-            failed: [const { AtomicU64::new(0) }; FAILURES.len()],
+            failed: [const { AtomicU64::new(0) }; FAILURE_CODES.len()],
             leader_contact: AtomicU64::new(0),
             quorum_contact: AtomicU64::new(0),
             lease_end: AtomicU64::new(0),
@@ -154,7 +154,7 @@ impl Gauges {
 
     /// The number of sent heartbeats that got no reply, by [`CallError::code`].
     pub fn heartbeats_failed(&self) -> impl Iterator<Item = (&'static str, u64)> + '_ {
-        FAILURES
+        FAILURE_CODES
             .iter()
             .zip(&self.failed)
             .map(|(code, count)| (*code, count.load(Ordering::Relaxed)))
@@ -167,26 +167,26 @@ impl Gauges {
         if self.lease_end().is_some_and(|end| end > now) {
             return Some(Duration::ZERO);
         }
-        point(&self.leader_contact).map(|contact| now.since(contact))
+        load_time(&self.leader_contact).map(|contact| now.since(contact))
     }
 
     /// As leader: the newest moment at which a quorum was in contact.
     #[must_use]
     pub fn quorum_contact(&self) -> Option<Time> {
-        point(&self.quorum_contact)
+        load_time(&self.quorum_contact)
     }
 
     /// As leader: when the lease ends unless it is renewed.
     #[must_use]
     pub fn lease_end(&self) -> Option<Time> {
-        point(&self.lease_end)
+        load_time(&self.lease_end)
     }
 
     /// As leader: since when no work has run under it, and no node in contact is willing to lead
     /// (`LeaderIdled`).
     #[must_use]
     pub fn idle_since(&self) -> Option<Time> {
-        point(&self.idle_since)
+        load_time(&self.idle_since)
     }
 
     /// The work that runs under this node's leadership.
@@ -241,14 +241,14 @@ impl Gauges {
     }
 
     pub(crate) fn count_failed(&self, error: &CallError) {
-        let at = FAILURES.iter().position(|code| *code == error.code());
+        let at = FAILURE_CODES.iter().position(|code| *code == error.code());
         if let Some(count) = at.and_then(|at| self.failed.get(at)) {
             count.fetch_add(1, Ordering::Relaxed);
         }
     }
 }
 
-fn point(at: &AtomicU64) -> Option<Time> {
+fn load_time(at: &AtomicU64) -> Option<Time> {
     Some(Time(at.load(Ordering::Relaxed))).filter(|at| *at != Time::ZERO)
 }
 
@@ -295,7 +295,7 @@ impl DriverGauges {
     /// How long the whole certificate chain of this node is still valid; `None` without TLS.
     #[must_use]
     pub fn certificate_remaining(&self, now: Time) -> Option<Duration> {
-        point(&self.certificate_end).map(|end| end.since(now))
+        load_time(&self.certificate_end).map(|end| end.since(now))
     }
 
     /// Sets the expiry time of the certificate chain, for a transport that uses one.
@@ -451,7 +451,7 @@ impl Lag {
     /// The largest lag in the last one to two minutes.
     #[must_use]
     pub fn largest_lately(&self, now: Time) -> Duration {
-        let age = now.since(Time(self.began.load(Ordering::Relaxed)));
+        let age = now.since(Time(self.window_start.load(Ordering::Relaxed)));
         let current = if age < LAG_WINDOW * 2 { self.current.load(Ordering::Relaxed) } else { 0 };
         let previous = if age < LAG_WINDOW { self.previous.load(Ordering::Relaxed) } else { 0 };
         Duration::from_nanos(current.max(previous))
@@ -459,13 +459,13 @@ impl Lag {
 
     /// Only the driver writes, so that the window may move without a lock.
     fn record(&self, now: Time, late: Duration) {
-        let age = now.since(Time(self.began.load(Ordering::Relaxed)));
+        let age = now.since(Time(self.window_start.load(Ordering::Relaxed)));
         if age >= LAG_WINDOW {
             let before =
                 if age < LAG_WINDOW * 2 { self.current.load(Ordering::Relaxed) } else { 0 };
             self.previous.store(before, Ordering::Relaxed);
             self.current.store(0, Ordering::Relaxed);
-            self.began.store(now.0, Ordering::Relaxed);
+            self.window_start.store(now.0, Ordering::Relaxed);
         }
         let late = nanos(late);
         self.newest.store(late, Ordering::Relaxed);
@@ -498,12 +498,12 @@ mod tests {
     }
 
     #[test]
-    fn every_failure_has_a_number() {
+    fn every_call_error_has_a_counter() {
         use crate::message::CallError::{Closed, Malformed, Refused, Timeout, Tls, Unreachable};
         let text = String::new;
         for error in [Timeout, Refused, Closed, Unreachable(text()), Tls(text()), Malformed(text())]
         {
-            assert!(FAILURES.contains(&error.code()), "{error}");
+            assert!(FAILURE_CODES.contains(&error.code()), "{error}");
         }
     }
 }

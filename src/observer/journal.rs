@@ -75,19 +75,19 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use self::sink::{Named, Sink, Unsynced};
+use self::sink::{RotatingFile, Sink, WriterSink};
 use crate::event::Event;
 use crate::observer::{MemberReport, Notice, Observer};
 
 pub use crate::observer::repeats::Repeated;
 
-mod former;
 mod in_data_dir;
 mod reader;
 mod report;
 mod sink;
 mod snapshot;
 mod space;
+mod version_1;
 mod writer;
 
 pub use reader::{Line, Reader, Run, read, read_from};
@@ -220,7 +220,7 @@ impl Journal {
     pub fn create_within(path: impl AsRef<Path>, bytes_max: u64) -> Result<Journal, JournalError> {
         let path = path.as_ref();
         let file = path.display().to_string();
-        match Named::open(path, bytes_max / 2) {
+        match RotatingFile::open(path, bytes_max / 2) {
             Ok((opened, torn)) => Journal::start(file, opened, QUEUE_MAX, torn),
             Err(source) => Err(JournalError::Open { file, source }),
         }
@@ -245,7 +245,7 @@ impl Journal {
         sink: impl Write + Send + 'static,
         queue_max: usize,
     ) -> Result<Journal, JournalError> {
-        Journal::start("(a writer)".to_owned(), Unsynced(sink), queue_max, false)
+        Journal::start("(a writer)".to_owned(), WriterSink(sink), queue_max, false)
     }
 
     fn start(
@@ -280,10 +280,10 @@ impl Journal {
     pub fn flush(&self) -> Result<(), JournalError> {
         let shared = &self.handle.shared;
         let mut state = shared.lock();
-        state.flush_wanted += 1;
-        let wanted = state.flush_wanted;
+        state.flushes_requested += 1;
+        let wanted = state.flushes_requested;
         shared.wake_writer.notify_one();
-        while state.flush_done < wanted {
+        while state.flushes_done < wanted {
             state = shared.wake_flushers.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
         match state.error.take() {
@@ -378,9 +378,9 @@ struct State {
     entries: VecDeque<Entry>,
     /// Came after all of `entries`, since the queue is full until it is taken as a whole.
     dropped: u64,
-    flush_wanted: u64,
-    flush_done: u64,
-    snapshots_wanted: Vec<mpsc::Sender<io::Result<snapshot::Snapshot>>>,
+    flushes_requested: u64,
+    flushes_done: u64,
+    snapshot_requests: Vec<mpsc::Sender<io::Result<snapshot::Snapshot>>>,
     error: Option<io::Error>,
     closed: bool,
 }
@@ -388,6 +388,6 @@ struct State {
 impl State {
     /// Whether the thread has written its last.
     fn has_ended(&self) -> bool {
-        self.flush_done == u64::MAX
+        self.flushes_done == u64::MAX
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::repeats::{Repeated, Repeats, Told, peer};
+use super::repeats::{Output, RepeatFilter, Repeated, peer};
 use crate::event::{Alarm, Event, EventKind, Revocation, event_kinds};
 use crate::message::{Reason, RequestKind, Verdict};
 use crate::observer::{ConditionNews, ConditionStage, Notice, Observer};
@@ -74,17 +74,17 @@ event_kinds!(lines);
 /// Logs events and conditions. An elector adds one unless its telemetry logs them with their spans.
 #[derive(Debug, Default)]
 pub struct Log {
-    repeats: Repeats<TraceContext>,
+    repeats: RepeatFilter<TraceContext>,
 }
 
 impl Log {
     /// Logs an event, with the ids of its span. An event that may be a repeat is held back until
     /// its election ends.
     pub fn write(&mut self, event: &Event, context: TraceContext) {
-        self.repeats.observe(event, context, &mut |told| match told {
-            Told::Event(event, context) => write(event, context, false),
-            Told::Repeat(event, context) => write(event, context, true),
-            Told::Count(repeated) => write_count(repeated),
+        self.repeats.observe(event, context, &mut |output| match output {
+            Output::Event(event, context) => write(event, context, false),
+            Output::Repeat(event, context) => write(event, context, true),
+            Output::Count(repeated) => write_count(repeated),
         });
     }
 
@@ -94,7 +94,7 @@ impl Log {
         let lasted = Millis(std::time::Duration::from_millis(
             u64::try_from(news.lasted().as_millis()).unwrap_or(u64::MAX),
         ));
-        macro_rules! told {
+        macro_rules! log_stage {
             ($level:ident, $stage:literal, $($text:tt)+) => {
                 tracing::event!(
                     name: "raft.condition",
@@ -110,10 +110,10 @@ impl Log {
             };
         }
         match news.stage {
-            ConditionStage::Began => told!(WARN, "began", "{condition}"),
-            ConditionStage::Lasts => told!(WARN, "lasts", "{condition}, for {lasted} now"),
+            ConditionStage::Began => log_stage!(WARN, "began", "{condition}"),
+            ConditionStage::Lasts => log_stage!(WARN, "lasts", "{condition}, for {lasted} now"),
             ConditionStage::Ended => {
-                told!(INFO, "ended", "resolved after {lasted}: {}", condition.kind.words());
+                log_stage!(INFO, "ended", "resolved after {lasted}: {}", condition.kind.words());
             }
         }
     }

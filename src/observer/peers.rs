@@ -19,7 +19,7 @@ pub struct Peers {
 /// The gauges of one peer.
 #[derive(Debug, Default)]
 pub struct PeerGauges {
-    heard: AtomicU64,
+    last_contact: AtomicU64,
     votes: AtomicBool,
     gaps: AtomicU64,
     /// In seconds, as bits.
@@ -61,7 +61,7 @@ impl PeerGauges {
     /// it does not lead.
     #[must_use]
     pub fn heard(&self) -> Option<Time> {
-        Some(Time(self.heard.load(Ordering::Relaxed))).filter(|at| *at != Time::ZERO)
+        Some(Time(self.last_contact.load(Ordering::Relaxed))).filter(|at| *at != Time::ZERO)
     }
 
     /// As leader: whether the follower votes.
@@ -99,14 +99,14 @@ impl PeerGauges {
     /// The follower was heard. Returns when it was heard before.
     pub(crate) fn hear(&self, now: Time) -> Time {
         // The driver alone writes it, and a swap would lock the memory bus.
-        let before = self.heard.load(Ordering::Relaxed);
-        self.heard.store(now.0, Ordering::Relaxed);
+        let before = self.last_contact.load(Ordering::Relaxed);
+        self.last_contact.store(now.0, Ordering::Relaxed);
         Time(before)
     }
 
     /// It is no follower any more.
     pub(crate) fn forget(&self) {
-        self.heard.store(Time::ZERO.0, Ordering::Relaxed);
+        self.last_contact.store(Time::ZERO.0, Ordering::Relaxed);
         self.clock_offset.store(0, Ordering::Relaxed);
     }
 

@@ -16,9 +16,9 @@ use crate::types::{ClusterId, GroupId, NodeId, Time};
 /// How long what was told counts as known, and how long one count goes on.
 const PERIOD: Duration = Duration::from_secs(60);
 /// More than an election among many members has events.
-const HELD_MAX: usize = 128;
+const PENDING_MAX: usize = 128;
 /// Of how many different events it is known that they were told.
-const KNOWN_MAX: usize = 256;
+const SEEN_MAX: usize = 256;
 
 /// A count of events that were omitted as repeats: failed elections and their related events, while
 /// no leader is known.
@@ -46,7 +46,7 @@ impl Repeated {
         self.until = event.at;
         self.events += 1;
         if let EventKind::ElectionEnded { outcome, .. } = event.kind {
-            match self.elections.iter_mut().find(|(known, _)| *known == outcome) {
+            match self.elections.iter_mut().find(|(seen, _)| *seen == outcome) {
                 Some((_, count)) => *count += 1,
                 None => self.elections.push((outcome, 1)),
             }
@@ -71,7 +71,7 @@ impl fmt::Display for Repeated {
 
 /// What is to be told, in this order.
 #[derive(Debug)]
-pub(super) enum Told<'a, C> {
+pub(super) enum Output<'a, C> {
     /// Something new, or what led to it.
     Event(&'a Event, C),
     /// The same as before: it is in the next count.
@@ -81,122 +81,122 @@ pub(super) enum Told<'a, C> {
 
 /// Sorts the events of several nodes. `C` is what goes with an event.
 #[derive(Debug)]
-pub(super) struct Repeats<C> {
-    nodes: BTreeMap<(GroupId, NodeId, ClusterId), Node<C>>,
+pub(super) struct RepeatFilter<C> {
+    nodes: BTreeMap<(GroupId, NodeId, ClusterId), History<C>>,
 }
 
 #[derive(Debug)]
-struct Node<C> {
+struct History<C> {
     /// What was told or counted, and when it happened last.
-    known: Vec<(Sameness, Time)>,
+    seen: Vec<(EventKey, Time)>,
     /// The events of the present election, as long as all of them are known: if it turns out to be
     /// another than those before, it is told from its start.
-    held: VecDeque<(Event, C)>,
+    pending: VecDeque<(Event, C)>,
     /// How many known events are still told, since they follow upon something new.
-    in_detail: usize,
+    verbose_left: usize,
     count: Option<Repeated>,
 }
 
 /// Two events are the same if these are: times, numbers and terms differ each time.
 #[derive(Debug, PartialEq, Eq)]
-struct Sameness {
+struct EventKey {
     kind: Discriminant<EventKind>,
     peer: Option<NodeId>,
     request: Option<RequestKind>,
-    how: [&'static str; 2],
+    codes: [&'static str; 2],
 }
 
-impl<C> Default for Repeats<C> {
+impl<C> Default for RepeatFilter<C> {
     fn default() -> Self {
-        Repeats { nodes: BTreeMap::new() }
+        RepeatFilter { nodes: BTreeMap::new() }
     }
 }
 
-impl<C: Copy> Repeats<C> {
+impl<C: Copy> RepeatFilter<C> {
     /// Looks at an event, and tells what there is to tell now. Keeps a copy of what may only repeat
     /// what was told.
-    pub(super) fn observe(&mut self, event: &Event, with: C, tell: &mut impl FnMut(Told<'_, C>)) {
+    pub(super) fn observe(&mut self, event: &Event, tag: C, emit: &mut impl FnMut(Output<'_, C>)) {
         let Identity { group, node, cluster, .. } = Identity::clone(&event.who);
         let name = (group, node, cluster);
         if event.leader.is_none() {
-            return self.nodes.entry(name).or_insert_with(Node::new).observe(event, with, tell);
+            return self.nodes.entry(name).or_insert_with(History::new).observe(event, tag, emit);
         }
         // With a leader everything is new, and nothing need be remembered.
         if let Some(mut node) = self.nodes.remove(&name) {
-            node.release(tell);
+            node.flush(emit);
         }
-        tell(Told::Event(event, with));
+        emit(Output::Event(event, tag));
     }
 
     /// Tells what is held back and what was counted.
-    pub(super) fn release(&mut self, tell: &mut impl FnMut(Told<'_, C>)) {
-        self.nodes.values_mut().for_each(|node| node.release(tell));
+    pub(super) fn flush(&mut self, emit: &mut impl FnMut(Output<'_, C>)) {
+        self.nodes.values_mut().for_each(|node| node.flush(emit));
     }
 }
 
-impl<C: Copy> Node<C> {
-    fn new() -> Node<C> {
-        Node { known: Vec::new(), held: VecDeque::new(), in_detail: 0, count: None }
+impl<C: Copy> History<C> {
+    fn new() -> History<C> {
+        History { seen: Vec::new(), pending: VecDeque::new(), verbose_left: 0, count: None }
     }
 
-    fn observe(&mut self, event: &Event, with: C, tell: &mut impl FnMut(Told<'_, C>)) {
+    fn observe(&mut self, event: &Event, tag: C, emit: &mut impl FnMut(Output<'_, C>)) {
         let ends = matches!(event.kind, EventKind::ElectionEnded { .. });
         if self.is_new(event) {
-            self.in_detail = HELD_MAX;
+            self.verbose_left = PENDING_MAX;
         }
-        if self.in_detail > 0 {
-            self.in_detail = if ends { 0 } else { self.in_detail - 1 };
-            self.release(tell);
-            return tell(Told::Event(event, with));
+        if self.verbose_left > 0 {
+            self.verbose_left = if ends { 0 } else { self.verbose_left - 1 };
+            self.flush(emit);
+            return emit(Output::Event(event, tag));
         }
-        self.held.push_back((event.clone(), with));
-        let kept = if ends { 0 } else { HELD_MAX };
-        while self.held.len() > kept {
-            self.count_oldest(tell);
+        self.pending.push_back((event.clone(), tag));
+        let kept = if ends { 0 } else { PENDING_MAX };
+        while self.pending.len() > kept {
+            self.count_oldest(emit);
         }
     }
 
-    fn count_oldest(&mut self, tell: &mut impl FnMut(Told<'_, C>)) {
-        let Some((event, with)) = self.held.pop_front() else { return };
+    fn count_oldest(&mut self, emit: &mut impl FnMut(Output<'_, C>)) {
+        let Some((event, tag)) = self.pending.pop_front() else { return };
         let count = self.count.get_or_insert_with(|| Repeated::new(&event));
         count.add(&event);
         let is_due = count.until.since(count.since) >= PERIOD;
-        tell(Told::Repeat(&event, with));
+        emit(Output::Repeat(&event, tag));
         if is_due {
-            tell_count(&mut self.count, tell);
+            emit_count(&mut self.count, emit);
         }
     }
 
-    fn release(&mut self, tell: &mut impl FnMut(Told<'_, C>)) {
-        tell_count(&mut self.count, tell);
-        self.held.drain(..).for_each(|(event, with)| tell(Told::Event(&event, with)));
+    fn flush(&mut self, emit: &mut impl FnMut(Output<'_, C>)) {
+        emit_count(&mut self.count, emit);
+        self.pending.drain(..).for_each(|(event, tag)| emit(Output::Event(&event, tag)));
     }
 
     /// Whether nothing like it happened lately. From now on it is known.
     fn is_new(&mut self, event: &Event) -> bool {
-        let Some(sameness) = Sameness::of(&event.kind) else { return true };
+        let Some(key) = EventKey::of(&event.kind) else { return true };
         let now = event.at;
-        if let Some((_, last)) = self.known.iter_mut().find(|(known, _)| *known == sameness) {
+        if let Some((_, last)) = self.seen.iter_mut().find(|(seen, _)| *seen == key) {
             return now.since(std::mem::replace(last, now)) > PERIOD;
         }
-        if self.known.len() >= KNOWN_MAX {
-            self.known.remove(0);
+        if self.seen.len() >= SEEN_MAX {
+            self.seen.remove(0);
         }
-        self.known.push((sameness, now));
+        self.seen.push((key, now));
         true
     }
 }
 
-fn tell_count<C>(count: &mut Option<Repeated>, tell: &mut impl FnMut(Told<'_, C>)) {
+fn emit_count<C>(count: &mut Option<Repeated>, emit: &mut impl FnMut(Output<'_, C>)) {
     if let Some(count) = count.take() {
-        tell(Told::Count(&count));
+        emit(Output::Count(&count));
     }
 }
 
-impl Sameness {
+impl EventKey {
     /// `None` for what is worth telling each time.
-    fn of(kind: &EventKind) -> Option<Sameness> {
-        let (request, how) = match kind {
+    fn of(kind: &EventKind) -> Option<EventKey> {
+        let (request, codes) = match kind {
             EventKind::RoleChanged { from } => (None, [from.code(), ""]),
             EventKind::ElectionStarted { trigger, .. } => (None, [trigger.code(), ""]),
             EventKind::RoundStarted { ballot, .. } | EventKind::QuorumReached { ballot, .. } => {
@@ -221,7 +221,7 @@ impl Sameness {
             _ => return None,
         };
         let (kind, peer) = (std::mem::discriminant(kind), peer(kind).cloned());
-        Some(Sameness { kind, peer, request, how })
+        Some(EventKey { kind, peer, request, codes })
     }
 }
 

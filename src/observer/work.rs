@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_work_that_has_been_silent_for_longest_counts() {
+    fn the_longest_silent_work_is_reported() {
         let running_work = RunningWork::default();
         assert_eq!((running_work.silent_since(), running_work.stalled_since()), (None, None));
         let (first, second) = (running_work.begin(Time(10)), running_work.begin(Time(20)));

@@ -30,63 +30,63 @@ use crate::types::{
 /// A description of the first rule that was broken. Discard the storage's content afterwards.
 pub fn check<S: Storage>(mut open: impl FnMut() -> S) -> Result<(), String> {
     let mut open: Box<Open<'_>> = Box::new(move || Box::new(open()));
-    nothing_before_the_first_save(&mut open)?;
-    what_was_saved_is_loaded(&mut open)?;
-    a_group_is_overwritten(&mut open)?;
-    groups_do_not_mix(&mut open)?;
-    a_batch_is_saved_whole(&mut open)?;
-    settling_is_harmless(&mut open)?;
-    starting_over_is_a_save(&mut open)?;
-    recovery_counts_the_starts(&mut open)
+    check_unsaved_group(&mut open)?;
+    check_round_trip(&mut open)?;
+    check_overwrite(&mut open)?;
+    check_similar_group_names(&mut open)?;
+    check_batch(&mut open)?;
+    check_settle(&mut open)?;
+    check_start_over(&mut open)?;
+    check_incarnations(&mut open)
 }
 
 type Open<'a> = dyn FnMut() -> Box<dyn Storage> + 'a;
 
-fn nothing_before_the_first_save(open: &mut Open<'_>) -> Result<(), String> {
+fn check_unsaved_group(open: &mut Open<'_>) -> Result<(), String> {
     let mut storage = open();
     let rule = "a group that was never saved has no state";
-    expect(rule, &mut *storage, &group("first"), None)?;
+    verify(rule, &mut *storage, &group("first"), None)?;
     save(&mut *storage, &[(group("second"), state(1))])?;
-    expect(rule, &mut *storage, &group("first"), None)?;
-    done(storage.save(&[]), "an empty batch is saved")?;
+    verify(rule, &mut *storage, &group("first"), None)?;
+    ensure_ok(storage.save(&[]), "an empty batch is saved")?;
     let mut storage = reopen(storage, open);
-    expect(rule, &mut *storage, &group("first"), None)
+    verify(rule, &mut *storage, &group("first"), None)
 }
 
-fn what_was_saved_is_loaded(open: &mut Open<'_>) -> Result<(), String> {
+fn check_round_trip(open: &mut Open<'_>) -> Result<(), String> {
     for (what, state) in samples() {
         let group = group("exact");
         let mut storage = open();
         save(&mut *storage, &[(group.clone(), state.clone())])?;
-        expect(
+        verify(
             &format!("load returns exactly what was saved: {what}"),
             &mut *storage,
             &group,
             Some(&state),
         )?;
-        expect(
+        verify(
             &format!("a second load returns it too: {what}"),
             &mut *storage,
             &group,
             Some(&state),
         )?;
         let mut storage = reopen(storage, open);
-        let expected = survives(&*storage, &state);
-        expect(&format!("it is there after a restart: {what}"), &mut *storage, &group, expected)?;
+        let expected = if_durable(&*storage, &state);
+        verify(&format!("it is there after a restart: {what}"), &mut *storage, &group, expected)?;
     }
     Ok(())
 }
 
-fn a_group_is_overwritten(open: &mut Open<'_>) -> Result<(), String> {
+fn check_overwrite(open: &mut Open<'_>) -> Result<(), String> {
     let group = group("overwritten");
     let mut storage = open();
     for round in 0..100_u64 {
         let state = if round % 7 == 3 { largest(round) } else { state(round) };
         save(&mut *storage, &[(group.clone(), state.clone())])?;
         if round % 3 == 0 {
-            done(storage.settle(), "a state is settled")?;
+            ensure_ok(storage.settle(), "a state is settled")?;
         }
-        expect(
+        verify(
             &format!("save {round} replaces the one before"),
             &mut *storage,
             &group,
@@ -94,8 +94,8 @@ fn a_group_is_overwritten(open: &mut Open<'_>) -> Result<(), String> {
         )?;
         if round % 5 == 0 {
             storage = reopen(storage, open);
-            let expected = survives(&*storage, &state);
-            expect(
+            let expected = if_durable(&*storage, &state);
+            verify(
                 &format!("save {round} is there after a restart"),
                 &mut *storage,
                 &group,
@@ -107,7 +107,7 @@ fn a_group_is_overwritten(open: &mut Open<'_>) -> Result<(), String> {
 }
 
 /// Names that a file system or a case-insensitive index may confuse.
-fn groups_do_not_mix(open: &mut Open<'_>) -> Result<(), String> {
+fn check_similar_group_names(open: &mut Open<'_>) -> Result<(), String> {
     let mut names: Vec<String> =
         ["main", "Main", "MAIN", "main.", ".main", "..", "a:b", "a_b", "a-b", "a%62", "é", "@"]
             .map(str::to_owned)
@@ -121,17 +121,17 @@ fn groups_do_not_mix(open: &mut Open<'_>) -> Result<(), String> {
         save(&mut *storage, &[(group.clone(), state.clone())])?;
     }
     for (group, state) in &states {
-        expect("each group has its own state", &mut *storage, group, Some(state))?;
+        verify("each group has its own state", &mut *storage, group, Some(state))?;
     }
     let mut storage = reopen(storage, open);
     for (group, state) in &states {
-        let expected = survives(&*storage, state);
-        expect("each group has its own state after a restart", &mut *storage, group, expected)?;
+        let expected = if_durable(&*storage, state);
+        verify("each group has its own state after a restart", &mut *storage, group, expected)?;
     }
     Ok(())
 }
 
-fn a_batch_is_saved_whole(open: &mut Open<'_>) -> Result<(), String> {
+fn check_batch(open: &mut Open<'_>) -> Result<(), String> {
     let batch = |term: u64| -> Vec<_> {
         (0..20).map(|at| (group(&format!("batch-{at}")), state(term + at))).collect()
     };
@@ -140,72 +140,74 @@ fn a_batch_is_saved_whole(open: &mut Open<'_>) -> Result<(), String> {
     let batch = batch(200);
     save(&mut *storage, &batch)?;
     for (group, state) in &batch {
-        expect("every state of a batch is saved", &mut *storage, group, Some(state))?;
+        verify("every state of a batch is saved", &mut *storage, group, Some(state))?;
     }
     let mut storage = reopen(storage, open);
     for (group, state) in &batch {
-        let expected = survives(&*storage, state);
-        expect("every state of a batch is there after a restart", &mut *storage, group, expected)?;
+        let expected = if_durable(&*storage, state);
+        verify("every state of a batch is there after a restart", &mut *storage, group, expected)?;
     }
     Ok(())
 }
 
-fn settling_is_harmless(open: &mut Open<'_>) -> Result<(), String> {
+fn check_settle(open: &mut Open<'_>) -> Result<(), String> {
     let group = group("settled");
     let mut storage = open();
-    done(storage.settle(), "there may be nothing to settle")?;
+    ensure_ok(storage.settle(), "there may be nothing to settle")?;
     save(&mut *storage, &[(group.clone(), state(1))])?;
     for _ in 0..2 {
-        done(storage.settle(), "a state is settled")?;
-        expect("settling changes no state", &mut *storage, &group, Some(&state(1)))?;
+        ensure_ok(storage.settle(), "a state is settled")?;
+        verify("settling changes no state", &mut *storage, &group, Some(&state(1)))?;
     }
     let mut storage = reopen(storage, open);
-    done(storage.settle(), "a storage is settled before anything was loaded")?;
-    let expected = survives(&*storage, &state(1)).cloned();
-    expect("a settled state is there after a restart", &mut *storage, &group, expected.as_ref())?;
+    ensure_ok(storage.settle(), "a storage is settled before anything was loaded")?;
+    let expected = if_durable(&*storage, &state(1)).cloned();
+    verify("a settled state is there after a restart", &mut *storage, &group, expected.as_ref())?;
     save(&mut *storage, &[(group.clone(), state(2))])?;
-    done(storage.settle(), "a state is settled")?;
-    expect("the newer state replaces a settled one", &mut *storage, &group, Some(&state(2)))
+    ensure_ok(storage.settle(), "a state is settled")?;
+    verify("the newer state replaces a settled one", &mut *storage, &group, Some(&state(2)))
 }
 
 /// A storage need not be able to start over; one that says it did holds the state as after a save.
-fn starting_over_is_a_save(open: &mut Open<'_>) -> Result<(), String> {
+fn check_start_over(open: &mut Open<'_>) -> Result<(), String> {
     let (group, beside) = (group("afresh"), group("beside"));
     let mut storage = open();
     save(&mut *storage, &[(group.clone(), state(1)), (beside.clone(), state(2))])?;
     if storage.start_over(&[(group.clone(), largest(3))]).is_err() {
         return Ok(());
     }
-    expect("what starts over replaces what was there", &mut *storage, &group, Some(&largest(3)))?;
-    expect("what starts over leaves other groups alone", &mut *storage, &beside, Some(&state(2)))?;
+    verify("what starts over replaces what was there", &mut *storage, &group, Some(&largest(3)))?;
+    verify("what starts over leaves other groups alone", &mut *storage, &beside, Some(&state(2)))?;
     save(&mut *storage, &[(group.clone(), state(4))])?;
-    done(storage.settle(), "a state is settled")?;
-    expect("a save after that replaces it", &mut *storage, &group, Some(&state(4)))?;
+    ensure_ok(storage.settle(), "a state is settled")?;
+    verify("a save after that replaces it", &mut *storage, &group, Some(&state(4)))?;
     let mut storage = reopen(storage, open);
     let saved = state(4);
-    let expected = survives(&*storage, &saved);
-    expect("it is there after a restart", &mut *storage, &group, expected)
+    let expected = if_durable(&*storage, &saved);
+    verify("it is there after a restart", &mut *storage, &group, expected)
 }
 
-fn recovery_counts_the_starts(open: &mut Open<'_>) -> Result<(), String> {
+fn check_incarnations(open: &mut Open<'_>) -> Result<(), String> {
     let config = |group_name: &str| Config { group: group(group_name), ..config() };
     let mut storage = open();
     let volatile = storage.is_volatile();
-    let first = done(recover(&mut *storage, &config("recovered")), "a new storage is recovered")?;
+    let first =
+        ensure_ok(recover(&mut *storage, &config("recovered")), "a new storage is recovered")?;
     let other =
-        done(recover(&mut *storage, &config("recovered-too")), "a second group is recovered")?;
+        ensure_ok(recover(&mut *storage, &config("recovered-too")), "a second group is recovered")?;
     ensure(
         volatile == (first.disk == DiskId::NONE),
         "a disk is minted, unless the storage is volatile",
     )?;
     ensure(volatile || first.disk != other.disk, "each group has a disk of its own")?;
     ensure(volatile || first.incarnation == Incarnation(1), "the first start has incarnation 1")?;
-    expect("recovery saves what it returns", &mut *storage, &group("recovered"), Some(&first))?;
+    verify("recovery saves what it returns", &mut *storage, &group("recovered"), Some(&first))?;
     let mut last = HardState { term: Term(9), voted_for: Some(node("b")), ..first.clone() };
     save(&mut *storage, &[(group("recovered"), last.clone())])?;
     for _ in 0..5 {
         storage = reopen(storage, open);
-        let next = done(recover(&mut *storage, &config("recovered")), "a storage is recovered")?;
+        let next =
+            ensure_ok(recover(&mut *storage, &config("recovered")), "a storage is recovered")?;
         ensure(
             next.incarnation > last.incarnation,
             "each start has a higher incarnation than the one before",
@@ -214,7 +216,7 @@ fn recovery_counts_the_starts(open: &mut Open<'_>) -> Result<(), String> {
             last.incarnation = next.incarnation;
             ensure(next == last, "recovery changes nothing but the incarnation")?;
         }
-        expect("recovery saves what it returns", &mut *storage, &group("recovered"), Some(&next))?;
+        verify("recovery saves what it returns", &mut *storage, &group("recovered"), Some(&next))?;
         last = next;
     }
     Ok(())
@@ -225,15 +227,15 @@ fn reopen(storage: Box<dyn Storage>, open: &mut Open<'_>) -> Box<dyn Storage> {
     open()
 }
 
-fn survives<'a>(storage: &dyn Storage, state: &'a HardState) -> Option<&'a HardState> {
+fn if_durable<'a>(storage: &dyn Storage, state: &'a HardState) -> Option<&'a HardState> {
     (!storage.is_volatile()).then_some(state)
 }
 
 fn save(storage: &mut dyn Storage, states: &[(GroupId, HardState)]) -> Result<(), String> {
-    done(storage.save(states), "a batch of permitted states is saved")
+    ensure_ok(storage.save(states), "a batch of permitted states is saved")
 }
 
-fn done<T>(result: Result<T, StorageError>, rule: &str) -> Result<T, String> {
+fn ensure_ok<T>(result: Result<T, StorageError>, rule: &str) -> Result<T, String> {
     result.map_err(|error| format!("{rule}, but: {error}"))
 }
 
@@ -241,13 +243,13 @@ fn ensure(holds: bool, rule: &str) -> Result<(), String> {
     if holds { Ok(()) } else { Err(format!("broken: {rule}")) }
 }
 
-fn expect(
+fn verify(
     rule: &str,
     storage: &mut dyn Storage,
     group: &GroupId,
     expected: Option<&HardState>,
 ) -> Result<(), String> {
-    let found = done(storage.load(group), rule)?;
+    let found = ensure_ok(storage.load(group), rule)?;
     if found.as_ref() == expected {
         return Ok(());
     }

@@ -62,13 +62,13 @@
 
 use std::path::PathBuf;
 
-use self::directory::{Directory, OsDirectory, is_cleaned};
+use self::directory::{Directory, OsDirectory, is_temporary};
 use self::store::Store;
 use super::{Storage, StorageError};
 use crate::record::HardState;
 use crate::types::{ClusterId, GroupId, NodeId};
 
-pub(crate) use self::directory::leads_to;
+pub(crate) use self::directory::resolves_to;
 
 mod addresses;
 mod directory;
@@ -115,7 +115,7 @@ impl FileStorage {
         node: &NodeId,
     ) -> Result<FileStorage, StorageError> {
         let directory = OsDirectory::open(dir.into())?;
-        if is_cleaned(directory.path()) {
+        if is_temporary(directory.path()) {
             tracing::warn!(
                 target: "hustings::storage", directory = %directory.path().display(),
                 "the data directory is in temporary storage, where the system may delete this node's vote: choose a persistent directory"

@@ -22,7 +22,7 @@ const ANSWERS_MAX: usize = 16;
 
 /// What is known of one group's elections.
 #[derive(Debug, Default)]
-pub(super) struct Group {
+pub(super) struct GroupHistory {
     elections: VecDeque<(u64, ElectionSummary)>,
     /// Numbers the summaries, so that the open campaign is found however many came after it.
     next: u64,
@@ -30,15 +30,15 @@ pub(super) struct Group {
     /// The write under way, and what waits for it.
     write: Option<(WriteId, Vec<PersistCause>)>,
     /// How long the disk took for the votes that the newest write made durable.
-    written: Vec<(CallId, Duration)>,
+    vote_writes: Vec<(CallId, Duration)>,
 }
 
-impl Group {
+impl GroupHistory {
     pub(super) fn elections(&self) -> Vec<ElectionSummary> {
         self.elections.iter().map(|(_, election)| election.clone()).collect()
     }
 
-    pub(super) fn take(&mut self, event: &Event, capacity: usize) {
+    pub(super) fn apply(&mut self, event: &Event, capacity: usize) {
         match &event.kind {
             EventKind::ElectionStarted { .. } => self.campaign_started(event, capacity),
             EventKind::PersistStarted { write, causes } => {
@@ -51,7 +51,7 @@ impl Group {
             EventKind::LeaderChanged { leader, .. } => self.leader_known(event, leader),
             _ => {
                 if let Some((term, campaign)) = self.own_campaign() {
-                    advance(campaign, term, event);
+                    update_campaign(campaign, term, event);
                 }
             }
         }
@@ -90,7 +90,12 @@ impl Group {
             leadership_ended: None,
         };
         self.own = Some(self.push(
-            begun(event, &event.who.node, event.term, Perspective::Candidate(Box::new(campaign))),
+            new_summary(
+                event,
+                &event.who.node,
+                event.term,
+                Perspective::Candidate(Box::new(campaign)),
+            ),
             capacity,
         ));
     }
@@ -109,10 +114,10 @@ impl Group {
         let Some((_, causes)) = self.write.take_if(|(started, _)| *started <= write) else {
             return;
         };
-        self.written.clear();
+        self.vote_writes.clear();
         for cause in causes {
             match cause {
-                PersistCause::Vote { call } => self.written.push((call, took)),
+                PersistCause::Vote { call } => self.vote_writes.push((call, took)),
                 // The write may have started before its round: the round is there at its end.
                 PersistCause::OwnVote => {
                     let rounds = self.own_campaign().map(|(_, campaign)| &mut campaign.rounds);
@@ -147,7 +152,7 @@ impl Group {
         else {
             return;
         };
-        let disk = self.written.iter().find(|(written, _)| written == call);
+        let disk = self.vote_writes.iter().find(|(vote, _)| vote == call);
         let given = GivenAnswer {
             kind: *kind,
             verdict: verdict.clone(),
@@ -175,7 +180,7 @@ impl Group {
             return asked.answers.push(given);
         }
         let asked = Asked { answers: vec![given], answers_left_out: 0, leader: None };
-        let mut election = begun(event, to, *asked_term, Perspective::Voter(asked));
+        let mut election = new_summary(event, to, *asked_term, Perspective::Voter(asked));
         election.started = event.at.before(*processing_time);
         self.push(election, capacity);
     }
@@ -194,7 +199,7 @@ impl Group {
     }
 }
 
-fn begun(
+fn new_summary(
     event: &Event,
     candidate: &NodeId,
     term: Term,
@@ -230,13 +235,13 @@ fn round_ended(campaign: &mut Campaign, event: &Event) {
 }
 
 /// Takes an event into the own campaign.
-fn advance(campaign: &mut Campaign, term: &mut Term, event: &Event) {
+fn update_campaign(campaign: &mut Campaign, term: &mut Term, event: &Event) {
     let now = event.at;
     match &event.kind {
         EventKind::RoundStarted { .. } => round_started(campaign, term, event),
-        EventKind::RequestSent { id, to, kind, .. } => sent(campaign, *id, to, *kind, now),
+        EventKind::RequestSent { id, to, kind, .. } => request_sent(campaign, *id, to, *kind, now),
         EventKind::ReplyReceived { id, verdict, remainder, processing_time, counted, .. } => {
-            if let Some(question) = question(campaign, *id) {
+            if let Some(question) = find_request(campaign, *id) {
                 let (round_trip, verdict) = (now.since(question.sent), verdict.clone());
                 let (remainder, processing_time, counted) =
                     (*remainder, *processing_time, *counted);
@@ -245,7 +250,7 @@ fn advance(campaign: &mut Campaign, term: &mut Term, event: &Event) {
             }
         }
         EventKind::CallFailed { id, error, .. } => {
-            if let Some(question) = question(campaign, *id) {
+            if let Some(question) = find_request(campaign, *id) {
                 question.answer =
                     Answered::Failed { error: error.clone(), after: now.since(question.sent) };
             }
@@ -321,7 +326,7 @@ fn round_started(campaign: &mut Campaign, term: &mut Term, event: &Event) {
     });
 }
 
-fn sent(campaign: &mut Campaign, id: RequestId, to: &NodeId, kind: RequestKind, now: Time) {
+fn request_sent(campaign: &mut Campaign, id: RequestId, to: &NodeId, kind: RequestKind, now: Time) {
     let requests = match kind {
         RequestKind::PreVote | RequestKind::RequestVote => {
             campaign.rounds.last_mut().map(|r| &mut r.requests)
@@ -338,7 +343,7 @@ fn sent(campaign: &mut Campaign, id: RequestId, to: &NodeId, kind: RequestKind, 
     }
 }
 
-fn question(campaign: &mut Campaign, id: RequestId) -> Option<&mut Question> {
+fn find_request(campaign: &mut Campaign, id: RequestId) -> Option<&mut Question> {
     let establishing = campaign.establishing.iter_mut().map(|e| &mut e.requests);
     let rounds = campaign.rounds.iter_mut().map(|r| &mut r.requests);
     establishing.chain(rounds).flatten().find(|question| question.id == id)

@@ -28,7 +28,7 @@ fn evidence(votes: &[(&str, VoterAnswer)]) -> ElectionEvidence {
 }
 
 /// Feeds events as one node would, with microseconds for time.
-struct Teller {
+struct Feeder {
     recent: Recent,
     who: Arc<Identity>,
     term: u64,
@@ -37,8 +37,8 @@ struct Teller {
     calls: BTreeMap<u64, u64>,
 }
 
-impl Teller {
-    fn new(name: &str, capacity: usize) -> Teller {
+impl Feeder {
+    fn new(name: &str, capacity: usize) -> Feeder {
         let who = Identity {
             version: PROTOCOL_VERSION,
             cluster: ClusterId::new("test").expect("a name"),
@@ -52,7 +52,7 @@ impl Teller {
             priority: 100,
             amnesiac: false,
         };
-        Teller {
+        Feeder {
             recent: Recent::new(capacity),
             who: Arc::new(who),
             term: 3,
@@ -61,7 +61,7 @@ impl Teller {
         }
     }
 
-    fn tell(&mut self, at: u64, kind: EventKind) {
+    fn emit(&mut self, at: u64, kind: EventKind) {
         self.sequence += 1;
         let event = Event {
             at: Time(at * 1000),
@@ -79,7 +79,7 @@ impl Teller {
     fn campaign(&mut self, at: u64, attempt: u64, trigger: Trigger) {
         let previous = Some((node("n1"), Term(3)));
         let last_contact = Some(Time((at - 1300) * 1000));
-        self.tell(
+        self.emit(
             at,
             EventKind::ElectionStarted {
                 attempt,
@@ -96,14 +96,14 @@ impl Teller {
     fn round(&mut self, at: u64, ballot: Ballot, round: u64) {
         let asked_term = Term(4);
         let last = Some(RecordId { term: Term(3), index: 2 });
-        self.tell(
+        self.emit(
             at,
             EventKind::RoundStarted { ballot, round, asked_term, last, quorum: 2, voters: 3 },
         );
     }
 
     fn ask(&mut self, at: u64, id: u64, to: &str, kind: RequestKind) {
-        self.tell(
+        self.emit(
             at,
             EventKind::RequestSent { id: RequestId(id), to: node(to), kind, asked_term: Term(4) },
         );
@@ -121,7 +121,7 @@ impl Teller {
         let remainder = if verdict.is_granted() { Duration::ZERO } else { us(42_000) };
         let (kind, reply_term) = (RequestKind::PreVote, Term(3));
         let (id, from, processing_time) = (RequestId(id), node(from), us(processing_time));
-        self.tell(
+        self.emit(
             at,
             EventKind::ReplyReceived {
                 id,
@@ -145,7 +145,7 @@ impl Teller {
         granted: usize,
         denied: usize,
     ) {
-        self.tell(
+        self.emit(
             at,
             EventKind::RoundEnded { ballot, round, outcome, granted, denied, unanswered: vec![] },
         );
@@ -162,7 +162,7 @@ impl Teller {
         let (call, id) = (CallId(call), RequestId(call));
         let (asked_term, last, context) = (Term(4), None, TraceContext::NONE);
         let event = EventKind::RequestReceived { call, id, from, kind, asked_term, last, context };
-        self.tell(at, event);
+        self.emit(at, event);
     }
 
     fn answer(
@@ -177,7 +177,7 @@ impl Teller {
         let processing_time = us(at - self.calls.remove(&call).unwrap_or(at));
         let (call, id, to, remainder) = (CallId(call), RequestId(call), node(to), us(remainder));
         let asked_term = Term(4);
-        self.tell(
+        self.emit(
             at,
             EventKind::RequestAnswered {
                 call,
@@ -195,7 +195,7 @@ impl Teller {
 
     fn leader(&mut self, at: u64, leader: &str) {
         let (leader, election) = (node(leader), TraceContext::NONE);
-        self.tell(
+        self.emit(
             at,
             EventKind::LeaderChanged { leader, election, leaderless_since: Time(0), lost: None },
         );
@@ -213,14 +213,14 @@ impl Teller {
 }
 
 /// n2 wins T4 after the connection to n1 closed: the shape of the project's example election.
-fn a_won_election() -> Teller {
-    let mut n2 = Teller::new("n2", 16);
+fn a_won_election() -> Feeder {
+    let mut n2 = Feeder::new("n2", 16);
     n2.campaign(10_000, 1, Trigger::ConnectionLost);
     n2.round(10_010, Ballot::PreVote, 1);
     n2.ask(10_020, 1, "n0", RequestKind::PreVote);
     n2.ask(10_020, 2, "n1", RequestKind::PreVote);
     n2.ask(10_020, 3, "n3", RequestKind::PreVote);
-    n2.tell(
+    n2.emit(
         10_220,
         EventKind::CallFailed {
             id: RequestId(2),
@@ -232,7 +232,7 @@ fn a_won_election() -> Teller {
     n2.reply(10_660, 1, "n0", Verdict::Granted, 400, Counted::Yes);
     n2.round_over(11_040, Ballot::PreVote, 1, RoundOutcome::Won, 2, 0);
     n2.term = 4;
-    n2.tell(
+    n2.emit(
         11_050,
         EventKind::PersistStarted { write: WriteId(5), causes: vec![PersistCause::OwnVote] },
     );
@@ -240,25 +240,25 @@ fn a_won_election() -> Teller {
     n2.ask(11_070, 4, "n0", RequestKind::RequestVote);
     n2.ask(11_070, 5, "n3", RequestKind::RequestVote);
     n2.reply(11_100, 3, "n3", Verdict::Refused(Reason::LeaderAlive), 600, Counted::No);
-    n2.tell(11_340, EventKind::PersistEnded { write: WriteId(5), took: us(290) });
+    n2.emit(11_340, EventKind::PersistEnded { write: WriteId(5), took: us(290) });
     n2.reply(12_940, 4, "n0", Verdict::Granted, 1570, Counted::Yes);
     n2.round_over(13_260, Ballot::Vote, 1, RoundOutcome::Won, 2, 0);
-    n2.tell(13_260, EventKind::Elected { barrier: us(9000) });
-    n2.tell(
+    n2.emit(13_260, EventKind::Elected { barrier: us(9000) });
+    n2.emit(
         13_270,
         EventKind::PersistStarted { write: WriteId(6), causes: vec![PersistCause::OwnRecord] },
     );
     n2.ask(13_280, 6, "n0", RequestKind::AppendEntries);
     n2.ask(13_280, 7, "n3", RequestKind::AppendEntries);
-    n2.tell(13_770, EventKind::PersistEnded { write: WriteId(6), took: us(500) });
+    n2.emit(13_770, EventKind::PersistEnded { write: WriteId(6), took: us(500) });
     n2.reply(14_840, 6, "n0", Verdict::Granted, 1300, Counted::Yes);
     let (time_to_election, time_to_leadership) = (us(3260), us(3770));
     let leaderless = Some(us(6200));
-    n2.tell(
+    n2.emit(
         14_900,
         EventKind::Established { time_to_election, time_to_leadership, leaderless, lost: None },
     );
-    n2.tell(
+    n2.emit(
         14_900,
         EventKind::ElectionEnded {
             outcome: Outcome::Won,
@@ -270,7 +270,7 @@ fn a_won_election() -> Teller {
         },
     );
     n2.ask(15_000, 8, "n0", RequestKind::AppendEntries);
-    n2.tell(22_260, EventKind::BecameExclusive { after: us(9000) });
+    n2.emit(22_260, EventKind::BecameExclusive { after: us(9000) });
     // The next leadership is another election's story.
     n2.term = 5;
     n2.leader(900_000, "n0");
@@ -283,7 +283,7 @@ fn assert_tree(election: &ElectionSummary, expected: &str) {
 }
 
 #[test]
-fn a_won_election_reads_from_top_to_bottom() {
+fn a_won_election_shows_its_phases_in_order() {
     assert_tree(
         &a_won_election().only(),
         "
@@ -326,14 +326,14 @@ fn the_phases_of_a_campaign_add_up() {
 }
 
 #[test]
-fn a_refused_campaign_tells_who_refused_and_who_leads_instead() {
-    let mut n2 = Teller::new("n2", 16);
+fn a_refused_campaign_shows_the_refusals_and_the_next_leader() {
+    let mut n2 = Feeder::new("n2", 16);
     n2.campaign(10_000, 2, Trigger::ElectionTimeout);
     n2.round(10_000, Ballot::PreVote, 1);
     n2.ask(10_000, 1, "n0", RequestKind::PreVote);
     n2.ask(10_000, 2, "n1", RequestKind::PreVote);
     n2.reply(10_500, 1, "n0", Verdict::Refused(Reason::RecordBehind), 100, Counted::Yes);
-    n2.tell(
+    n2.emit(
         10_500,
         EventKind::RecordAdopted { id: RecordId { term: Term(3), index: 3 }, from: node("n0") },
     );
@@ -341,7 +341,7 @@ fn a_refused_campaign_tells_who_refused_and_who_leads_instead() {
     n2.round_over(10_600, Ballot::PreVote, 1, RoundOutcome::NotWon, 1, 2);
     let retry_in = Some(us(42_000));
     let refused = |reason| VoterAnswer::Refused { reason, voted_for: None };
-    n2.tell(
+    n2.emit(
         10_600,
         EventKind::ElectionEnded {
             outcome: Outcome::PreVoteRefused,
@@ -371,18 +371,18 @@ n0 leads T3 after 2ms
 }
 
 #[test]
-fn an_open_campaign_and_a_lost_leadership_say_so() {
-    let mut n2 = Teller::new("n2", 16);
+fn an_open_campaign_and_a_lost_leadership_are_shown() {
+    let mut n2 = Feeder::new("n2", 16);
     n2.campaign(10_000, 1, Trigger::LeaderResigned);
     n2.round(10_000, Ballot::Vote, 1);
     n2.ask(10_000, 1, "n0", RequestKind::RequestVote);
     let head = "election T4 of n2: open (leader resigned; leader n1 of T3 last heard 1.3ms before)";
     assert_tree(&n2.only(), &format!("{head}\n└─ vote T4    open: 2 of 3 needed\n   └─ n0  open"));
     n2.round_over(11_000, Ballot::Vote, 1, RoundOutcome::Won, 2, 0);
-    n2.tell(11_000, EventKind::Elected { barrier: Duration::ZERO });
+    n2.emit(11_000, EventKind::Elected { barrier: Duration::ZERO });
     let (cause, since) = (LeadershipEnd::NotEstablished, Time(11_000_000));
     let event = EventKind::LeadershipEnded { cause, since, work_running: false, missing: vec![] };
-    n2.tell(161_000, event);
+    n2.emit(161_000, event);
     assert_tree(
         &n2.only(),
         &format!(
@@ -396,20 +396,20 @@ fn an_open_campaign_and_a_lost_leadership_say_so() {
 }
 
 #[test]
-fn a_voter_tells_what_it_answered_and_why() {
-    let mut n3 = Teller::new("n3", 16);
+fn a_voter_shows_its_answers_and_reasons() {
+    let mut n3 = Feeder::new("n3", 16);
     n3.asked(10_000, 1, "n2", RequestKind::PreVote);
     n3.answer(10_100, 1, "n2", RequestKind::PreVote, Verdict::Refused(Reason::LeaderAlive), 42_000);
     n3.term = 4;
     n3.asked(52_000, 2, "n2", RequestKind::RequestVote);
-    n3.tell(
+    n3.emit(
         52_100,
         EventKind::PersistStarted {
             write: WriteId(1),
             causes: vec![PersistCause::Vote { call: CallId(2) }],
         },
     );
-    n3.tell(53_300, EventKind::PersistEnded { write: WriteId(1), took: us(1200) });
+    n3.emit(53_300, EventKind::PersistEnded { write: WriteId(1), took: us(1200) });
     n3.answer(53_400, 2, "n2", RequestKind::RequestVote, Verdict::Granted, 0);
     n3.leader(54_000, "n2");
     assert_tree(
@@ -424,7 +424,7 @@ election T4 of n2, seen by n3: n2 leads after 44ms
 
 #[test]
 fn rivals_of_one_term_are_two_elections() {
-    let mut n3 = Teller::new("n3", 16);
+    let mut n3 = Feeder::new("n3", 16);
     n3.term = 4;
     n3.answer(10_000, 1, "n1", RequestKind::RequestVote, Verdict::Granted, 0);
     n3.answer(10_000, 2, "n2", RequestKind::RequestVote, Verdict::Refused(Reason::AlreadyVoted), 0);
@@ -443,8 +443,8 @@ fn rivals_of_one_term_are_two_elections() {
 }
 
 #[test]
-fn the_oldest_election_goes_first_and_the_own_one_is_found_behind_others() {
-    let mut n2 = Teller::new("n2", 2);
+fn the_own_campaign_is_updated_until_it_is_evicted() {
+    let mut n2 = Feeder::new("n2", 2);
     n2.campaign(10_000, 1, Trigger::Manual);
     n2.answer(10_100, 1, "n1", RequestKind::PreVote, Verdict::Granted, 0);
     n2.round(10_200, Ballot::PreVote, 1);
@@ -457,8 +457,8 @@ fn the_oldest_election_goes_first_and_the_own_one_is_found_behind_others() {
 }
 
 #[test]
-fn nothing_grows_without_end() {
-    let mut n2 = Teller::new("n2", 1);
+fn rounds_requests_and_answers_are_bounded() {
+    let mut n2 = Feeder::new("n2", 1);
     n2.campaign(10_000, 1, Trigger::Manual);
     for round in 1..=40 {
         n2.round(10_000 + round, Ballot::PreVote, round);
@@ -473,7 +473,7 @@ fn nothing_grows_without_end() {
     assert_eq!((campaign.rounds[0].round, campaign.rounds[15].round), (1, 40));
     assert!(election.to_string().contains("24 in between"));
 
-    let mut n3 = Teller::new("n3", 1);
+    let mut n3 = Feeder::new("n3", 1);
     for call in 0..1000 {
         n3.asked(10_000, call, "n2", RequestKind::PreVote);
     }
@@ -486,11 +486,11 @@ fn nothing_grows_without_end() {
 }
 
 #[test]
-fn groups_are_apart() {
-    let teller = a_won_election();
-    assert!(teller.recent.elections(&GroupId::new("other").expect("a name")).is_empty());
+fn each_group_has_its_own_elections() {
+    let feeder = a_won_election();
+    assert!(feeder.recent.elections(&GroupId::new("other").expect("a name")).is_empty());
     assert_eq!(
-        teller.recent.clone().elections(&GroupId::default()).len(),
+        feeder.recent.clone().elections(&GroupId::default()).len(),
         1,
         "a clone sees the same"
     );

@@ -18,11 +18,11 @@ impl fmt::Display for ElectionSummary {
         f.write_str("election ")?;
         let branches = match &self.perspective {
             Perspective::Candidate(campaign) => {
-                self.head_of_campaign(f, campaign)?;
+                self.write_campaign_title(f, campaign)?;
                 branches_of_campaign(&self.node, campaign)
             }
             Perspective::Voter(asked) => {
-                self.head_of_voter(f, asked)?;
+                self.write_voter_title(f, asked)?;
                 branches_of_voter(asked)
             }
         };
@@ -31,7 +31,7 @@ impl fmt::Display for ElectionSummary {
 }
 
 impl ElectionSummary {
-    fn head_of_campaign(&self, f: &mut fmt::Formatter<'_>, campaign: &Campaign) -> fmt::Result {
+    fn write_campaign_title(&self, f: &mut fmt::Formatter<'_>, campaign: &Campaign) -> fmt::Result {
         match &campaign.summary {
             Some(summary) => f.write_str(summary)?,
             None => write!(f, "{} of {}: open", self.term, self.candidate)?,
@@ -67,7 +67,7 @@ impl ElectionSummary {
         }
     }
 
-    fn head_of_voter(&self, f: &mut fmt::Formatter<'_>, asked: &Asked) -> fmt::Result {
+    fn write_voter_title(&self, f: &mut fmt::Formatter<'_>, asked: &Asked) -> fmt::Result {
         write!(f, "{} of {}, seen by {}: ", self.term, self.candidate, self.node)?;
         match &asked.leader {
             Some((leader, at)) => {
@@ -86,7 +86,7 @@ struct Branch {
 
 fn branches_of_campaign(node: &NodeId, campaign: &Campaign) -> Vec<Branch> {
     let mut branches: Vec<Branch> =
-        campaign.rounds.iter().map(|round| of_round(node, round)).collect();
+        campaign.rounds.iter().map(|round| round_branch(node, round)).collect();
     if campaign.rounds_left_out > 0 {
         let text = format!("{} in between", campaign.rounds_left_out);
         let at = branches.len() / 2;
@@ -96,8 +96,8 @@ fn branches_of_campaign(node: &NodeId, campaign: &Campaign) -> Vec<Branch> {
         );
     }
     if let Some(establishing) = &campaign.establishing {
-        branches.push(of_establishing(node, establishing, campaign));
-        branches.extend(of_exclusivity(establishing));
+        branches.push(establish_branch(node, establishing, campaign));
+        branches.extend(exclusive_branch(establishing));
         if let Some((cause, at)) = campaign.leadership_ended {
             branches.push(leafless(
                 "leadership ended",
@@ -109,7 +109,7 @@ fn branches_of_campaign(node: &NodeId, campaign: &Campaign) -> Vec<Branch> {
     branches
 }
 
-fn of_round(node: &NodeId, round: &Round) -> Branch {
+fn round_branch(node: &NodeId, round: &Round) -> Branch {
     let needed = format!("{} of {} needed", round.quorum, round.voters);
     let text = match &round.decided {
         Some(decided) => {
@@ -120,11 +120,11 @@ fn of_round(node: &NodeId, round: &Round) -> Branch {
         }
         None => format!("open: {needed}"),
     };
-    let own = round.own_vote.map(|took| own(node, "own vote on disk", took));
+    let own = round.own_vote.map(|took| own_write_leaf(node, "own vote on disk", took));
     let asked = round
         .requests
         .iter()
-        .map(|question| of_question(question, "granted", round.decided.is_some()));
+        .map(|question| request_leaf(question, "granted", round.decided.is_some()));
     let adopted = round.adopted.iter().map(|(record, from)| {
         [
             from.to_string(),
@@ -138,7 +138,7 @@ fn of_round(node: &NodeId, round: &Round) -> Branch {
     }
 }
 
-fn of_establishing(node: &NodeId, establishing: &Establishing, campaign: &Campaign) -> Branch {
+fn establish_branch(node: &NodeId, establishing: &Establishing, campaign: &Campaign) -> Branch {
     let lost = campaign.outcome.is_some_and(|(outcome, _)| outcome != Outcome::Won)
         || campaign.leadership_ended.is_some();
     let text = match (establishing.established, lost) {
@@ -146,10 +146,10 @@ fn of_establishing(node: &NodeId, establishing: &Establishing, campaign: &Campai
         (None, true) => "no-op not committed",
         (None, false) => "open",
     };
-    let own = establishing.own_record.map(|took| own(node, "own record on disk", took));
-    let over = establishing.established.is_some() || lost;
+    let own = establishing.own_record.map(|took| own_write_leaf(node, "own record on disk", took));
+    let is_over = establishing.established.is_some() || lost;
     let asked =
-        establishing.requests.iter().map(|question| of_question(question, "accepted", over));
+        establishing.requests.iter().map(|question| request_leaf(question, "accepted", is_over));
     let took = establishing.established.map(|at| at.since(establishing.elected));
     Branch {
         columns: ["establish".into(), millis(took), text.into()],
@@ -157,7 +157,7 @@ fn of_establishing(node: &NodeId, establishing: &Establishing, campaign: &Campai
     }
 }
 
-fn of_exclusivity(establishing: &Establishing) -> Option<Branch> {
+fn exclusive_branch(establishing: &Establishing) -> Option<Branch> {
     let since = |at: Time| at.since(establishing.elected);
     match (establishing.exclusive, establishing.barrier) {
         (Some(at), barrier) if barrier.is_zero() => {
@@ -178,10 +178,10 @@ fn of_exclusivity(establishing: &Establishing) -> Option<Branch> {
 fn branches_of_voter(asked: &Asked) -> Vec<Branch> {
     let left_out = (asked.answers_left_out > 0)
         .then(|| leafless("left out", None, format!("{} earlier answers", asked.answers_left_out)));
-    left_out.into_iter().chain(asked.answers.iter().map(of_answer)).collect()
+    left_out.into_iter().chain(asked.answers.iter().map(answer_branch)).collect()
 }
 
-fn of_answer(given: &GivenAnswer) -> Branch {
+fn answer_branch(given: &GivenAnswer) -> Branch {
     let name = match given.kind {
         RequestKind::PreVote => "pre-vote",
         RequestKind::RequestVote => "vote",
@@ -196,11 +196,11 @@ fn leafless(name: &str, took: Option<Duration>, text: String) -> Branch {
     Branch { columns: [name.into(), millis(took), text], leaves: Vec::new() }
 }
 
-fn own(node: &NodeId, what: &str, took: Duration) -> [String; 3] {
+fn own_write_leaf(node: &NodeId, what: &str, took: Duration) -> [String; 3] {
     [node.to_string(), what.into(), Millis(took).to_string()]
 }
 
-fn of_question(question: &Question, yes: &str, decided: bool) -> [String; 3] {
+fn request_leaf(question: &Question, granted_text: &str, decided: bool) -> [String; 3] {
     let to = question.to.to_string();
     match &question.answer {
         Answered::Open if decided => [to, "no answer".into(), String::new()],
@@ -208,7 +208,7 @@ fn of_question(question: &Question, yes: &str, decided: bool) -> [String; 3] {
         Answered::Reply { verdict, remainder, round_trip, processing_time, counted } => {
             let mut words = Answer { verdict, remainder: *remainder }.to_string();
             if *verdict == Verdict::Granted {
-                words = words.replacen("granted", yes, 1);
+                words = words.replacen("granted", granted_text, 1);
             }
             if *counted == Counted::No {
                 words.push_str(", not counted");

@@ -50,7 +50,7 @@ impl InDataDir {
             let volume = Volume::of(&space.directory)?;
             let limit = self.bytes_max.min(volume.size / VOLUME_PARTS);
             let file_max = (limit / 2).min(volume.file_size_max);
-            let (len, mut bytes) = (len_of(&space.current())?, self.gap());
+            let (len, mut bytes) = (len_of(&space.current())?, self.gap_line());
             // One byte may be needed to end a torn line.
             let room = file_max.saturating_sub(len + bytes.len() as u64 + 1);
             let fitting = whole_lines(&self.unwritten, room);
@@ -90,7 +90,7 @@ impl InDataDir {
         })
     }
 
-    fn gap(&self) -> Vec<u8> {
+    fn gap_line(&self) -> Vec<u8> {
         if self.dropped > 0 { dropped_line(self.dropped) } else { Vec::new() }
     }
 
@@ -152,7 +152,7 @@ impl Sink for InDataDir {
         let mut snapshot = Snapshot::of_files([&self.space.rotated(), &self.space.current()])?;
         downloads.retain(|file| file.strong_count() > 0);
         downloads.extend(snapshot.open_files());
-        snapshot.unwritten = [&self.gap()[..], &self.unwritten].concat();
+        snapshot.unwritten = [&self.gap_line()[..], &self.unwritten].concat();
         Ok(snapshot)
     }
 }
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_a_crash_has_torn_harms_no_other() {
+    fn a_torn_line_is_terminated_before_the_next() {
         let (_directory, mut journal) = journal(10_000);
         fs::write(journal.space.current(), "{\"v\":2,").expect("a file");
         write(&mut journal, &lines(0..1));

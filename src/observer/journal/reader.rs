@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use super::{JOURNAL_VERSION, JournalError, Repeated, former};
+use super::{JOURNAL_VERSION, JournalError, Repeated, version_1};
 use crate::clock::Anchor;
 use crate::event::Event;
 use crate::message::Identity;
@@ -56,7 +56,7 @@ pub struct Run {
 }
 
 impl Run {
-    pub(super) fn opened(who: &Identity, anchor: Anchor) -> Run {
+    pub(super) fn new(who: &Identity, anchor: Anchor) -> Run {
         let wall = anchor.wall.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         Run {
             library: env!("CARGO_PKG_VERSION").to_owned(),
@@ -95,7 +95,7 @@ pub fn read(path: impl AsRef<Path>) -> Result<Reader<BufReader<File>>, JournalEr
 
 /// Reads a journal from any buffered reader; `file` names it in errors.
 pub fn read_from<R: BufRead>(file: impl Into<String>, from: R) -> Reader<R> {
-    Reader { file: file.into(), from, line: 0, over: false, bytes: Vec::new() }
+    Reader { file: file.into(), from, line: 0, is_done: false, bytes: Vec::new() }
 }
 
 /// An iterator over the lines of a journal.
@@ -104,7 +104,7 @@ pub struct Reader<R> {
     file: String,
     from: R,
     line: u64,
-    over: bool,
+    is_done: bool,
     bytes: Vec<u8>,
 }
 
@@ -112,21 +112,21 @@ impl<R: BufRead> Iterator for Reader<R> {
     type Item = Result<Line, JournalError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        while !self.over {
+        while !self.is_done {
             self.line += 1;
             self.bytes.clear();
             let (file, line) = (self.file.clone(), self.line);
             match self.from.by_ref().take(LINE_MAX).read_until(b'\n', &mut self.bytes) {
-                Ok(0) => self.over = true,
+                Ok(0) => self.is_done = true,
                 Ok(_) if self.bytes.trim_ascii().is_empty() => {}
                 Ok(read) if read as u64 == LINE_MAX && !self.bytes.ends_with(b"\n") => {
-                    self.over = true;
+                    self.is_done = true;
                     let reason = format!("is longer than {LINE_MAX} bytes: not a journal");
                     return Some(Err(JournalError::Malformed { file, line, reason }));
                 }
-                Ok(_) => return Some(parse(&self.bytes).map_err(|flaw| flaw.at(file, line))),
+                Ok(_) => return Some(parse(&self.bytes).map_err(|error| error.at(file, line))),
                 Err(source) => {
-                    self.over = true;
+                    self.is_done = true;
                     return Some(Err(JournalError::Read { file, line, source }));
                 }
             }
@@ -149,48 +149,50 @@ struct Body {
     dropped: Option<u64>,
 }
 
-enum Flaw {
+enum ParseError {
     Torn(usize),
     Version(u64),
     Malformed(String),
 }
 
-impl Flaw {
+impl ParseError {
     fn at(self, file: String, line: u64) -> JournalError {
         match self {
-            Flaw::Torn(len) => JournalError::Torn { file, line, len },
-            Flaw::Version(found) => JournalError::Version { file, line, found },
-            Flaw::Malformed(reason) => JournalError::Malformed { file, line, reason },
+            ParseError::Torn(len) => JournalError::Torn { file, line, len },
+            ParseError::Version(found) => JournalError::Version { file, line, found },
+            ParseError::Malformed(reason) => JournalError::Malformed { file, line, reason },
         }
     }
 }
 
-fn parse(bytes: &[u8]) -> Result<Line, Flaw> {
+fn parse(bytes: &[u8]) -> Result<Line, ParseError> {
     let text = bytes.trim_ascii();
-    let flaw = |error: serde_json::Error| {
+    let invalid = |error: serde_json::Error| {
         // What breaks off was being written; what is complete and wrong was never a line of ours.
         if error.is_eof() {
-            Flaw::Torn(text.len())
+            ParseError::Torn(text.len())
         } else {
-            Flaw::Malformed(format!("is not a journal line: {error}"))
+            ParseError::Malformed(format!("is not a journal line: {error}"))
         }
     };
-    let head: Head = serde_json::from_slice(text).map_err(flaw)?;
+    let head: Head = serde_json::from_slice(text).map_err(invalid)?;
     let body: Body = match head.v {
-        Some(JOURNAL_VERSION) => serde_json::from_slice(text).map_err(flaw)?,
-        Some(former::VERSION) => {
-            let mut line = serde_json::from_slice(text).map_err(flaw)?;
-            former::upgrade(&mut line);
-            serde_json::from_value(line).map_err(flaw)?
+        Some(JOURNAL_VERSION) => serde_json::from_slice(text).map_err(invalid)?,
+        Some(version_1::VERSION) => {
+            let mut line = serde_json::from_slice(text).map_err(invalid)?;
+            version_1::upgrade(&mut line);
+            serde_json::from_value(line).map_err(invalid)?
         }
-        Some(found) => return Err(Flaw::Version(found)),
-        None => return Err(Flaw::Malformed("has no version: not a journal line".to_owned())),
+        Some(found) => return Err(ParseError::Version(found)),
+        None => return Err(ParseError::Malformed("has no version: not a journal line".to_owned())),
     };
     match body {
         Body { run: Some(run), .. } => Ok(Line::Run(run)),
         Body { event: Some(event), .. } => Ok(Line::Event(event)),
         Body { repeated: Some(repeated), .. } => Ok(Line::Repeated(repeated)),
         Body { dropped: Some(dropped), .. } => Ok(Line::Dropped(dropped)),
-        Body { .. } => Err(Flaw::Malformed("is not a known kind of journal entry".to_owned())),
+        Body { .. } => {
+            Err(ParseError::Malformed("is not a known kind of journal entry".to_owned()))
+        }
     }
 }

@@ -16,9 +16,9 @@ use crate::types::{NodeId, Term};
 #[derive(Serialize)]
 pub(super) struct ReportLine<'a> {
     v: u64,
-    run: Start,
+    run: RunWithStartId,
     #[serde(flatten)]
-    what: What<'a>,
+    body: Body<'a>,
     #[serde(flatten)]
     term: TermField,
     /// Left out by the leader itself.
@@ -38,7 +38,7 @@ enum TermField {
 }
 
 #[derive(Serialize)]
-struct Start {
+struct RunWithStartId {
     #[serde(flatten)]
     run: Run,
     start: String,
@@ -46,7 +46,7 @@ struct Start {
 
 #[derive(Serialize)]
 #[serde(untagged)]
-enum What<'a> {
+enum Body<'a> {
     Alive {
         alive: &'static str,
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -119,16 +119,16 @@ enum What<'a> {
 impl ReportLine<'_> {
     pub(super) fn of(report: &MemberReport, anchor: Anchor) -> ReportLine<'_> {
         let MemberReport { at, who, term, leader, voted_for, .. } = report;
-        let run = Run::opened(who, Anchor { wall: anchor.wall(*at), at: *at });
+        let run = Run::new(who, Anchor { wall: anchor.wall(*at), at: *at });
         let role = report.role.code();
-        let what = match &report.kind {
-            ReportKind::Alive(sign) => alive(report, sign),
+        let body = match &report.kind {
+            ReportKind::Alive(sign) => alive_body(report, sign),
             ReportKind::PeerLost { peer, cause, silent_for } => {
                 let silent_ms = silent_for.map(millis);
-                What::PeerLost { peer_lost: peer, cause: cause.code(), silent_ms, role }
+                Body::PeerLost { peer_lost: peer, cause: cause.code(), silent_ms, role }
             }
-            ReportKind::PeerRegained { peer } => What::PeerRegained { peer_regained: peer, role },
-            ReportKind::Condition { condition, holds } => What::Condition {
+            ReportKind::PeerRegained { peer } => Body::PeerRegained { peer_regained: peer, role },
+            ReportKind::Condition { condition, holds } => Body::Condition {
                 condition: condition.kind.code(),
                 holds: *holds,
                 peers: causes_text(condition),
@@ -137,13 +137,13 @@ impl ReportLine<'_> {
             },
             &ReportKind::WorkDropped { work_term, cause, drain_limit } => {
                 let drain_limit_ms = millis(drain_limit);
-                What::WorkDropped { work_dropped: cause, work_term, drain_limit_ms, role }
+                Body::WorkDropped { work_dropped: cause, work_term, drain_limit_ms, role }
             }
             &ReportKind::WorkOutcome { work_term, ran, failure: None } => {
-                What::WorkFinished { work: "finished", work_term, ran_ms: millis(ran), role }
+                Body::WorkFinished { work: "finished", work_term, ran_ms: millis(ran), role }
             }
             ReportKind::WorkOutcome { work_term, ran, failure: Some(failure) } => {
-                What::WorkFailed {
+                Body::WorkFailed {
                     work: "failed",
                     work_term: *work_term,
                     ran_ms: millis(*ran),
@@ -156,9 +156,9 @@ impl ReportLine<'_> {
             }
             &ReportKind::WorkStalled { work_term, silent_for, holds } => {
                 let work = if holds { "stalled" } else { "resumed" };
-                What::WorkStalled { work, work_term, silent_ms: millis(silent_for), role }
+                Body::WorkStalled { work, work_term, silent_ms: millis(silent_for), role }
             }
-            ReportKind::Handover { reason } => What::Handover { handover: reason.code(), role },
+            ReportKind::Handover { reason } => Body::Handover { handover: reason.code(), role },
         };
         let term = match report.kind {
             ReportKind::WorkOutcome { .. }
@@ -168,8 +168,8 @@ impl ReportLine<'_> {
         };
         ReportLine {
             v: JOURNAL_VERSION,
-            run: Start { run, start: format!("{:016x}", who.start_id.0) },
-            what,
+            run: RunWithStartId { run, start: format!("{:016x}", who.start_id.0) },
+            body,
             term,
             leader: leader.as_ref().filter(|_| report.role != Role::Leader),
             vote: (voted_for != leader).then_some(voted_for),
@@ -177,7 +177,7 @@ impl ReportLine<'_> {
     }
 }
 
-fn alive<'a>(report: &MemberReport, sign: &SignOfLife) -> What<'a> {
+fn alive_body<'a>(report: &MemberReport, sign: &SignOfLife) -> Body<'a> {
     let lacks = |has: bool| (report.role == Role::Leader && !has).then_some(false);
     let peers = match sign.peers.split_first() {
         Some((first, others))
@@ -189,7 +189,7 @@ fn alive<'a>(report: &MemberReport, sign: &SignOfLife) -> What<'a> {
         }
         _ => &sign.peers,
     };
-    What::Alive {
+    Body::Alive {
         alive: report.role.code(),
         exclusive: lacks(sign.is_exclusive),
         working: lacks(sign.is_working),

@@ -5,7 +5,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use super::snapshot::{Snapshot, not_a_file};
-use crate::storage::file::leads_to;
+use crate::storage::file::resolves_to;
 
 /// What lines are written to.
 pub(super) trait Sink: Write + Send + 'static {
@@ -13,7 +13,7 @@ pub(super) trait Sink: Write + Send + 'static {
 
     /// Goes over to another file if that has taken this one's place. Says then whether its last
     /// line is torn.
-    fn renew(&mut self) -> io::Result<Option<bool>> {
+    fn reopen_if_needed(&mut self) -> io::Result<Option<bool>> {
         Ok(None)
     }
 
@@ -24,32 +24,32 @@ pub(super) trait Sink: Write + Send + 'static {
 }
 
 /// A file, and the name under which people look for it.
-pub(super) struct Named {
+pub(super) struct RotatingFile {
     path: PathBuf,
     file: File,
     /// A file of that length is full.
     len_max: u64,
 }
 
-impl Named {
+impl RotatingFile {
     /// Whether its last line is torn, too.
-    pub(super) fn open(path: &Path, len_max: u64) -> io::Result<(Named, bool)> {
+    pub(super) fn open(path: &Path, len_max: u64) -> io::Result<(RotatingFile, bool)> {
         // The process may change its working directory before the file is opened again.
         let path = std::path::absolute(path)?;
         let mut file = OpenOptions::new().read(true).append(true).create(true).open(&path)?;
         let torn = ends_torn(&mut file)?;
-        Ok((Named { path, file, len_max }, torn))
+        Ok((RotatingFile { path, file, len_max }, torn))
     }
 
     /// The name of the file before this one.
-    fn former(&self) -> PathBuf {
+    fn rotated_path(&self) -> PathBuf {
         let mut name = self.path.clone().into_os_string();
         name.push(".1");
         PathBuf::from(name)
     }
 }
 
-impl Write for Named {
+impl Write for RotatingFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.file.write(bytes)
     }
@@ -58,35 +58,35 @@ impl Write for Named {
     }
 }
 
-impl Sink for Named {
+impl Sink for RotatingFile {
     fn snapshot(&mut self) -> io::Result<Snapshot> {
-        Snapshot::of_files([&self.former(), &self.path])
+        Snapshot::of_files([&self.rotated_path(), &self.path])
     }
 
     fn sync(&mut self) -> io::Result<()> {
         self.file.sync_data()
     }
 
-    fn renew(&mut self) -> io::Result<Option<bool>> {
-        if leads_to(&self.path, &self.file)? {
+    fn reopen_if_needed(&mut self) -> io::Result<Option<bool>> {
+        if resolves_to(&self.path, &self.file)? {
             let len = self.file.metadata()?.len();
             if len > 0 && len < self.len_max {
                 return Ok(None);
             }
             if len > 0 {
-                std::fs::rename(&self.path, self.former())?;
+                std::fs::rename(&self.path, self.rotated_path())?;
             }
         }
-        let (renewed, torn) = Named::open(&self.path, self.len_max)?;
+        let (reopened, torn) = RotatingFile::open(&self.path, self.len_max)?;
         // Whoever flushes later asks for what is in the old one, too.
-        std::mem::replace(self, renewed).sync()?;
+        std::mem::replace(self, reopened).sync()?;
         Ok(Some(torn))
     }
 }
 
-pub(super) struct Unsynced<W>(pub(super) W);
+pub(super) struct WriterSink<W>(pub(super) W);
 
-impl<W: Write> Write for Unsynced<W> {
+impl<W: Write> Write for WriterSink<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.write(bytes)
     }
@@ -95,7 +95,7 @@ impl<W: Write> Write for Unsynced<W> {
     }
 }
 
-impl<W: Write + Send + 'static> Sink for Unsynced<W> {
+impl<W: Write + Send + 'static> Sink for WriterSink<W> {
     fn sync(&mut self) -> io::Result<()> {
         self.0.flush()
     }

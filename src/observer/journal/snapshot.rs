@@ -32,12 +32,12 @@ pub(crate) struct Snapshot {
 }
 
 /// An open file that another thread can close, to free its space.
-pub(super) type Closable = Mutex<Option<File>>;
+pub(super) type ClosableFile = Mutex<Option<File>>;
 
 /// The unread bytes of one file.
 #[derive(Debug)]
 struct Part {
-    file: Arc<Closable>,
+    file: Arc<ClosableFile>,
     left: u64,
 }
 
@@ -47,16 +47,16 @@ impl Source {
     /// # Errors
     /// [`ErrorKind::Unsupported`] if the journal is not written to a regular file.
     pub(crate) fn snapshot(&self) -> io::Result<Snapshot> {
-        let (wanted, taken) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel();
         let mut state = self.0.lock();
         if !state.has_ended() {
-            state.snapshots_wanted.push(wanted);
+            state.snapshot_requests.push(sender);
             self.0.wake_writer.notify_one();
         } else {
-            drop(wanted);
+            drop(sender);
         }
         drop(state);
-        taken.recv().unwrap_or_else(|_| Err(io::Error::other("the member is shutting down")))
+        receiver.recv().unwrap_or_else(|_| Err(io::Error::other("the member is shutting down")))
     }
 }
 
@@ -86,7 +86,7 @@ impl Snapshot {
         Snapshot { write_error, ..self }
     }
 
-    pub(super) fn open_files(&self) -> impl Iterator<Item = Weak<Closable>> {
+    pub(super) fn open_files(&self) -> impl Iterator<Item = Weak<ClosableFile>> {
         self.files.iter().map(|part| Arc::downgrade(&part.file))
     }
 

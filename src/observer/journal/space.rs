@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use super::snapshot::Closable;
+use super::snapshot::ClosableFile;
 use crate::record::HardState;
 use crate::storage::{Storage, StorageError};
 use crate::types::GroupId;
@@ -22,7 +22,7 @@ const ROTATED: &str = "hustings.journal.1";
 pub(crate) struct Space {
     pub(super) directory: PathBuf,
     /// The files that downloads have open. The journal holds this lock while it uses its files.
-    downloads: Mutex<Vec<Weak<Closable>>>,
+    downloads: Mutex<Vec<Weak<ClosableFile>>>,
 }
 
 impl Space {
@@ -40,7 +40,7 @@ impl Space {
         self.directory.join(ROTATED)
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, Vec<Weak<Closable>>> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, Vec<Weak<ClosableFile>>> {
         self.downloads.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -107,7 +107,7 @@ impl<S: Storage> Reclaiming<S> {
         self.space.reclaim(outcome, || self.storage.start_over(&self.saved))
     }
 
-    fn repeating<T>(
+    fn with_retry<T>(
         &mut self,
         write: impl Fn(&mut S) -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
@@ -138,7 +138,7 @@ impl<S: Storage> Storage for Reclaiming<S> {
 
     fn start_over(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
         self.saved = states.to_vec();
-        self.repeating(|storage| storage.start_over(states))
+        self.with_retry(|storage| storage.start_over(states))
     }
 
     fn load_addresses(&mut self) -> Result<Option<String>, StorageError> {
@@ -146,7 +146,7 @@ impl<S: Storage> Storage for Reclaiming<S> {
     }
 
     fn save_addresses(&mut self, text: &str) -> Result<(), StorageError> {
-        self.repeating(|storage| storage.save_addresses(text))
+        self.with_retry(|storage| storage.save_addresses(text))
     }
 
     fn load_drained(&mut self) -> Result<bool, StorageError> {
@@ -154,7 +154,7 @@ impl<S: Storage> Storage for Reclaiming<S> {
     }
 
     fn save_drained(&mut self, drained: bool) -> Result<bool, StorageError> {
-        self.repeating(|storage| storage.save_drained(drained))
+        self.with_retry(|storage| storage.save_drained(drained))
     }
 
     fn is_volatile(&self) -> bool {
@@ -172,13 +172,13 @@ mod tests {
     use crate::types::DiskId;
 
     /// A copy-on-write disk: every write fails until that file is gone.
-    struct Full {
+    struct FullDisk {
         until_deleted: PathBuf,
         started_over: Arc<Mutex<Vec<(GroupId, HardState)>>>,
         error: ErrorKind,
     }
 
-    impl Full {
+    impl FullDisk {
         fn write(&self) -> Result<(), StorageError> {
             let (path, source) = (PathBuf::new(), self.error.into());
             let full = StorageError::Io { action: "write", path, source, advice: "" };
@@ -186,7 +186,7 @@ mod tests {
         }
     }
 
-    impl Storage for Full {
+    impl Storage for FullDisk {
         fn load(&mut self, _: &GroupId) -> Result<Option<HardState>, StorageError> {
             Ok(None)
         }
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn every_write_takes_as_many_journal_files_as_it_needs() {
+    fn a_write_to_a_full_disk_deletes_only_the_journal_files_needed() {
         type Write = fn(&mut dyn Storage) -> Result<(), StorageError>;
         let writes: [(Write, bool); 6] = [
             (|storage| storage.save(&states()), true),
@@ -237,7 +237,7 @@ mod tests {
             let directory = tempfile::tempdir().expect("a directory");
             let (space, started_over) = (Space::new(directory.path()), Arc::default());
             let until_deleted = directory.path().join(needed);
-            let disk = Full { until_deleted, started_over: Arc::clone(&started_over), error };
+            let disk = FullDisk { until_deleted, started_over: Arc::clone(&started_over), error };
             let mut storage = space.clone().yield_to(disk);
             storage.save(&states()).expect("there is room");
             for file in [space.current(), space.rotated()] {
@@ -254,7 +254,7 @@ mod tests {
         }
     }
 
-    fn is_open(file: &Weak<Closable>) -> bool {
+    fn is_open(file: &Weak<ClosableFile>) -> bool {
         file.upgrade().is_some_and(|file| file.lock().expect("unpoisoned").is_some())
     }
 }

@@ -15,11 +15,11 @@ use crate::clock::Anchor;
 use crate::event::Event;
 use crate::message::Identity;
 use crate::observer::MemberReport;
-use crate::observer::repeats::{Repeated, Repeats, Told};
+use crate::observer::repeats::{Output, RepeatFilter, Repeated};
 use crate::types::{Time, nanos};
 
 #[derive(Serialize)]
-struct Written<'a> {
+struct JournalLine<'a> {
     v: u64,
     #[serde(flatten)]
     body: Body<'a>,
@@ -39,7 +39,7 @@ enum Body<'a> {
 
 /// The line that says how many entries are missing at its place.
 pub(super) fn dropped_line(lost: u64) -> Vec<u8> {
-    let line = Written { v: JOURNAL_VERSION, body: Body::Dropped(lost), wall_unix_ns: None };
+    let line = JournalLine { v: JOURNAL_VERSION, body: Body::Dropped(lost), wall_unix_ns: None };
     let mut bytes = serde_json::to_vec(&line).unwrap_or_default();
     bytes.push(b'\n');
     bytes
@@ -55,7 +55,7 @@ const ANCHOR_ERROR_MAX: Duration = Duration::from_millis(100);
 
 /// Writes batches until the journal is closed and the queue is empty.
 pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
-    let finish = Finish(Arc::clone(shared));
+    let guard = ExitGuard(Arc::clone(shared));
     let mut writer = Writer::new(sink, torn);
     let mut batch = VecDeque::new();
     loop {
@@ -63,17 +63,17 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
             let mut state = shared.lock();
             while state.entries.is_empty()
                 && state.dropped == 0
-                && state.flush_wanted == state.flush_done
-                && state.snapshots_wanted.is_empty()
+                && state.flushes_requested == state.flushes_done
+                && state.snapshot_requests.is_empty()
                 && !state.closed
             {
                 state = shared.wake_writer.wait(state).unwrap_or_else(PoisonError::into_inner);
             }
             std::mem::swap(&mut batch, &mut state.entries);
-            let snapshots = std::mem::take(&mut state.snapshots_wanted);
-            (state.flush_wanted, state.closed, std::mem::take(&mut state.dropped), snapshots)
+            let snapshots = std::mem::take(&mut state.snapshot_requests);
+            (state.flushes_requested, state.closed, std::mem::take(&mut state.dropped), snapshots)
         };
-        let flushes = wanted > finish.done();
+        let flushes = wanted > guard.flushes_done();
         let written = writer.write(&mut batch, dropped, flushes || closed || !snapshots.is_empty());
         for wanted in snapshots {
             let snapshot = writer.sink.snapshot();
@@ -92,7 +92,7 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
             }
             state.error = Some(error);
         }
-        state.flush_done = wanted;
+        state.flushes_done = wanted;
         shared.wake_flushers.notify_all();
         if closed && state.entries.is_empty() {
             return;
@@ -101,15 +101,15 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
 }
 
 /// Frees whoever waits in a flush, however the thread ends.
-struct Finish(Arc<Shared>);
+struct ExitGuard(Arc<Shared>);
 
-impl Finish {
-    fn done(&self) -> u64 {
-        self.0.lock().flush_done
+impl ExitGuard {
+    fn flushes_done(&self) -> u64 {
+        self.0.lock().flushes_done
     }
 }
 
-impl Drop for Finish {
+impl Drop for ExitGuard {
     fn drop(&mut self) {
         let mut state = self.0.lock();
         if std::thread::panicking() {
@@ -117,8 +117,8 @@ impl Drop for Finish {
                 .error
                 .get_or_insert_with(|| io::Error::other("the writer of the journal panicked"));
         }
-        state.flush_done = u64::MAX;
-        state.snapshots_wanted.clear();
+        state.flushes_done = u64::MAX;
+        state.snapshot_requests.clear();
         self.0.wake_flushers.notify_all();
     }
 }
@@ -136,9 +136,9 @@ struct Writer<S> {
     runs: Vec<Arc<Identity>>,
     last: Option<Arc<Identity>>,
     buffer: Vec<u8>,
-    repeats: Repeats<()>,
+    repeats: RepeatFilter<()>,
     /// How many events the buffer tells of.
-    told: u64,
+    buffered: u64,
     /// Whether the file for the buffer could be had, once there is something to write.
     opened: Option<io::Result<()>>,
 }
@@ -154,31 +154,31 @@ impl<S: Sink> Writer<S> {
             runs: Vec::new(),
             last: None,
             buffer: Vec::new(),
-            repeats: Repeats::default(),
-            told: 0,
+            repeats: RepeatFilter::default(),
+            buffered: 0,
             opened: None,
         }
     }
 
     /// Writes what was lost before the batch, the batch, and that `dropped` more came after it.
     /// `all` leaves nothing held back that may only repeat what was written.
-    fn write(&mut self, batch: &mut VecDeque<Entry>, dropped: u64, all: bool) -> io::Result<()> {
+    fn write(&mut self, batch: &mut VecDeque<Entry>, dropped: u64, flush: bool) -> io::Result<()> {
         self.buffer.clear();
-        self.told = 0;
-        self.gap(self.missing);
+        self.buffered = 0;
+        self.push_dropped(self.missing);
         let mut repeats = std::mem::take(&mut self.repeats);
         for entry in batch.drain(..) {
             match entry {
-                Entry::Event(event) => repeats.observe(&event, (), &mut |told| self.tell(&told)),
+                Entry::Event(event) => repeats.observe(&event, (), &mut |item| self.emit(&item)),
                 // Past the events that are held back, so that it ends no count.
-                Entry::Report(report) => self.report(&report),
+                Entry::Report(report) => self.push_report(&report),
             }
         }
-        if all || dropped > 0 {
-            repeats.release(&mut |told| self.tell(&told));
+        if flush || dropped > 0 {
+            repeats.flush(&mut |item| self.emit(&item));
         }
         self.repeats = repeats;
-        self.gap(dropped);
+        self.push_dropped(dropped);
         let Some(opened) = self.opened.take() else { return Ok(()) };
         let written = opened.and_then(|()| self.sink.write_all(&self.buffer));
         self.buffer.shrink_to(BUFFER_KEPT);
@@ -191,7 +191,7 @@ impl<S: Sink> Writer<S> {
             // introduce themselves again.
             Err(_) => {
                 self.torn = true;
-                self.missing += self.told + dropped;
+                self.missing += self.buffered + dropped;
                 self.forget_runs();
             }
         }
@@ -200,57 +200,57 @@ impl<S: Sink> Writer<S> {
 
     /// Before the first line of a batch, and only then: a full file makes room for something, and
     /// never for an empty one.
-    fn open(&mut self) {
+    fn prepare_sink(&mut self) {
         if self.opened.is_some() {
             return;
         }
-        self.opened = Some(self.sink.renew().map(|renewed| {
-            if let Some(torn) = renewed {
+        self.opened = Some(self.sink.reopen_if_needed().map(|reopened| {
+            if let Some(torn) = reopened {
                 self.torn = torn;
                 self.forget_runs();
             }
         }));
-        self.look_at_the_clocks();
+        self.refresh_anchor();
         if self.torn {
             self.buffer.push(b'\n');
         }
     }
 
-    fn tell(&mut self, told: &Told<'_, ()>) {
-        match told {
-            Told::Event(event, ()) => {
-                self.told += 1;
-                self.open();
-                self.introduce(&event.who);
-                self.body(Body::Event(event), Some(event.at));
+    fn emit(&mut self, output: &Output<'_, ()>) {
+        match output {
+            Output::Event(event, ()) => {
+                self.buffered += 1;
+                self.prepare_sink();
+                self.push_run_once(&event.who);
+                self.push_body(Body::Event(event), Some(event.at));
             }
-            Told::Repeat(..) => {}
-            Told::Count(repeated) => {
-                self.told += repeated.events;
-                self.open();
-                self.introduce(&repeated.who);
-                self.body(Body::Repeated(repeated), Some(repeated.until));
+            Output::Repeat(..) => {}
+            Output::Count(repeated) => {
+                self.buffered += repeated.events;
+                self.prepare_sink();
+                self.push_run_once(&repeated.who);
+                self.push_body(Body::Repeated(repeated), Some(repeated.until));
             }
         }
     }
 
-    fn report(&mut self, report: &MemberReport) {
-        self.told += 1;
-        self.open();
+    fn push_report(&mut self, report: &MemberReport) {
+        self.buffered += 1;
+        self.prepare_sink();
         let line = ReportLine::of(report, self.anchor());
-        self.line(&line);
+        self.push_line(&line);
     }
 
-    fn gap(&mut self, lost: u64) {
+    fn push_dropped(&mut self, lost: u64) {
         if lost > 0 {
-            self.open();
-            self.body(Body::Dropped(lost), None);
+            self.prepare_sink();
+            self.push_body(Body::Dropped(lost), None);
         }
     }
 
     /// Where the last reading of the clocks counts no more, every life introduces itself again with
     /// a new one.
-    fn look_at_the_clocks(&mut self) {
+    fn refresh_anchor(&mut self) {
         let now = (self.clocks)();
         if self.anchor.is_none_or(|anchor| is_outdated(anchor, now)) {
             self.anchor = Some(now);
@@ -264,7 +264,7 @@ impl<S: Sink> Writer<S> {
         self.last = None;
     }
 
-    fn introduce(&mut self, who: &Arc<Identity>) {
+    fn push_run_once(&mut self, who: &Arc<Identity>) {
         if self.last.as_ref().is_some_and(|last| Arc::ptr_eq(last, who)) {
             return;
         }
@@ -275,8 +275,8 @@ impl<S: Sink> Writer<S> {
         };
         if !self.runs.iter().any(same) {
             self.runs.push(Arc::clone(who));
-            let run = Run::opened(who, self.anchor());
-            self.body(Body::Run(run), None);
+            let run = Run::new(who, self.anchor());
+            self.push_body(Body::Run(run), None);
         }
     }
 
@@ -284,12 +284,12 @@ impl<S: Sink> Writer<S> {
         *self.anchor.get_or_insert_with(self.clocks)
     }
 
-    fn body(&mut self, body: Body<'_>, at: Option<Time>) {
+    fn push_body(&mut self, body: Body<'_>, at: Option<Time>) {
         let wall = at.and_then(|at| self.anchor().wall(at).duration_since(UNIX_EPOCH).ok());
-        self.line(&Written { v: JOURNAL_VERSION, body, wall_unix_ns: wall.map(nanos) });
+        self.push_line(&JournalLine { v: JOURNAL_VERSION, body, wall_unix_ns: wall.map(nanos) });
     }
 
-    fn line(&mut self, line: &impl Serialize) {
+    fn push_line(&mut self, line: &impl Serialize) {
         let start = self.buffer.len();
         // Only a map with keys that are no strings, or a failing sink, could fail; a vector and
         // events are neither.
@@ -302,9 +302,9 @@ impl<S: Sink> Writer<S> {
 }
 
 fn is_outdated(anchor: Anchor, now: Anchor) -> bool {
-    let foretold = anchor.wall(now.at);
+    let predicted = anchor.wall(now.at);
     let error = |a: SystemTime, b: SystemTime| a.duration_since(b).unwrap_or_default();
-    let moved = error(now.wall, foretold).max(error(foretold, now.wall));
+    let moved = error(now.wall, predicted).max(error(predicted, now.wall));
     now.at.since(anchor.at) >= ANCHOR_AGE_MAX || moved >= ANCHOR_ERROR_MAX
 }
 
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reading_of_the_clocks_counts_for_an_hour_unless_the_wall_clock_is_set() {
+    fn an_anchor_expires_after_an_hour_or_when_the_wall_clock_is_set() {
         let read = anchor(1_000_000, 5_000);
         assert!(!is_outdated(read, anchor(1_060_000, 65_000)), "a minute later");
         assert!(!is_outdated(read, anchor(1_060_099, 65_000)), "slewed");
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn every_life_introduces_itself_again_with_the_new_reading() {
+    fn a_new_anchor_repeats_the_run_line() {
         use crate::config::Config;
         use crate::record::HardState;
         use crate::types::{ClusterId, DiskId, NodeId, StartId};
@@ -345,20 +345,20 @@ mod tests {
             &HardState::new(DiskId(1), config.timing.promise_max),
             StartId(1),
         ));
-        let sink = super::super::sink::Unsynced(Vec::new());
+        let sink = super::super::sink::WriterSink(Vec::new());
         let mut writer = Writer::new(sink, false);
         writer.clocks = || anchor(1_000_000, 5_000);
-        let told = |writer: &mut Writer<_>| {
+        let run_line = |writer: &mut Writer<_>| {
             writer.buffer.clear();
-            writer.look_at_the_clocks();
-            writer.introduce(&who);
+            writer.refresh_anchor();
+            writer.push_run_once(&who);
             String::from_utf8(writer.buffer.clone()).expect("JSON")
         };
-        assert!(told(&mut writer).contains("\"wall_unix_ns\":1000000000000"));
-        assert_eq!(told(&mut writer), "", "the same clocks: it is known");
+        assert!(run_line(&mut writer).contains("\"wall_unix_ns\":1000000000000"));
+        assert_eq!(run_line(&mut writer), "", "the same clocks: it is known");
         writer.clocks = || anchor(2_000_000, 6_000);
         assert!(
-            told(&mut writer).contains("\"wall_unix_ns\":2000000000000"),
+            run_line(&mut writer).contains("\"wall_unix_ns\":2000000000000"),
             "somebody set the clock"
         );
     }

@@ -26,7 +26,7 @@ pub(super) trait BlockFile {
     fn drop_cache(&mut self) {}
 
     /// Gives the file today's date, if nobody has changed it for a day: cleaners take what is old.
-    fn stay_young(&mut self) {}
+    fn refresh_mtime(&mut self) {}
 
     fn write_all_at(&mut self, mut offset: u64, mut bytes: &[u8]) -> io::Result<()> {
         while !bytes.is_empty() {
@@ -83,49 +83,49 @@ pub(super) trait Directory {
     fn sync(&mut self) -> io::Result<()>;
 
     /// Whether a restart would find that file by this name, as far as the system can tell.
-    fn leads_to(&self, name: &str, file: &Self::File) -> io::Result<bool>;
+    fn resolves_to(&self, name: &str, file: &Self::File) -> io::Result<bool>;
 
     /// Whether it is still the directory that this value locked, as far as the system can tell: a
     /// deleted one may have been created again, and locked by another process.
-    fn is_ours(&self) -> io::Result<bool> {
+    fn holds_lock(&self) -> io::Result<bool> {
         Ok(true)
     }
 
     /// Creates and locks it again where it is not ours any more.
-    fn reclaim(&mut self) -> Result<(), StorageError> {
+    fn relock(&mut self) -> Result<(), StorageError> {
         Ok(())
     }
 
     /// As [`BlockFile::stay_young`], for what belongs to the directory itself.
-    fn stay_young(&mut self) {}
+    fn refresh_mtime(&mut self) {}
 }
 
 /// An open file, or directory, that is locked where the system can: cleaners of old files spare
 /// what is locked, and a second process notices under whatever name it comes.
 #[derive(Debug)]
-pub(super) struct Held(File);
+pub(super) struct LockedFile(File);
 
 /// A process that another thread is just starting shares the open file until it runs its own
 /// program, so that closing alone would unlock it a moment later.
 #[cfg(unix)]
-impl Drop for Held {
+impl Drop for LockedFile {
     fn drop(&mut self) {
         let _ = rustix::fs::flock(&self.0, rustix::fs::FlockOperation::Unlock);
     }
 }
 
-impl Held {
+impl LockedFile {
     /// Locks it, unless another process does. A file system without locks is no reason to fail:
     /// what decides is the lock file, and that one was locked.
-    fn new(file: File) -> io::Result<Held> {
+    fn new(file: File) -> io::Result<LockedFile> {
         match try_lock(&file) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => Err(error),
-            _ => Ok(Held(file)),
+            _ => Ok(LockedFile(file)),
         }
     }
 }
 
-impl BlockFile for Held {
+impl BlockFile for LockedFile {
     fn read_at(&mut self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
         self.0.seek(SeekFrom::Start(offset))?;
         self.0.read(into)
@@ -146,7 +146,7 @@ impl BlockFile for Held {
         let _ = rustix::fs::fadvise(&self.0, 0, None, rustix::fs::Advice::DontNeed);
     }
 
-    fn stay_young(&mut self) {
+    fn refresh_mtime(&mut self) {
         let changed = self.0.metadata().and_then(|metadata| metadata.modified());
         if changed.is_ok_and(|at| at.elapsed().is_ok_and(|age| age >= DAY)) {
             // Not permitted to whoever may write the file and does not own it. Should it be
@@ -163,43 +163,43 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 pub(super) struct OsDirectory {
     path: PathBuf,
     #[cfg(unix)]
-    itself: Held,
-    lock: Held,
+    handle: LockedFile,
+    lock: LockedFile,
     /// Struck off when the lock is free.
-    _here: Here,
+    _claim: Claim,
 }
 
 /// The directories that members of this process have or want, so that whoever is refused learns
 /// whether it waits for itself.
-static HERE: Mutex<BTreeMap<PathBuf, usize>> = Mutex::new(BTreeMap::new());
+static CLAIMS: Mutex<BTreeMap<PathBuf, usize>> = Mutex::new(BTreeMap::new());
 
 /// One of those.
 #[derive(Debug)]
-struct Here(PathBuf);
+struct Claim(PathBuf);
 
-impl Here {
-    fn enter(path: &Path) -> Here {
+impl Claim {
+    fn register(path: &Path) -> Claim {
         let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-        *Here::list().entry(path.clone()).or_default() += 1;
-        Here(path)
+        *Claim::registry().entry(path.clone()).or_default() += 1;
+        Claim(path)
     }
 
     /// Whether it is on the list for another member.
     fn is_shared(&self) -> bool {
-        Here::list().get(&self.0).is_some_and(|count| *count > 1)
+        Claim::registry().get(&self.0).is_some_and(|count| *count > 1)
     }
 
-    fn list() -> MutexGuard<'static, BTreeMap<PathBuf, usize>> {
-        HERE.lock().unwrap_or_else(PoisonError::into_inner)
+    fn registry() -> MutexGuard<'static, BTreeMap<PathBuf, usize>> {
+        CLAIMS.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Drop for Here {
+impl Drop for Claim {
     fn drop(&mut self) {
-        let mut list = Here::list();
-        match list.get_mut(&self.0) {
+        let mut registry = Claim::registry();
+        match registry.get_mut(&self.0) {
             Some(count) if *count > 1 => *count -= 1,
-            _ => drop(list.remove(&self.0)),
+            _ => drop(registry.remove(&self.0)),
         }
     }
 }
@@ -223,43 +223,43 @@ impl OsDirectory {
         // A relative path would lead elsewhere once the process changes its working directory.
         let path = std::path::absolute(&path).unwrap_or(path);
         create_durably(&path)?;
-        let here = Here::enter(&path);
+        let claim = Claim::register(&path);
         let lock = lock(&path.join(LOCK)).map_err(|error| match error {
             StorageError::Locked { path, .. } => {
-                StorageError::Locked { path, by_this_process: here.is_shared() }
+                StorageError::Locked { path, by_this_process: claim.is_shared() }
             }
             error => error,
         })?;
         Ok(OsDirectory {
             #[cfg(unix)]
-            itself: hold_directory(&path)?,
+            handle: lock_directory_shared(&path)?,
             lock,
-            _here: here,
+            _claim: claim,
             path,
         })
     }
 }
 
 impl Directory for OsDirectory {
-    type File = Held;
+    type File = LockedFile;
 
     fn path(&self) -> &Path {
         &self.path
     }
 
-    fn open(&mut self, name: &str) -> io::Result<Option<Held>> {
+    fn open(&mut self, name: &str) -> io::Result<Option<LockedFile>> {
         match OpenOptions::new().read(true).write(true).open(self.path.join(name)) {
-            Ok(file) => Held::new(file).map(Some),
+            Ok(file) => LockedFile::new(file).map(Some),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    fn create(&mut self, name: &str) -> io::Result<Held> {
+    fn create(&mut self, name: &str) -> io::Result<LockedFile> {
         // A new file, and not the old one emptied: that one's last sync may have failed.
         self.remove(name)?;
         let path = self.path.join(name);
-        Held::new(OpenOptions::new().read(true).write(true).create_new(true).open(path)?)
+        LockedFile::new(OpenOptions::new().read(true).write(true).create_new(true).open(path)?)
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
@@ -277,38 +277,38 @@ impl Directory for OsDirectory {
         sync_directory(&self.path)
     }
 
-    fn leads_to(&self, name: &str, file: &Held) -> io::Result<bool> {
-        leads_to(&self.path.join(name), &file.0)
+    fn resolves_to(&self, name: &str, file: &LockedFile) -> io::Result<bool> {
+        resolves_to(&self.path.join(name), &file.0)
     }
 
-    fn is_ours(&self) -> io::Result<bool> {
-        leads_to(&self.path.join(LOCK), &self.lock.0)
+    fn holds_lock(&self) -> io::Result<bool> {
+        resolves_to(&self.path.join(LOCK), &self.lock.0)
     }
 
     #[cfg(unix)]
-    fn reclaim(&mut self) -> Result<(), StorageError> {
+    fn relock(&mut self) -> Result<(), StorageError> {
         use std::os::unix::fs::MetadataExt;
 
         let failed = |source| io_error("find", &self.path, source);
-        if self.is_ours().map_err(failed)? {
+        if self.holds_lock().map_err(failed)? {
             return Ok(());
         }
         // Where a disk was unmounted, its mount point is left: what is written there hides when the
         // disk comes back.
-        let device = self.itself.0.metadata().map(|metadata| metadata.dev());
+        let device = self.handle.0.metadata().map(|metadata| metadata.dev());
         if device_at(&self.path).map_err(failed)? != device.map_err(failed)? {
             return Err(failed(io::Error::other("its file system is not mounted there any more")));
         }
         create_durably(&self.path)?;
-        if !leads_to(&self.path, &self.itself.0).map_err(failed)? {
-            self.itself = hold_directory(&self.path)?;
+        if !resolves_to(&self.path, &self.handle.0).map_err(failed)? {
+            self.handle = lock_directory_shared(&self.path)?;
         }
         self.lock = lock(&self.path.join(LOCK))?;
         Ok(())
     }
 
-    fn stay_young(&mut self) {
-        self.lock.stay_young();
+    fn refresh_mtime(&mut self) {
+        self.lock.refresh_mtime();
     }
 }
 
@@ -316,20 +316,20 @@ impl Directory for OsDirectory {
 /// locked it for itself, such as a script around this process, nothing is lost: what decides are
 /// the lock file and the state files.
 #[cfg(unix)]
-fn hold_directory(path: &Path) -> Result<Held, StorageError> {
+fn lock_directory_shared(path: &Path) -> Result<LockedFile, StorageError> {
     let directory = File::open(path).map_err(|source| io_error("open", path, source))?;
     let _ = rustix::fs::flock(&directory, rustix::fs::FlockOperation::NonBlockingLockShared);
-    Ok(Held(directory))
+    Ok(LockedFile(directory))
 }
 
 /// Whether that path leads to this open file: not if it was deleted, renamed or replaced.
 #[cfg(unix)]
-pub(crate) fn leads_to(path: &Path, held: &File) -> io::Result<bool> {
+pub(crate) fn resolves_to(path: &Path, open: &File) -> io::Result<bool> {
     use std::os::unix::fs::MetadataExt;
 
-    let held = held.metadata()?;
+    let open = open.metadata()?;
     match std::fs::metadata(path) {
-        Ok(there) => Ok((there.dev(), there.ino()) == (held.dev(), held.ino())),
+        Ok(found) => Ok((found.dev(), found.ino()) == (open.dev(), open.ino())),
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
             Ok(false)
         }
@@ -339,7 +339,7 @@ pub(crate) fn leads_to(path: &Path, held: &File) -> io::Result<bool> {
 
 /// Elsewhere files have no number that the standard library tells.
 #[cfg(not(unix))]
-pub(crate) fn leads_to(path: &Path, _: &File) -> io::Result<bool> {
+pub(crate) fn resolves_to(path: &Path, _: &File) -> io::Result<bool> {
     path.try_exists()
 }
 
@@ -348,15 +348,15 @@ pub(crate) fn leads_to(path: &Path, _: &File) -> io::Result<bool> {
 fn device_at(path: &Path) -> io::Result<u64> {
     use std::os::unix::fs::MetadataExt;
 
-    let there = path.ancestors().find(|above| above.exists()).unwrap_or(path);
-    std::fs::metadata(there).map(|metadata| metadata.dev())
+    let found = path.ancestors().find(|above| above.exists()).unwrap_or(path);
+    std::fs::metadata(found).map(|metadata| metadata.dev())
 }
 
 /// Whether a process has one of these files of a directory. To find out each is locked for a
 /// moment.
-pub(super) fn is_held(directory: &Path, files: &[PathBuf]) -> io::Result<bool> {
+pub(super) fn is_in_use(directory: &Path, files: &[PathBuf]) -> io::Result<bool> {
     for file in files.iter().chain([&directory.join(LOCK)]) {
-        match File::open(file).and_then(Held::new) {
+        match File::open(file).and_then(LockedFile::new) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(true),
             Err(error) if cfg!(windows) && error.raw_os_error() == Some(SHARING_VIOLATION) => {
                 return Ok(true);
@@ -372,10 +372,10 @@ pub(super) fn is_held(directory: &Path, files: &[PathBuf]) -> io::Result<bool> {
 const SHARING_VIOLATION: i32 = 32;
 
 /// Whether it lies where systems delete what is old.
-pub(super) fn is_cleaned(path: &Path) -> bool {
+pub(super) fn is_temporary(path: &Path) -> bool {
     let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    let cleaned = [PathBuf::from("/tmp"), PathBuf::from("/var/tmp"), std::env::temp_dir()];
-    cleaned.iter().any(|cleaned| real(path).starts_with(real(cleaned)))
+    let temporary = [PathBuf::from("/tmp"), PathBuf::from("/var/tmp"), std::env::temp_dir()];
+    temporary.iter().any(|temporary| real(path).starts_with(real(temporary)))
 }
 
 /// Creates the directory and those above it, and makes them durable: a state saved in a directory
@@ -407,10 +407,10 @@ pub(super) fn sync_directory(_path: &Path) -> io::Result<()> {
 }
 
 #[cfg(unix)]
-fn lock(path: &Path) -> Result<Held, StorageError> {
+fn lock(path: &Path) -> Result<LockedFile, StorageError> {
     let file = open_lock(OpenOptions::new().read(true), path)?;
     try_lock(&file).map_err(|source| io_error("lock", path, source))?;
-    Ok(Held(file))
+    Ok(LockedFile(file))
 }
 
 /// [`ErrorKind::WouldBlock`] if somebody else holds it.
@@ -436,7 +436,7 @@ fn try_lock(_: &File) -> io::Result<()> {
 
 /// A file that is opened without sharing cannot be opened a second time.
 #[cfg(windows)]
-fn lock(path: &Path) -> Result<Held, StorageError> {
+fn lock(path: &Path) -> Result<LockedFile, StorageError> {
     use std::os::windows::fs::OpenOptionsExt;
 
     match open_lock(OpenOptions::new().read(true).share_mode(0), path) {
@@ -445,14 +445,14 @@ fn lock(path: &Path) -> Result<Held, StorageError> {
         {
             Err(StorageError::Locked { path: path.to_owned(), by_this_process: false })
         }
-        opened => opened.map(Held),
+        opened => opened.map(LockedFile),
     }
 }
 
 /// Nothing is locked here: it is up to the user that no two processes share a directory.
 #[cfg(not(any(unix, windows)))]
-fn lock(path: &Path) -> Result<Held, StorageError> {
-    open_lock(OpenOptions::new().read(true), path).map(Held)
+fn lock(path: &Path) -> Result<LockedFile, StorageError> {
+    open_lock(OpenOptions::new().read(true), path).map(LockedFile)
 }
 
 fn open_lock(options: &mut OpenOptions, path: &Path) -> Result<File, StorageError> {

@@ -6,8 +6,8 @@ use std::path::Path;
 use crate::storage::StorageError;
 
 /// [`StorageError::Lost`] unless the path leads to what is open.
-pub(super) fn found(path: &Path, leads: io::Result<bool>) -> Result<(), StorageError> {
-    match leads {
+pub(super) fn lost_unless(path: &Path, resolves: io::Result<bool>) -> Result<(), StorageError> {
+    match resolves {
         Ok(true) => Ok(()),
         Ok(false) => Err(StorageError::Lost { path: path.to_owned() }),
         Err(source) => Err(io_error("find", path, source)),
@@ -43,14 +43,14 @@ pub(super) fn io_error(action: &'static str, path: &Path, source: io::Error) -> 
         (ErrorKind::StaleNetworkFileHandle, _) => {
             "the network file handle is stale: choose a directory on a local disk, not on a network file system"
         }
-        _ if is(&source, Lack::OpenFiles) => {
+        _ if has_class(&source, ErrorClass::TooManyOpenFiles) => {
             "raise the limit of open files: each state file is kept open"
         }
-        (_, "lock") if is(&source, Lack::Support) => {
+        (_, "lock") if has_class(&source, ErrorClass::Unsupported) => {
             "its file system has no locks, so two processes could vote as this node: choose a directory on a \
              local disk, such as ext4, XFS, ZFS or APFS"
         }
-        (_, "sync") if is(&source, Lack::Support) => {
+        (_, "sync") if has_class(&source, ErrorClass::Unsupported) => {
             "its file system does not support fsync, so a power failure could lose a vote: choose a directory on \
              a local disk, such as ext4, XFS, ZFS or APFS"
         }
@@ -61,20 +61,20 @@ pub(super) fn io_error(action: &'static str, path: &Path, source: io::Error) -> 
 
 /// What the standard library has no word for on every system.
 #[derive(Debug, Clone, Copy)]
-enum Lack {
-    OpenFiles,
-    Support,
+enum ErrorClass {
+    TooManyOpenFiles,
+    Unsupported,
 }
 
 #[cfg(unix)]
-fn is(error: &io::Error, lack: Lack) -> bool {
+fn has_class(error: &io::Error, class: ErrorClass) -> bool {
     use rustix::io::Errno;
 
-    let lacks: &[Errno] = match lack {
-        Lack::OpenFiles => &[Errno::MFILE, Errno::NFILE],
+    let errnos: &[Errno] = match class {
+        ErrorClass::TooManyOpenFiles => &[Errno::MFILE, Errno::NFILE],
         // What file systems answer that have no such call: shared folders of virtual machines, some
         // of FUSE and of networks.
-        Lack::Support => &[
+        ErrorClass::Unsupported => &[
             Errno::INVAL,
             Errno::NOTSUP,
             Errno::OPNOTSUPP,
@@ -83,25 +83,26 @@ fn is(error: &io::Error, lack: Lack) -> bool {
             Errno::BADF,
         ],
     };
-    Errno::from_io_error(error).is_some_and(|errno| lacks.contains(&errno))
+    Errno::from_io_error(error).is_some_and(|errno| errnos.contains(&errno))
 }
 
 #[cfg(not(unix))]
-fn is(error: &io::Error, lack: Lack) -> bool {
-    matches!(lack, Lack::Support) && error.kind() == ErrorKind::Unsupported
+fn has_class(error: &io::Error, class: ErrorClass) -> bool {
+    matches!(class, ErrorClass::Unsupported) && error.kind() == ErrorKind::Unsupported
 }
 
 #[cfg(all(test, unix))]
 mod tests {
-    use super::super::directory::is_cleaned;
+    use super::super::directory::is_temporary;
     use super::*;
 
     #[test]
-    fn what_a_file_system_lacks_is_told_by_name() {
+    fn each_errno_gets_its_advice() {
         use rustix::io::Errno;
 
         assert!(
-            is_cleaned(Path::new("/tmp/hustings/a")) && !is_cleaned(Path::new("/var/lib/hustings"))
+            is_temporary(Path::new("/tmp/hustings/a"))
+                && !is_temporary(Path::new("/var/lib/hustings"))
         );
         for (action, errno, advice) in [
             ("sync", Errno::INVAL, "does not support fsync"),

@@ -13,9 +13,9 @@ use super::directory::{BlockFile, Directory};
 
 /// SplitMix64.
 #[derive(Debug, Clone)]
-pub(super) struct Chance(pub(super) u64);
+pub(super) struct Rng(pub(super) u64);
 
-impl Chance {
+impl Rng {
     pub(super) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -34,11 +34,11 @@ impl Chance {
 
 /// What becomes of writes that were not synced when the power goes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum Unsynced {
     Lost,
     Kept,
     /// Each write is lost, kept, cut somewhere, or keeps any of its sectors.
-    Drawn,
+    Random,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -70,7 +70,7 @@ struct State {
 #[derive(Debug, Clone)]
 pub(super) struct FaultyDisk {
     state: Rc<RefCell<State>>,
-    chance: Rc<RefCell<Chance>>,
+    rng: Rc<RefCell<Rng>>,
 }
 
 #[derive(Debug)]
@@ -81,20 +81,20 @@ pub(super) struct FaultyFile {
 
 impl FaultyDisk {
     pub(super) fn new(seed: u64) -> FaultyDisk {
-        FaultyDisk { state: Rc::default(), chance: Rc::new(RefCell::new(Chance(seed))) }
+        FaultyDisk { state: Rc::default(), rng: Rc::new(RefCell::new(Rng(seed))) }
     }
 
     /// Another disk with the same content and the same future.
     pub(super) fn fork(&self) -> FaultyDisk {
         FaultyDisk {
             state: Rc::new(RefCell::new(self.state.borrow().clone())),
-            chance: Rc::new(RefCell::new(self.chance.borrow().clone())),
+            rng: Rc::new(RefCell::new(self.rng.borrow().clone())),
         }
     }
 
     /// Draws from another seed from now on.
-    pub(super) fn chance(&self, seed: u64) {
-        *self.chance.borrow_mut() = Chance(seed);
+    pub(super) fn reseed(&self, seed: u64) {
+        *self.rng.borrow_mut() = Rng(seed);
     }
 
     /// Everything fails after that many written bytes and other operations.
@@ -153,20 +153,20 @@ impl FaultyDisk {
     }
 
     /// The power fails: the cache is gone.
-    pub(super) fn lose_power(&self, fate: Fate) {
+    pub(super) fn lose_power(&self, unsynced: Unsynced) {
         self.repair();
         let mut state = self.state.borrow_mut();
-        let chance = &mut *self.chance.borrow_mut();
+        let rng = &mut *self.rng.borrow_mut();
         for inode in &mut state.inodes {
             for (offset, bytes) in std::mem::take(&mut inode.dirty) {
-                tear(&mut inode.durable, offset, &bytes, fate, chance);
+                tear(&mut inode.durable, offset, &bytes, unsynced, rng);
             }
             inode.cached.clone_from(&inode.durable);
         }
-        let survived = match fate {
-            Fate::Lost => 0,
-            Fate::Kept => state.name_changes.len(),
-            Fate::Drawn => chance.below(state.name_changes.len() + 1),
+        let survived = match unsynced {
+            Unsynced::Lost => 0,
+            Unsynced::Kept => state.name_changes.len(),
+            Unsynced::Random => rng.below(state.name_changes.len() + 1),
         };
         if let Some(names) = survived.checked_sub(1).map(|at| state.name_changes[at].clone()) {
             state.durable_names = names;
@@ -176,7 +176,7 @@ impl FaultyDisk {
     }
 
     /// Flips bits of one byte, on the disk and in the cache.
-    pub(super) fn rot(&self, name: &str, at: usize, flip: u8) {
+    pub(super) fn flip_bits(&self, name: &str, at: usize, flip: u8) {
         let mut state = self.state.borrow_mut();
         let inode = state.names[name];
         let inode = &mut state.inodes[inode];
@@ -218,7 +218,7 @@ impl FaultyDisk {
     }
 }
 
-fn tear(durable: &mut Vec<u8>, offset: usize, bytes: &[u8], fate: Fate, chance: &mut Chance) {
+fn tear(durable: &mut Vec<u8>, offset: usize, bytes: &[u8], unsynced: Unsynced, rng: &mut Rng) {
     const SECTOR: usize = 512;
     let mut keep = |from: usize, to: usize| {
         if durable.len() < offset + to {
@@ -226,12 +226,12 @@ fn tear(durable: &mut Vec<u8>, offset: usize, bytes: &[u8], fate: Fate, chance: 
         }
         durable[offset + from..offset + to].copy_from_slice(&bytes[from..to]);
     };
-    match (fate, chance.below(4)) {
-        (Fate::Lost, _) | (Fate::Drawn, 0) => {}
-        (Fate::Kept, _) | (Fate::Drawn, 1) => keep(0, bytes.len()),
-        (Fate::Drawn, 2) => keep(0, chance.below(bytes.len() + 1)),
-        (Fate::Drawn, _) => {
-            for from in (0..bytes.len()).step_by(SECTOR).filter(|_| chance.one_in(2)) {
+    match (unsynced, rng.below(4)) {
+        (Unsynced::Lost, _) | (Unsynced::Random, 0) => {}
+        (Unsynced::Kept, _) | (Unsynced::Random, 1) => keep(0, bytes.len()),
+        (Unsynced::Random, 2) => keep(0, rng.below(bytes.len() + 1)),
+        (Unsynced::Random, _) => {
+            for from in (0..bytes.len()).step_by(SECTOR).filter(|_| rng.one_in(2)) {
                 keep(from, (from + SECTOR).min(bytes.len()));
             }
         }
@@ -281,7 +281,7 @@ impl Directory for FaultyDisk {
         Ok(())
     }
 
-    fn leads_to(&self, name: &str, file: &FaultyFile) -> io::Result<bool> {
+    fn resolves_to(&self, name: &str, file: &FaultyFile) -> io::Result<bool> {
         Ok(self.state.borrow().names.get(name) == Some(&file.inode))
     }
 
@@ -320,7 +320,7 @@ impl BlockFile for FaultyFile {
             *space -= len;
         }
         if state.short_writes {
-            len = len.min(1 + self.disk.chance.borrow_mut().below(100));
+            len = len.min(1 + self.disk.rng.borrow_mut().below(100));
         }
         let inode = &mut state.inodes[self.inode];
         let (start, end) = (offset as usize, offset as usize + len);
@@ -337,10 +337,10 @@ impl BlockFile for FaultyFile {
         let mut state = self.disk.state.borrow_mut();
         state.syncs += 1;
         let failed = std::mem::take(&mut state.fail_sync) || state.fail_syncs;
-        let fate = if failed { Fate::Drawn } else { Fate::Kept };
+        let unsynced = if failed { Unsynced::Random } else { Unsynced::Kept };
         let inode = &mut state.inodes[self.inode];
         for (offset, bytes) in std::mem::take(&mut inode.dirty) {
-            tear(&mut inode.durable, offset, &bytes, fate, &mut self.disk.chance.borrow_mut());
+            tear(&mut inode.durable, offset, &bytes, unsynced, &mut self.disk.rng.borrow_mut());
         }
         if failed { Err(io::Error::from_raw_os_error(5)) } else { Ok(()) }
     }

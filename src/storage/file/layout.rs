@@ -76,7 +76,7 @@ pub(super) fn file_name(group: &GroupId) -> String {
     if escaped.len() > ESCAPED_LEN_MAX {
         escaped.truncate(ESCAPED_LEN_MAX);
         // `~` is never left unescaped, so that no short name looks like this.
-        escaped.push_str(&format!("~{:016x}", hash(group.as_str().as_bytes())));
+        escaped.push_str(&format!("~{:016x}", fnv1a(group.as_str().as_bytes())));
     }
     format!("group-{escaped}.state")
 }
@@ -87,7 +87,7 @@ pub(super) fn staged_name(group: &GroupId) -> String {
 
 /// FNV-1a, 64 bit. Should two long names ever collide, the second group is refused as the wrong
 /// owner.
-fn hash(bytes: &[u8]) -> u64 {
-    let eat = |hash: u64, &byte: &u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
-    bytes.iter().fold(0xcbf2_9ce4_8422_2325, eat)
+fn fnv1a(bytes: &[u8]) -> u64 {
+    let mix = |hash: u64, &byte: &u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
+    bytes.iter().fold(0xcbf2_9ce4_8422_2325, mix)
 }

@@ -34,21 +34,21 @@ pub(super) struct Head {
 
 /// What two slots amount to.
 #[derive(Debug)]
-pub(super) struct Newest {
+pub(super) struct NewestLog {
     pub(super) at: usize,
     pub(super) head: Head,
     pub(super) log: Vec<u8>,
-    pub(super) other: Other,
+    pub(super) other: OtherSlot,
 }
 
 /// How the slot beside the newest one is.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Other {
+pub(super) enum OtherSlot {
     Copy,
     Older,
     Unreadable(String),
     /// It holds the beginning of the log, which the newest one has lost: neither may be written.
-    Needed,
+    HoldsPrefix,
 }
 
 impl Head {
@@ -86,12 +86,12 @@ impl Head {
     }
 }
 
-impl Newest {
+impl NewestLog {
     /// Chooses as [`slot::newest`] does. `read` fills a buffer from an offset of the file.
     pub(super) fn read(
         path: &Path,
         mut read: impl FnMut(u64, &mut [u8]) -> io::Result<()>,
-    ) -> Result<Newest, StorageError> {
+    ) -> Result<NewestLog, StorageError> {
         let mut heads = [None; 2];
         let slots = [0, 1].map(|at| {
             let head = Head::decode(&read_frame(&mut read, at)?).map_err(ReadError::Slot)?;
@@ -105,7 +105,7 @@ impl Newest {
         if let Some(head) = heads[at].filter(|head| head.sequence > newest.head.sequence)
             && let Ok(log) = read_log(&mut read, at, head, newest.log.clone())
         {
-            return Ok(Newest { at, head, log, other: Other::Needed });
+            return Ok(NewestLog { at, head, log, other: OtherSlot::HoldsPrefix });
         }
         Ok(newest)
     }
@@ -128,25 +128,27 @@ impl Newest {
 fn choose(
     path: &Path,
     slots: [Result<(Head, Vec<u8>), ReadError>; 2],
-) -> Result<Newest, StorageError> {
+) -> Result<NewestLog, StorageError> {
     let (at, (head, log), other) = match tolerate_one_io_error(path, slots)? {
         [Err(SlotError::UnknownVersion(found)), _] | [_, Err(SlotError::UnknownVersion(found))] => {
             return Err(unknown_version(path, found));
         }
-        [Ok(first), Ok(second)] if first == second => (0, first, Other::Copy),
-        [Ok(first), Ok(second)] if first.0.sequence > second.0.sequence => (0, first, Other::Older),
+        [Ok(first), Ok(second)] if first == second => (0, first, OtherSlot::Copy),
+        [Ok(first), Ok(second)] if first.0.sequence > second.0.sequence => {
+            (0, first, OtherSlot::Older)
+        }
         [Ok(first), Ok(second)] if first.0.sequence < second.0.sequence => {
-            (1, second, Other::Older)
+            (1, second, OtherSlot::Older)
         }
         [Ok((Head { sequence, .. }, _)), Ok(_)] => {
             let text = format!("both slots have the sequence number {sequence}");
             return Err(corrupt(path, &text, &text));
         }
-        [Ok(slot), Err(fault)] => (0, slot, Other::Unreadable(fault.to_string())),
-        [Err(fault), Ok(slot)] => (1, slot, Other::Unreadable(fault.to_string())),
+        [Ok(slot), Err(fault)] => (0, slot, OtherSlot::Unreadable(fault.to_string())),
+        [Err(fault), Ok(slot)] => (1, slot, OtherSlot::Unreadable(fault.to_string())),
         [Err(first), Err(second)] => return Err(corrupt(path, &first, &second)),
     };
-    Ok(Newest { at, head, log, other })
+    Ok(NewestLog { at, head, log, other })
 }
 
 /// Reads the rest of a log that begins with `log`. Piece by piece: a head may claim more than the

@@ -15,7 +15,7 @@ pub(super) const NAME: &str = "probe";
 const LEN: usize = 4096;
 
 /// Creates, writes, syncs and deletes a file.
-pub(super) fn new_file(directory: &mut impl Directory) -> Result<(), StorageError> {
+pub(super) fn write_new_file(directory: &mut impl Directory) -> Result<(), StorageError> {
     let path = directory.path().join(NAME);
     let mut file = directory.create(NAME).map_err(|source| io_error("create", &path, source))?;
     let written = write(&mut file, &path, 0, &[0xa5; LEN]);
@@ -25,7 +25,7 @@ pub(super) fn new_file(directory: &mut impl Directory) -> Result<(), StorageErro
 }
 
 /// Rewrites the last byte of the slot that the next save would overwrite anyway.
-pub(super) fn spare_slot(
+pub(super) fn touch_spare(
     file: &mut impl BlockFile,
     path: &Path,
     newest: usize,
@@ -47,7 +47,7 @@ fn write(
 
 #[cfg(test)]
 mod tests {
-    use super::super::faults::{Fate, FaultyDisk};
+    use super::super::faults::{FaultyDisk, Unsynced};
     use super::super::samples::{cluster, group, node, small};
     use super::super::store::Store;
     use super::*;
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sound_disk_costs_one_sync_and_keeps_no_file() {
+    fn probing_a_healthy_disk_syncs_once_and_leaves_no_file() {
         for groups in GROUPS {
             let (disk, mut store) = idle(groups);
             let syncs = disk.syncs();
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_disk_that_fails_is_noticed_and_heals() {
+    fn a_failed_idle_disk_is_detected_and_can_start_over() {
         let faults: [fn(&FaultyDisk); 3] =
             [|disk| disk.crash_after(0), |disk| disk.fill_up_after(0), FaultyDisk::fail_syncs];
         for (groups, fault) in GROUPS.into_iter().flat_map(|n| faults.map(|fault| (n, fault))) {
@@ -112,7 +112,7 @@ mod tests {
 
     /// A full disk, or a process that is out of file descriptors, can still vote.
     #[test]
-    fn a_failure_that_spares_the_state_files_costs_no_vote() {
+    fn a_failed_probe_file_alone_does_not_poison_the_store() {
         for groups in GROUPS {
             let (disk, mut store) = idle(groups);
             disk.fail_next_sync();
@@ -129,7 +129,7 @@ mod tests {
                 disk.fail_next_sync();
                 disk.crash_after(at);
                 let _ = store.verify();
-                disk.lose_power(Fate::Drawn);
+                disk.lose_power(Unsynced::Random);
                 assert_holds(&disk, groups, 2);
             }
         }

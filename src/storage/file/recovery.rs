@@ -5,9 +5,9 @@
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
-use super::directory::is_held;
+use super::directory::is_in_use;
 use super::errors::{corrupt, io_error};
-use super::log::Newest;
+use super::log::NewestLog;
 use super::slot::{self, SLOT_LEN, Slot};
 use super::{FileStorage, shared};
 use crate::clock::Clock;
@@ -33,7 +33,8 @@ pub struct Contents {
 pub fn read(directory: &Path) -> Result<Contents, StorageError> {
     let files = state_files(directory)?;
     let states = read_files(&files)?.into_iter().flatten().collect();
-    let held = is_held(directory, &files).map_err(|source| io_error("read", directory, source))?;
+    let held =
+        is_in_use(directory, &files).map_err(|source| io_error("read", directory, source))?;
     Ok(Contents { held, states })
 }
 
@@ -60,7 +61,7 @@ fn read_files(files: &[PathBuf]) -> Result<Vec<Vec<Slot>>, StorageError> {
 
 fn read_shared(path: &Path) -> Result<Vec<Slot>, StorageError> {
     let mut file = std::fs::File::open(path).map_err(|source| io_error("read", path, source))?;
-    let newest = Newest::read(path, |offset, into| {
+    let newest = NewestLog::read(path, |offset, into| {
         file.seek(SeekFrom::Start(offset))?;
         file.read_exact(into)
     })?;

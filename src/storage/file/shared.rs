@@ -8,9 +8,9 @@ use std::io;
 use std::path::PathBuf;
 
 use super::directory::{BlockFile, Directory};
-use super::errors::{found, io_error, read_back_differs};
+use super::errors::{io_error, lost_unless, read_back_differs};
 use super::layout::{file_name, slot_offset};
-use super::log::{Head, Newest, Other};
+use super::log::{Head, NewestLog, OtherSlot};
 use super::probe;
 use super::slot::{self, Owner, SLOT_LEN};
 use crate::record::HardState;
@@ -25,7 +25,7 @@ pub(super) const NAME: &str = "groups.state";
 const STAGED_NAME: &str = "groups.state.new";
 
 /// The least room for each group in a log, in bytes. A state with three members takes a quarter.
-const ROOM_MIN: usize = 1024;
+const GROUP_LEN_MIN: usize = 1024;
 
 /// States to save, one for each group.
 pub(super) type Batch<'a> = BTreeMap<&'a GroupId, &'a HardState>;
@@ -33,7 +33,7 @@ pub(super) type Batch<'a> = BTreeMap<&'a GroupId, &'a HardState>;
 /// **Invariant:** unless the file is to be replaced, slot `newest` holds `states` durably and is
 /// never written to, and the other one holds the same log without its end, `uncopied`.
 #[derive(Debug)]
-pub(super) struct Shared<F> {
+pub(super) struct SharedFile<F> {
     cluster: ClusterId,
     node: NodeId,
     path: PathBuf,
@@ -43,12 +43,12 @@ pub(super) struct Shared<F> {
     newest: usize,
     head: Head,
     uncopied: Vec<u8>,
-    next: Next,
+    next: NextSave,
 }
 
 /// The least that the next save has to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Next {
+enum NextSave {
     Append,
     /// The log is a predecessor's, and may have been read from a cache.
     Rewrite,
@@ -57,13 +57,13 @@ enum Next {
 }
 
 /// States on their way to the disk.
-pub(super) struct Write<'a, F> {
+pub(super) struct Prepared<'a, F> {
     batch: Batch<'a>,
     head: Head,
-    way: Way<F>,
+    mode: Mode<F>,
 }
 
-enum Way<F> {
+enum Mode<F> {
     /// These bytes follow the log.
     Append(Vec<u8>),
     /// These bytes are the log.
@@ -72,16 +72,16 @@ enum Way<F> {
     Replace(F),
 }
 
-impl<F> Write<'_, F> {
+impl<F> Prepared<'_, F> {
     pub(super) fn replaces(&self) -> bool {
-        matches!(self.way, Way::Replace(_))
+        matches!(self.mode, Mode::Replace(_))
     }
 }
 
-impl<F: BlockFile> Shared<F> {
-    pub(super) fn new(cluster: ClusterId, node: NodeId, path: PathBuf) -> Shared<F> {
+impl<F: BlockFile> SharedFile<F> {
+    pub(super) fn new(cluster: ClusterId, node: NodeId, path: PathBuf) -> SharedFile<F> {
         let (states, head, uncopied) = Default::default();
-        Shared {
+        SharedFile {
             cluster,
             node,
             path,
@@ -90,23 +90,23 @@ impl<F: BlockFile> Shared<F> {
             newest: 0,
             head,
             uncopied,
-            next: Next::Rewrite,
+            next: NextSave::Rewrite,
         }
     }
 
     /// Reads a file that was synced, and keeps it.
     pub(super) fn open(&mut self, mut file: F) -> Result<(), StorageError> {
-        let (Newest { at, head, log, other }, states) = self.read(&mut file)?;
+        let (NewestLog { at, head, log, other }, states) = self.read(&mut file)?;
         let path = self.path.display();
-        if let Other::Unreadable(fault) = &other {
+        if let OtherSlot::Unreadable(fault) = &other {
             tracing::warn!(file = %path, slot = 1 - at, fault, "one copy in the state file is unreadable: using the other copy");
         }
         match other {
-            Other::Copy => {}
-            Other::Older | Other::Unreadable(_) => self.uncopied = log,
-            Other::Needed => {
+            OtherSlot::Copy => {}
+            OtherSlot::Older | OtherSlot::Unreadable(_) => self.uncopied = log,
+            OtherSlot::HoldsPrefix => {
                 tracing::warn!(file = %path, slot = at, "one copy in the state file is damaged: recovered from the other copy");
-                self.give_up_file();
+                self.require_new_file();
             }
         }
         (self.file, self.states, self.newest, self.head) = (Some(file), states, at, head);
@@ -122,24 +122,28 @@ impl<F: BlockFile> Shared<F> {
     }
 
     /// Whatever is saved next goes to a new file.
-    pub(super) fn give_up_file(&mut self) {
-        self.next = Next::Replace;
+    pub(super) fn require_new_file(&mut self) {
+        self.next = NextSave::Replace;
     }
 
-    pub(super) fn stay_young(&mut self) {
-        self.file.iter_mut().for_each(BlockFile::stay_young);
+    pub(super) fn refresh_mtime(&mut self) {
+        self.file.iter_mut().for_each(BlockFile::refresh_mtime);
     }
 
     /// Whether the file takes a write; `None` if it may not be written.
     pub(super) fn probe(&mut self) -> Option<Result<(), StorageError>> {
-        let file = self.file.as_mut().filter(|_| self.next != Next::Replace)?;
-        Some(probe::spare_slot(file, &self.path, self.newest))
+        let file = self.file.as_mut().filter(|_| self.next != NextSave::Replace)?;
+        Some(probe::touch_spare(file, &self.path, self.newest))
     }
 
     /// Whether a restart would find the file.
-    pub(super) fn find(&self, directory: &impl Directory<File = F>) -> Result<(), StorageError> {
-        let leads = self.file.as_ref().map_or(Ok(false), |file| directory.leads_to(NAME, file));
-        found(&self.path, leads)
+    pub(super) fn check_not_lost(
+        &self,
+        directory: &impl Directory<File = F>,
+    ) -> Result<(), StorageError> {
+        let resolves =
+            self.file.as_ref().map_or(Ok(false), |file| directory.resolves_to(NAME, file));
+        lost_unless(&self.path, resolves)
     }
 
     /// Chooses the cheapest way to save the batch, `None` if it is empty. Changes nothing that is
@@ -148,7 +152,7 @@ impl<F: BlockFile> Shared<F> {
         &self,
         directory: &mut impl Directory<File = F>,
         batch: Batch<'a>,
-    ) -> Result<Option<Write<'a, F>>, StorageError> {
+    ) -> Result<Option<Prepared<'a, F>>, StorageError> {
         if batch.is_empty() {
             return Ok(None);
         }
@@ -163,8 +167,12 @@ impl<F: BlockFile> Shared<F> {
         for (group, state) in &batch {
             log.extend(self.encode(group, head.sequence, state)?);
         }
-        if self.next == Next::Append && head.len + log.len() as u64 <= head.capacity {
-            return Ok(Some(Write { batch, head: head.extended(&log), way: Way::Append(log) }));
+        if self.next == NextSave::Append && head.len + log.len() as u64 <= head.capacity {
+            return Ok(Some(Prepared {
+                batch,
+                head: head.extended(&log),
+                mode: Mode::Append(log),
+            }));
         }
         let mut groups = batch.len();
         for (group, state) in self.states.iter().filter(|(group, _)| !batch.contains_key(group)) {
@@ -173,34 +181,35 @@ impl<F: BlockFile> Shared<F> {
         }
         head = Head::empty(head.sequence, head.capacity).extended(&log);
         // A log that is nearly full from the start would be rewritten at nearly every save.
-        if self.next != Next::Replace && head.len <= head.capacity / 4 * 3 {
-            return Ok(Some(Write { batch, head, way: Way::Rewrite(log) }));
+        if self.next != NextSave::Replace && head.len <= head.capacity / 4 * 3 {
+            return Ok(Some(Prepared { batch, head, mode: Mode::Rewrite(log) }));
         }
-        head.capacity = (2 * log.len()).max(groups * ROOM_MIN).next_multiple_of(SLOT_LEN) as u64;
-        self.spare_other_disks(directory, &batch)?;
-        Ok(Some(Write { batch, head, way: Way::Replace(stage(directory, head, &log)?) }))
+        head.capacity =
+            (2 * log.len()).max(groups * GROUP_LEN_MIN).next_multiple_of(SLOT_LEN) as u64;
+        self.refuse_foreign(directory, &batch)?;
+        Ok(Some(Prepared { batch, head, mode: Mode::Replace(stage(directory, head, &log)?) }))
     }
 
     /// Makes the states durable, with one sync.
     pub(super) fn write(
         &mut self,
         directory: &mut impl Directory<File = F>,
-        Write { batch, head, way }: Write<'_, F>,
+        Prepared { batch, head, mode }: Prepared<'_, F>,
     ) -> Result<(), StorageError> {
-        self.give_up_file();
-        let mut lacking = std::mem::take(&mut self.uncopied);
-        match way {
-            Way::Append(end) => {
-                lacking.extend_from_slice(&end);
-                self.write_other(head, &lacking)?;
-                self.uncopied = end;
+        self.require_new_file();
+        let mut missing = std::mem::take(&mut self.uncopied);
+        match mode {
+            Mode::Append(suffix) => {
+                missing.extend_from_slice(&suffix);
+                self.write_spare(head, &missing)?;
+                self.uncopied = suffix;
             }
-            Way::Rewrite(log) => {
-                self.write_other(head, &log)?;
+            Mode::Rewrite(log) => {
+                self.write_spare(head, &log)?;
                 self.uncopied = log;
             }
-            Way::Replace(file) => {
-                found(directory.path(), directory.is_ours())?;
+            Mode::Replace(file) => {
+                lost_unless(directory.path(), directory.holds_lock())?;
                 let failed = |source| io_error("create", &self.path, source);
                 directory.rename(STAGED_NAME, NAME).map_err(failed)?;
                 // Also if the sync fails: it is not to be taken for the file of another disk.
@@ -209,16 +218,16 @@ impl<F: BlockFile> Shared<F> {
             }
         }
         self.states.extend(batch.into_iter().map(|(group, state)| (group.clone(), state.clone())));
-        (self.newest, self.head, self.next) = (1 - self.newest, head, Next::Append);
+        (self.newest, self.head, self.next) = (1 - self.newest, head, NextSave::Append);
         Ok(())
     }
 
     /// Makes the other slot a copy, durably.
     pub(super) fn copy(&mut self) -> Result<(), StorageError> {
-        if !self.uncopied.is_empty() && self.next != Next::Replace {
-            let next = std::mem::replace(&mut self.next, Next::Replace);
-            let lacking = std::mem::take(&mut self.uncopied);
-            self.write_other(self.head, &lacking)?;
+        if !self.uncopied.is_empty() && self.next != NextSave::Replace {
+            let next = std::mem::replace(&mut self.next, NextSave::Replace);
+            let missing = std::mem::take(&mut self.uncopied);
+            self.write_spare(self.head, &missing)?;
             self.next = next;
         }
         Ok(())
@@ -226,17 +235,17 @@ impl<F: BlockFile> Shared<F> {
 
     /// Where the name does not lead to this file, a process may have been started meanwhile, and
     /// have voted with disks of its own: in a shared file, or in one for each group.
-    pub(super) fn spare_other_disks(
+    pub(super) fn refuse_foreign(
         &self,
         directory: &mut impl Directory<File = F>,
         batch: &Batch<'_>,
     ) -> Result<(), StorageError> {
-        match self.find(directory) {
+        match self.check_not_lost(directory) {
             Err(StorageError::Lost { .. }) => {}
             found => return found,
         }
         for group in self.states.keys() {
-            if let Some(path) = own_file(directory, group)? {
+            if let Some(path) = own_file_path(directory, group)? {
                 return Err(StorageError::Replaced { path });
             }
         }
@@ -254,8 +263,11 @@ impl<F: BlockFile> Shared<F> {
         }
     }
 
-    fn read(&self, file: &mut F) -> Result<(Newest, BTreeMap<GroupId, HardState>), StorageError> {
-        let newest = Newest::read(&self.path, |offset, into| file.read_exact_at(offset, into))?;
+    fn read(
+        &self,
+        file: &mut F,
+    ) -> Result<(NewestLog, BTreeMap<GroupId, HardState>), StorageError> {
+        let newest = NewestLog::read(&self.path, |offset, into| file.read_exact_at(offset, into))?;
         let mut states = BTreeMap::new();
         for (group, slot) in newest.states(&self.path)? {
             let owner = self.owner(&group);
@@ -268,10 +280,10 @@ impl<F: BlockFile> Shared<F> {
         Ok((newest, states))
     }
 
-    fn write_other(&mut self, head: Head, end: &[u8]) -> Result<(), StorageError> {
+    fn write_spare(&mut self, head: Head, suffix: &[u8]) -> Result<(), StorageError> {
         let path = &self.path;
         let file = self.file.as_mut().ok_or_else(|| StorageError::Lost { path: path.clone() })?;
-        let written = write_slot(file, 1 - self.newest, head, end);
+        let written = write_slot(file, 1 - self.newest, head, suffix);
         written.map_err(|source| io_error("write", path, source))?;
         file.sync().map_err(|source| io_error("sync", path, source))
     }
@@ -295,7 +307,7 @@ impl<F: BlockFile> Shared<F> {
 }
 
 /// The file of this group alone, if there is one. It must not be open.
-pub(super) fn own_file(
+pub(super) fn own_file_path(
     directory: &mut impl Directory,
     group: &GroupId,
 ) -> Result<Option<PathBuf>, StorageError> {
@@ -319,14 +331,14 @@ fn stage<D: Directory>(directory: &mut D, head: Head, log: &[u8]) -> Result<D::F
         .map_err(|source| io_error("write", &path, source))?;
     file.sync().map_err(|source| io_error("sync", &path, source))?;
     file.drop_cache();
-    match Newest::read(&path, |offset, into| file.read_exact_at(offset, into)) {
-        Ok(read) if read.head == head && read.other == Other::Copy => Ok(file),
+    match NewestLog::read(&path, |offset, into| file.read_exact_at(offset, into)) {
+        Ok(read) if read.head == head && read.other == OtherSlot::Copy => Ok(file),
         _ => Err(read_back_differs(&path)),
     }
 }
 
 /// Writes the end of a log, and its head. They may reach the disk in any order: the checksum tells.
-fn write_slot(file: &mut impl BlockFile, at: usize, head: Head, end: &[u8]) -> io::Result<()> {
-    file.write_all_at(head.log_offset(at) + head.len - end.len() as u64, end)?;
+fn write_slot(file: &mut impl BlockFile, at: usize, head: Head, suffix: &[u8]) -> io::Result<()> {
+    file.write_all_at(head.log_offset(at) + head.len - suffix.len() as u64, suffix)?;
     file.write_all_at(slot_offset(at), &head.encode())
 }

@@ -386,7 +386,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_encoded_is_decoded() {
+    fn decoding_reverses_encoding() {
         for (sequence, state) in
             [(1, HardState::new(DiskId(7), Duration::MAX)), (u64::MAX, small(3)), (2, largest(4))]
         {
@@ -407,7 +407,7 @@ mod tests {
     const PINNED: (usize, u32) = (235, 416_201_081);
 
     #[test]
-    fn every_damaged_byte_and_every_cut_is_found() {
+    fn every_damaged_byte_and_truncation_is_detected() {
         let bytes = encode(&owner(), 9, &small(5));
         for at in 0..bytes.len() {
             for flip in [0x01, 0x80, 0xff] {
@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_version_is_told_from_damage() {
+    fn a_newer_version_is_distinguished_from_damage() {
         let mut bytes = encode(&owner(), 9, &small(5));
         bytes[16] = 2;
         assert!(
@@ -451,7 +451,7 @@ mod tests {
 
     /// A file is input: whatever stands under a matching checksum gives an error, never a panic.
     #[test]
-    fn nonsense_under_a_matching_checksum_is_refused_without_a_panic() {
+    fn an_invalid_body_with_a_valid_checksum_is_refused() {
         let bytes = encode(&owner(), 9, &small(5));
         for at in HEADER_LEN..bytes.len() {
             for value in [0, 1, 0x7f, 0xff] {

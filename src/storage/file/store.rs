@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use super::directory::{BlockFile, Directory};
-use super::errors::{found, io_error, read_back_differs};
+use super::errors::{io_error, lost_unless, read_back_differs};
 use super::layout::{file_name, read_slot, slot_offset, staged_name, tolerate_one_io_error};
 use super::probe;
-use super::shared::{self, Batch, Shared, own_file};
+use super::shared::{self, Batch, SharedFile, own_file_path};
 use super::slot::{self, Newest, Owner, SLOT_LEN, Slot};
 use crate::record::HardState;
 use crate::storage::{FEW_GROUPS, StorageError};
@@ -20,14 +20,14 @@ use crate::types::{ClusterId, GroupId, NodeId};
 pub(super) struct Store<D: Directory> {
     cluster: ClusterId,
     node: NodeId,
-    groups: BTreeMap<GroupId, Group<D::File>>,
-    shared: Shared<D::File>,
+    groups: BTreeMap<GroupId, OwnFile<D::File>>,
+    shared: SharedFile<D::File>,
     /// Whether the shared file was read, or found missing.
-    knows_shared: bool,
+    is_shared_loaded: bool,
     /// What the disk holds of these groups is unknown since a failure.
     failed: BTreeMap<GroupId, Failure>,
     /// The last check could not write a new file, and the log has said so.
-    refuses_new_files: bool,
+    cannot_create_files: bool,
     /// Dropped last, and its lock with it: whoever gets that finds the files free.
     directory: D,
 }
@@ -41,7 +41,7 @@ struct Failure {
 /// **Invariant:** slot `newest` holds `state` durably, and nothing is ever written to it. Only the
 /// other one is, and only after its sync do they change places.
 #[derive(Debug)]
-struct Group<F> {
+struct OwnFile<F> {
     file: F,
     path: PathBuf,
     newest: usize,
@@ -52,7 +52,7 @@ struct Group<F> {
 }
 
 /// A state on its way to the disk.
-struct Write {
+struct Prepared {
     owner: Owner,
     sequence: u64,
     state: HardState,
@@ -70,7 +70,7 @@ impl<D: Directory> Store<D> {
         let synced = directory.sync();
         synced.map_err(|source| io_error("sync", directory.path(), source))?;
         let shared =
-            Shared::new(cluster.clone(), node.clone(), directory.path().join(shared::NAME));
+            SharedFile::new(cluster.clone(), node.clone(), directory.path().join(shared::NAME));
         let (groups, failed) = (BTreeMap::new(), BTreeMap::new());
         Ok(Store {
             directory,
@@ -78,17 +78,17 @@ impl<D: Directory> Store<D> {
             node,
             groups,
             shared,
-            knows_shared: false,
+            is_shared_loaded: false,
             failed,
-            refuses_new_files: false,
+            cannot_create_files: false,
         })
     }
 
     pub(super) fn load(&mut self, group: &GroupId) -> Result<Option<HardState>, StorageError> {
-        self.refuse_after_failure([group])?;
+        self.check_not_poisoned([group])?;
         self.open_shared(group)?;
         if let Some(state) = self.shared.states().get(group) {
-            let Some(path) = own_file(&mut self.directory, group)? else {
+            let Some(path) = own_file_path(&mut self.directory, group)? else {
                 return Ok(Some(state.clone()));
             };
             return Err(StorageError::Other(format!(
@@ -102,14 +102,14 @@ impl<D: Directory> Store<D> {
     }
 
     pub(super) fn save(&mut self, states: &[(GroupId, HardState)]) -> Result<(), StorageError> {
-        self.refuse_after_failure(states.iter().map(|(group, _)| group))?;
-        let (alone, together) = self.divide(states)?;
-        let mut writes = Vec::with_capacity(alone.len());
-        for (group, state) in alone {
+        self.check_not_poisoned(states.iter().map(|(group, _)| group))?;
+        let (own_batch, shared_batch) = self.partition(states)?;
+        let mut writes = Vec::with_capacity(own_batch.len());
+        for (group, state) in own_batch {
             self.open_group(group)?;
             writes.push(self.prepare(group, state)?);
         }
-        let together = self.shared.prepare(&mut self.directory, together)?;
+        let shared_batch = self.shared.prepare(&mut self.directory, shared_batch)?;
         let mut staged = BTreeMap::new();
         for write in &writes {
             if !self.groups.contains_key(&write.owner.group) {
@@ -119,40 +119,40 @@ impl<D: Directory> Store<D> {
         // Until here nothing was changed, and a failure concerns one group. From here on a failure
         // leaves doubt.
         let written: Vec<GroupId> = states.iter().map(|(group, _)| group.clone()).collect();
-        let saved = self.write(writes, staged).and_then(|()| self.write_shared(together));
-        let saved = saved.and_then(|()| self.find(&written));
+        let saved = self.write(writes, staged).and_then(|()| self.write_shared(shared_batch));
+        let saved = saved.and_then(|()| self.check_not_lost(&written));
         self.poison_if_failed(saved, &written)
     }
 
     /// The states for files of their own, and those for the shared one. Of two states of one group
     /// the later one counts.
-    fn divide<'a>(
+    fn partition<'a>(
         &mut self,
         states: &'a [(GroupId, HardState)],
     ) -> Result<(Batch<'a>, Batch<'a>), StorageError> {
         let states: Batch<'a> = states.iter().map(|(group, state)| (group, state)).collect();
         let are_many = states.len() > FEW_GROUPS;
-        let (mut alone, mut together) = (Batch::new(), Batch::new());
+        let (mut own_batch, mut shared_batch) = (Batch::new(), Batch::new());
         for (group, state) in states {
             self.open_shared(group)?;
             let may_join = (are_many || self.shared.exists()) && !self.groups.contains_key(group);
             let shares = self.shared.states().contains_key(group)
-                || may_join && own_file(&mut self.directory, group)?.is_none();
-            let batch = if shares { &mut together } else { &mut alone };
+                || may_join && own_file_path(&mut self.directory, group)?.is_none();
+            let batch = if shares { &mut shared_batch } else { &mut own_batch };
             batch.insert(group, state);
         }
-        Ok((alone, together))
+        Ok((own_batch, shared_batch))
     }
 
     /// A file that was deleted takes writes as any other, and no restart finds them: before a save
     /// counts, and now and then, what is open is compared with what its name leads to.
-    fn find(&self, groups: &[GroupId]) -> Result<(), StorageError> {
-        found(self.directory.path(), self.directory.is_ours())?;
+    fn check_not_lost(&self, groups: &[GroupId]) -> Result<(), StorageError> {
+        lost_unless(self.directory.path(), self.directory.holds_lock())?;
         if groups.iter().any(|group| self.shared.states().contains_key(group)) {
-            self.shared.find(&self.directory)?;
+            self.shared.check_not_lost(&self.directory)?;
         }
         for (id, group) in groups.iter().filter_map(|group| self.groups.get_key_value(group)) {
-            found(&group.path, self.directory.leads_to(&file_name(id), &group.file))?;
+            lost_unless(&group.path, self.directory.resolves_to(&file_name(id), &group.file))?;
         }
         Ok(())
     }
@@ -160,15 +160,15 @@ impl<D: Directory> Store<D> {
     pub(super) fn verify(&mut self) -> Result<(), StorageError> {
         let failed = &self.failed;
         let groups = self.groups.keys().chain(self.shared.states().keys());
-        let sound: Vec<GroupId> =
+        let healthy: Vec<GroupId> =
             groups.filter(|group| !failed.contains_key(group)).cloned().collect();
-        if sound.is_empty() {
+        if healthy.is_empty() {
             return Ok(());
         }
-        self.directory.stay_young();
-        self.shared.stay_young();
-        self.groups.values_mut().for_each(|group| group.file.stay_young());
-        let found = self.find(&sound);
+        self.directory.refresh_mtime();
+        self.shared.refresh_mtime();
+        self.groups.values_mut().for_each(|group| group.file.refresh_mtime());
+        let found = self.check_not_lost(&healthy);
         let checked = found.and_then(|()| self.probe());
         self.poison_if_failed(checked, &[])
     }
@@ -176,8 +176,8 @@ impl<D: Directory> Store<D> {
     /// Fails only if a save would: a save overwrites its file, which works also where no new file
     /// can be written, as on most full disks.
     fn probe(&mut self) -> Result<(), StorageError> {
-        let Err(error) = probe::new_file(&mut self.directory) else {
-            if std::mem::take(&mut self.refuses_new_files) {
+        let Err(error) = probe::write_new_file(&mut self.directory) else {
+            if std::mem::take(&mut self.cannot_create_files) {
                 crate::logging::defer(|| {
                     tracing::info!(target: "hustings::storage", "files can be created in the data directory again");
                 });
@@ -185,10 +185,10 @@ impl<D: Directory> Store<D> {
             return Ok(());
         };
         let own = self.groups.iter_mut().find(|(id, _)| !self.failed.contains_key(id));
-        let own = own.map(|(_, own)| probe::spare_slot(&mut own.file, &own.path, own.newest));
+        let own = own.map(|(_, own)| probe::touch_spare(&mut own.file, &own.path, own.newest));
         let Some(overwritten) = own.or_else(|| self.shared.probe()) else { return Err(error) };
         overwritten?;
-        if !std::mem::replace(&mut self.refuses_new_files, true) {
+        if !std::mem::replace(&mut self.cannot_create_files, true) {
             // A log that blocks must not delay a vote.
             crate::logging::defer(move || {
                 tracing::warn!(
@@ -203,12 +203,12 @@ impl<D: Directory> Store<D> {
     pub(super) fn settle(&mut self) -> Result<(), StorageError> {
         let mut settled = Ok(());
         let failed = &self.failed;
-        let sound = self
+        let healthy = self
             .groups
             .iter_mut()
             .filter(|(id, _)| !failed.contains_key(id))
             .map(|(_, group)| group);
-        for group in sound.filter(|group| group.uncopied.is_some()) {
+        for group in healthy.filter(|group| group.uncopied.is_some()) {
             settled = group.copy();
             if settled.is_err() {
                 break;
@@ -225,14 +225,14 @@ impl<D: Directory> Store<D> {
         &mut self,
         states: &[(GroupId, HardState)],
     ) -> Result<(), StorageError> {
-        self.directory.reclaim()?;
-        let (alone, together) = self.divide(states)?;
-        if !alone.is_empty() {
-            self.shared.spare_other_disks(&mut self.directory, &together)?;
+        self.directory.relock()?;
+        let (own_batch, shared_batch) = self.partition(states)?;
+        if !own_batch.is_empty() {
+            self.shared.refuse_foreign(&mut self.directory, &shared_batch)?;
         }
-        self.start_over_together(together)?;
-        for (group, state) in alone {
-            self.spare_other_disk(group, state)?;
+        self.start_over_shared(shared_batch)?;
+        for (group, state) in own_batch {
+            self.refuse_foreign(group, state)?;
             let write = self.prepare(group, state)?;
             let mut file = self.stage(&write)?;
             file.drop_cache();
@@ -242,7 +242,7 @@ impl<D: Directory> Store<D> {
             }
             // What takes the place of a file could take that of another process's, which a write to
             // an open one never does.
-            self.find(&[])?;
+            self.check_not_lost(&[])?;
             self.publish(file, write)?;
             self.failed.remove(group);
         }
@@ -251,16 +251,16 @@ impl<D: Directory> Store<D> {
 
     /// The first groups that start over after a failure replace the shared file. For those that
     /// follow it is one that never failed.
-    fn start_over_together(&mut self, batch: Batch<'_>) -> Result<(), StorageError> {
+    fn start_over_shared(&mut self, batch: Batch<'_>) -> Result<(), StorageError> {
         if batch.is_empty() {
             return Ok(());
         }
-        if self.shared.find(&self.directory).is_err() {
-            self.shared.give_up_file();
+        if self.shared.check_not_lost(&self.directory).is_err() {
+            self.shared.require_new_file();
         }
         let written: Vec<GroupId> = batch.keys().copied().cloned().collect();
         let write = self.shared.prepare(&mut self.directory, batch)?;
-        let saved = self.write_shared(write).and_then(|()| self.find(&written));
+        let saved = self.write_shared(write).and_then(|()| self.check_not_lost(&written));
         self.poison_if_failed(saved, &written)?;
         for group in &written {
             self.failed.remove(group);
@@ -272,7 +272,7 @@ impl<D: Directory> Store<D> {
     /// never heard of a failure.
     fn write_shared(
         &mut self,
-        write: Option<shared::Write<'_, D::File>>,
+        write: Option<shared::Prepared<'_, D::File>>,
     ) -> Result<(), StorageError> {
         let Some(write) = write else { return Ok(()) };
         let replaces = write.replaces();
@@ -286,15 +286,16 @@ impl<D: Directory> Store<D> {
     /// Where another file stands in the place of this group's, only what this disk itself wrote may
     /// be replaced: a process that was started there meanwhile has minted a disk of its own, and
     /// voted with it.
-    fn spare_other_disk(&mut self, group: &GroupId, state: &HardState) -> Result<(), StorageError> {
+    fn refuse_foreign(&mut self, group: &GroupId, state: &HardState) -> Result<(), StorageError> {
         let name = file_name(group);
         let path = self.directory.path().join(&name);
-        let held = self.groups.get(group).map(|held| self.directory.leads_to(&name, &held.file));
-        if held.transpose().map_err(|source| io_error("find", &path, source))? == Some(true) {
+        let is_same =
+            self.groups.get(group).map(|open| self.directory.resolves_to(&name, &open.file));
+        if is_same.transpose().map_err(|source| io_error("find", &path, source))? == Some(true) {
             return Ok(());
         }
         let file = self.directory.open(&name).map_err(|source| io_error("open", &path, source))?;
-        match file.map(|file| Group::open(file, path.clone(), &self.owner(group))) {
+        match file.map(|file| OwnFile::open(file, path.clone(), &self.owner(group))) {
             // Nobody can start with what is unreadable.
             None | Some(Err(StorageError::Io { .. } | StorageError::Corrupt { .. })) => Ok(()),
             Some(Err(error)) => Err(error),
@@ -308,7 +309,7 @@ impl<D: Directory> Store<D> {
 
     /// After a failed sync the system may forget what was not written and report success the next
     /// time: nothing that this value could still do would prove anything.
-    fn refuse_after_failure<'a>(
+    fn check_not_poisoned<'a>(
         &self,
         groups: impl IntoIterator<Item = &'a GroupId>,
     ) -> Result<(), StorageError> {
@@ -334,7 +335,7 @@ impl<D: Directory> Store<D> {
         };
         if let Some((path, cause)) = failure {
             let failure = Failure { path: path.clone(), cause };
-            self.shared.give_up_file();
+            self.shared.require_new_file();
             for group in self.groups.keys().chain(self.shared.states().keys()).chain(new) {
                 self.failed.insert(group.clone(), failure.clone());
             }
@@ -349,19 +350,19 @@ impl<D: Directory> Store<D> {
         }
         let name = file_name(group);
         let Some(file) = self.open_synced(&name, group)? else { return Ok(()) };
-        let opened = Group::open(file, self.directory.path().join(&name), &self.owner(group))?;
+        let opened = OwnFile::open(file, self.directory.path().join(&name), &self.owner(group))?;
         self.groups.insert(group.clone(), opened);
         Ok(())
     }
 
     /// As [`Store::open_group`], for the shared file, in which that group may be.
     fn open_shared(&mut self, group: &GroupId) -> Result<(), StorageError> {
-        if !self.knows_shared
+        if !self.is_shared_loaded
             && let Some(file) = self.open_synced(shared::NAME, group)?
         {
             self.shared.open(file)?;
         }
-        self.knows_shared = true;
+        self.is_shared_loaded = true;
         Ok(())
     }
 
@@ -382,7 +383,7 @@ impl<D: Directory> Store<D> {
         Ok(Some(file))
     }
 
-    fn prepare(&self, group: &GroupId, state: &HardState) -> Result<Write, StorageError> {
+    fn prepare(&self, group: &GroupId, state: &HardState) -> Result<Prepared, StorageError> {
         let sequence = match self.groups.get(group) {
             None => Some(1),
             Some(group) => group.sequence.checked_add(1),
@@ -396,19 +397,19 @@ impl<D: Directory> Store<D> {
         if frame.len() > SLOT_LEN {
             return Err(StorageError::TooLarge { path: path(), size: frame.len(), max: SLOT_LEN });
         }
-        Ok(Write { owner, sequence, state: state.clone(), frame })
+        Ok(Prepared { owner, sequence, state: state.clone(), frame })
     }
 
     /// Writes first and syncs then, so that the system may do several groups at once. The groups
     /// are open, and new files are staged.
     fn write(
         &mut self,
-        writes: Vec<Write>,
+        writes: Vec<Prepared>,
         mut staged: BTreeMap<GroupId, D::File>,
     ) -> Result<(), StorageError> {
         for write in &writes {
             if let Some(group) = self.groups.get_mut(&write.owner.group) {
-                group.write_other(&write.frame)?;
+                group.write_spare(&write.frame)?;
             }
         }
         for write in writes {
@@ -427,7 +428,7 @@ impl<D: Directory> Store<D> {
     ///
     /// If it fails nothing was changed: what stands beside the name is never read, and replaced the
     /// next time.
-    fn stage(&mut self, write: &Write) -> Result<D::File, StorageError> {
+    fn stage(&mut self, write: &Prepared) -> Result<D::File, StorageError> {
         let name = staged_name(&write.owner.group);
         let path = self.directory.path().join(&name);
         let mut image = vec![0; 2 * SLOT_LEN];
@@ -441,16 +442,18 @@ impl<D: Directory> Store<D> {
         Ok(file)
     }
 
-    fn publish(&mut self, file: D::File, write: Write) -> Result<(), StorageError> {
-        let Write { owner, sequence, state, .. } = write;
+    fn publish(&mut self, file: D::File, write: Prepared) -> Result<(), StorageError> {
+        let Prepared { owner, sequence, state, .. } = write;
         let name = file_name(&owner.group);
         let path = self.directory.path().join(&name);
         let renamed = self.directory.rename(&staged_name(&owner.group), &name);
         renamed
             .and_then(|()| self.directory.sync())
             .map_err(|source| io_error("create", &path, source))?;
-        self.groups
-            .insert(owner.group, Group { file, path, newest: 0, sequence, state, uncopied: None });
+        self.groups.insert(
+            owner.group,
+            OwnFile { file, path, newest: 0, sequence, state, uncopied: None },
+        );
         Ok(())
     }
 
@@ -459,8 +462,8 @@ impl<D: Directory> Store<D> {
     }
 }
 
-impl<F: BlockFile> Group<F> {
-    fn open(mut file: F, path: PathBuf, owner: &Owner) -> Result<Group<F>, StorageError> {
+impl<F: BlockFile> OwnFile<F> {
+    fn open(mut file: F, path: PathBuf, owner: &Owner) -> Result<OwnFile<F>, StorageError> {
         let slots = tolerate_one_io_error(&path, [0, 1].map(|at| read_slot(&mut file, at)))?;
         let Newest { at, slot, copied, fault } = slot::newest(&path, owner, slots)?;
         if let Some(fault) = fault {
@@ -469,11 +472,11 @@ impl<F: BlockFile> Group<F> {
         }
         let uncopied = (!copied).then(|| slot::encode(owner, slot.sequence, &slot.state));
         let Slot { sequence, state, .. } = slot;
-        Ok(Group { file, path, newest: at, sequence, state, uncopied })
+        Ok(OwnFile { file, path, newest: at, sequence, state, uncopied })
     }
 
     /// Writes the frame to the slot that does not hold the newest state.
-    fn write_other(&mut self, frame: &[u8]) -> Result<(), StorageError> {
+    fn write_spare(&mut self, frame: &[u8]) -> Result<(), StorageError> {
         let offset = slot_offset(1 - self.newest);
         self.file
             .write_all_at(offset, frame)
@@ -484,7 +487,7 @@ impl<F: BlockFile> Group<F> {
         self.file.sync().map_err(|source| io_error("sync", &self.path, source))
     }
 
-    fn advance(&mut self, write: Write) {
+    fn advance(&mut self, write: Prepared) {
         self.newest = 1 - self.newest;
         self.sequence = write.sequence;
         self.state = write.state;
@@ -494,7 +497,7 @@ impl<F: BlockFile> Group<F> {
     /// Makes the other slot a copy, durably: until then rot of the newest one would lose it.
     fn copy(&mut self) -> Result<(), StorageError> {
         if let Some(frame) = self.uncopied.take() {
-            self.write_other(&frame)?;
+            self.write_spare(&frame)?;
             self.sync()?;
         }
         Ok(())

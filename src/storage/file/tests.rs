@@ -1,7 +1,7 @@
 //! The store on a faulty disk: whatever happens, an acknowledged state is found again, or the start
 //! is refused.
 
-use super::faults::{Chance, Fate, FaultyDisk};
+use super::faults::{FaultyDisk, Rng, Unsynced};
 use super::layout::file_name;
 use super::samples::{cluster, group, largest, node, owner, small};
 use super::slot::{self, SLOT_LEN};
@@ -48,18 +48,18 @@ fn crash_points(state: &HardState) -> Vec<usize> {
 }
 
 /// After a crash the next life must work as well: save, settle, and find it again.
-fn live_on(disk: &FaultyDisk, context: &str) {
+fn assert_usable(disk: &FaultyDisk, context: &str) {
     let mut next = store(disk);
     next.load(&main()).expect("the state is readable");
     save(&mut next, &small(1000)).expect("a sound disk");
-    disk.lose_power(Fate::Lost);
+    disk.lose_power(Unsynced::Lost);
     assert_eq!(load(disk), Some(small(1000)), "{context}");
     let mut next = store(disk);
     next.load(&main()).expect("the state is readable");
     next.settle().expect("a sound disk");
     for at in [40, SLOT_LEN + 40] {
         let disk = disk.fork();
-        disk.rot(&file_name(&main()), at, 1);
+        disk.flip_bits(&file_name(&main()), at, 1);
         assert_eq!(load(&disk), Some(small(1000)), "{context}, then rot at {at}");
     }
 }
@@ -75,14 +75,14 @@ fn a_save_torn_at_any_byte_leaves_the_old_state_or_the_new_one() {
         for copied in [true, false] {
             let before = disk_with(&[small(5), small(6), old.clone()], copied);
             for at in crash_points(&new) {
-                for fate in [Fate::Lost, Fate::Kept, Fate::Drawn] {
-                    let context = format!("copied {copied}, crash after {at}, {fate:?}");
+                for unsynced in [Unsynced::Lost, Unsynced::Kept, Unsynced::Random] {
+                    let context = format!("copied {copied}, crash after {at}, {unsynced:?}");
                     let disk = before.fork();
                     let mut store = store(&disk);
                     store.load(&main()).expect("a sound disk");
                     disk.crash_after(at);
                     let saved = save(&mut store, &new);
-                    disk.lose_power(fate);
+                    disk.lose_power(unsynced);
                     let found = load(&disk);
                     if saved.is_ok() {
                         assert_eq!(
@@ -97,7 +97,7 @@ fn a_save_torn_at_any_byte_leaves_the_old_state_or_the_new_one() {
                         );
                     }
                     if at % 16 == 0 {
-                        live_on(&disk, &context);
+                        assert_usable(&disk, &context);
                     }
                 }
             }
@@ -110,16 +110,16 @@ fn a_copy_torn_at_any_byte_leaves_the_acknowledged_state() {
     for (old, new) in [(small(7), small(8)), (largest(7), largest(8))] {
         let before = disk_with(&[small(6), old], true);
         for at in crash_points(&new) {
-            for fate in [Fate::Lost, Fate::Kept, Fate::Drawn] {
+            for unsynced in [Unsynced::Lost, Unsynced::Kept, Unsynced::Random] {
                 let disk = before.fork();
                 let mut store = store(&disk);
                 save(&mut store, &new).expect("a sound disk");
                 disk.crash_after(at);
                 let _ = store.settle();
-                disk.lose_power(fate);
-                assert_eq!(load(&disk).as_ref(), Some(&new), "crash after {at}, {fate:?}");
+                disk.lose_power(unsynced);
+                assert_eq!(load(&disk).as_ref(), Some(&new), "crash after {at}, {unsynced:?}");
                 if at % 16 == 0 {
-                    live_on(&disk, &format!("copy torn at {at}"));
+                    assert_usable(&disk, &format!("copy torn at {at}"));
                 }
             }
         }
@@ -137,7 +137,7 @@ fn saves_without_a_copy_between_them_never_overwrite_the_newest_state() {
         }
         disk.crash_after(at);
         let saved = save(&mut store, &small(8));
-        disk.lose_power(Fate::Drawn);
+        disk.lose_power(Unsynced::Random);
         let found = load(&disk).expect("a state");
         assert!(
             found == small(8) || saved.is_err() && found == small(7),
@@ -151,21 +151,21 @@ fn a_crash_while_the_file_is_created_leaves_nothing_or_the_state() {
     let whole = 2 * SLOT_LEN + 5;
     let points = (0..whole).step_by(4093).chain(whole - 8..whole + 3).chain(0..4);
     for at in points {
-        for fate in [Fate::Lost, Fate::Kept, Fate::Drawn] {
+        for unsynced in [Unsynced::Lost, Unsynced::Kept, Unsynced::Random] {
             let disk = FaultyDisk::new(at as u64);
             let mut first = store(&disk);
             assert_eq!(first.load(&main()).expect("a sound disk"), None);
             disk.crash_after(at);
             let saved = save(&mut first, &small(1));
-            disk.lose_power(fate);
+            disk.lose_power(unsynced);
             match load(&disk) {
                 None => assert!(
                     saved.is_err(),
-                    "crash after {at}, {fate:?}: acknowledged and forgotten"
+                    "crash after {at}, {unsynced:?}: acknowledged and forgotten"
                 ),
                 found => assert_eq!(found, Some(small(1))),
             }
-            live_on(&disk, &format!("creation crashed after {at}"));
+            assert_usable(&disk, &format!("creation crashed after {at}"));
         }
     }
 }
@@ -182,7 +182,7 @@ fn a_kill_before_the_sync_and_power_loss_after_the_next_save_forget_nothing() {
         let created = save(&mut first, &small(1));
         disk.kill();
         assert!(load(&disk).is_some() || created.is_err(), "killed after {at}");
-        live_on(&disk, &format!("creation killed after {at}"));
+        assert_usable(&disk, &format!("creation killed after {at}"));
     }
     let whole = slot::encode(&owner(), 9, &small(8)).len();
     for at in whole - 2..whole + 3 {
@@ -197,7 +197,7 @@ fn a_kill_before_the_sync_and_power_loss_after_the_next_save_forget_nothing() {
             let found = second.load(&main()).expect("a sound disk").expect("a state");
             disk.crash_after(tear);
             let saved = save(&mut second, &small(9));
-            disk.lose_power(if tear % 2 == 0 { Fate::Lost } else { Fate::Drawn });
+            disk.lose_power(if tear % 2 == 0 { Unsynced::Lost } else { Unsynced::Random });
             let last = load(&disk).expect("a state");
             assert!(
                 last == small(9) || saved.is_err() && last == found,
@@ -208,17 +208,17 @@ fn a_kill_before_the_sync_and_power_loss_after_the_next_save_forget_nothing() {
 }
 
 #[test]
-fn one_rotten_byte_anywhere_costs_nothing_once_the_state_is_copied() {
+fn a_copied_state_survives_any_corrupt_byte() {
     let before = disk_with(&[small(7), small(8)], true);
     let len = slot::encode(&owner(), 9, &small(8)).len();
     for at in (0..len).chain(SLOT_LEN..SLOT_LEN + len) {
         let disk = before.fork();
-        disk.rot(&file_name(&main()), at, 0x10);
+        disk.flip_bits(&file_name(&main()), at, 0x10);
         let mut store = store(&disk);
         assert_eq!(store.load(&main()).expect("one slot is enough"), Some(small(8)), "byte {at}");
         store.settle().expect("a sound disk");
         let other = if at < SLOT_LEN { SLOT_LEN + 20 } else { 20 };
-        disk.rot(&file_name(&main()), other, 0x10);
+        disk.flip_bits(&file_name(&main()), other, 0x10);
         assert_eq!(
             load(&disk),
             Some(small(8)),
@@ -228,10 +228,10 @@ fn one_rotten_byte_anywhere_costs_nothing_once_the_state_is_copied() {
 }
 
 #[test]
-fn two_rotten_slots_refuse_the_start() {
+fn two_corrupt_slots_fail_the_load() {
     let disk = disk_with(&[small(8)], true);
-    disk.rot(&file_name(&main()), 30, 1);
-    disk.rot(&file_name(&main()), SLOT_LEN + 30, 1);
+    disk.flip_bits(&file_name(&main()), 30, 1);
+    disk.flip_bits(&file_name(&main()), SLOT_LEN + 30, 1);
     let error = store(&disk).load(&main()).expect_err("nothing is readable");
     assert!(matches!(error, StorageError::Corrupt { .. }), "{error}");
     let error = save(&mut store(&disk), &small(9))
@@ -253,11 +253,11 @@ fn a_file_that_lost_its_content_is_corrupt_and_not_new() {
     let disk = disk_with(&[small(8)], true);
     disk.truncate(&file_name(&main()), SLOT_LEN);
     assert_eq!(load(&disk), Some(small(8)), "one slot is enough");
-    live_on(&disk, "the file was cut in half");
+    assert_usable(&disk, "the file was cut in half");
 }
 
 #[test]
-fn an_unreadable_sector_costs_one_slot_and_a_dead_disk_is_no_corruption() {
+fn a_read_error_is_tolerated_in_one_slot_and_reported_as_io_in_both() {
     let disk = disk_with(&[small(8)], true);
     disk.fail_reads_from(Some(SLOT_LEN as u64));
     assert_eq!(load(&disk), Some(small(8)));
@@ -273,7 +273,7 @@ fn short_writes_are_continued() {
     let mut store = store(&disk);
     save(&mut store, &largest(8)).expect("a sound disk");
     store.settle().expect("a sound disk");
-    disk.lose_power(Fate::Lost);
+    disk.lose_power(Unsynced::Lost);
     assert_eq!(load(&disk), Some(largest(8)));
 }
 
@@ -283,7 +283,7 @@ fn after_a_failed_sync_nothing_is_tried_again() {
     for failing in ["save", "settle"] {
         for seed in 0..50 {
             let disk = disk_with(&[small(6), small(7)], true);
-            disk.chance(seed);
+            disk.reseed(seed);
             let mut store = store(&disk);
             store.load(&main()).expect("a sound disk");
             if failing == "settle" {
@@ -310,7 +310,7 @@ fn after_a_failed_sync_nothing_is_tried_again() {
                 found == small(8) || failing == "save" && found == small(7),
                 "seed {seed}: {found:?}"
             );
-            disk.lose_power(Fate::Lost);
+            disk.lose_power(Unsynced::Lost);
             assert_eq!(
                 load(&disk),
                 Some(found),
@@ -341,19 +341,19 @@ fn after_a_failed_sync_a_new_file_takes_the_place_of_the_old_one() {
             "still nothing is proven"
         );
         store.start_over(&[(main(), small(9))]).expect("the disk is well again");
-        disk.lose_power(Fate::Lost);
+        disk.lose_power(Unsynced::Lost);
         assert_eq!(load(&disk), Some(small(9)), "it was durable when it was said to be");
         let mut store = self::store(&disk);
         store.load(&main()).expect("a state");
         save(&mut store, &small(10)).expect("as good as any");
         store.settle().expect("as good as any");
-        disk.lose_power(Fate::Lost);
+        disk.lose_power(Unsynced::Lost);
         assert_eq!(load(&disk), Some(small(10)));
     }
 }
 
 #[test]
-fn a_full_disk_fails_a_new_group_alone() {
+fn a_full_disk_fails_a_new_group_without_poisoning_the_store() {
     let disk = disk_with(&[small(7)], true);
     let mut store = store(&disk);
     disk.fill_up_after(1000);
@@ -377,7 +377,7 @@ fn a_full_disk_fails_a_new_group_alone() {
 
 /// On file systems that copy on write even an overwritten byte needs space.
 #[test]
-fn a_full_disk_under_an_old_group_poisons_the_store() {
+fn a_full_disk_that_fails_an_overwrite_poisons_the_store() {
     for space in [0, 100] {
         let disk = disk_with(&[small(7)], true);
         let mut store = store(&disk);
@@ -464,15 +464,15 @@ fn no_two_groups_share_a_file() {
 
 /// No vote is ever forgotten: random lives of two groups on a disk that does its worst.
 #[test]
-fn whatever_was_acknowledged_is_found_again() {
+fn acknowledged_states_survive_random_faults() {
     for seed in 0..400 {
-        Lives::new(seed).run();
+        CrashLoop::new(seed).run();
     }
 }
 
-struct Lives {
+struct CrashLoop {
     seed: u64,
-    chance: Chance,
+    rng: Rng,
     disk: FaultyDisk,
     groups: [GroupId; 2],
     /// What was acknowledged, and what was tried since; the first is `None` until a state was
@@ -485,13 +485,13 @@ struct Lives {
     term: u64,
 }
 
-impl Lives {
-    fn new(seed: u64) -> Lives {
+impl CrashLoop {
+    fn new(seed: u64) -> CrashLoop {
         let disk = FaultyDisk::new(seed ^ 0xd15c);
         disk.write_short(seed.is_multiple_of(5));
-        Lives {
+        CrashLoop {
             seed,
-            chance: Chance(seed),
+            rng: Rng(seed),
             disk,
             groups: [group("main"), group("other")],
             acked: [None, None],
@@ -505,15 +505,15 @@ impl Lives {
     fn run(&mut self) {
         for _ in 0..12 {
             let mut store = store(&self.disk);
-            self.find(&mut store);
-            self.live(&mut store);
+            self.check_loaded(&mut store);
+            self.run_process(&mut store);
             drop(store);
-            self.die();
+            self.crash();
         }
-        self.find(&mut store(&self.disk));
+        self.check_loaded(&mut store(&self.disk));
     }
 
-    fn find(&mut self, store: &mut Store<FaultyDisk>) {
+    fn check_loaded(&mut self, store: &mut Store<FaultyDisk>) {
         for at in 0..2 {
             let found = match store.load(&self.groups[at]) {
                 Ok(found) => found,
@@ -532,18 +532,18 @@ impl Lives {
         }
     }
 
-    fn live(&mut self, store: &mut Store<FaultyDisk>) {
-        match self.chance.below(6) {
-            0 => self.disk.crash_after(self.chance.below(600_000)),
-            1 | 2 => self.disk.crash_after(self.chance.below(1500)),
-            3 => self.disk.fill_up_after(self.chance.below(1500)),
+    fn run_process(&mut self, store: &mut Store<FaultyDisk>) {
+        match self.rng.below(6) {
+            0 => self.disk.crash_after(self.rng.below(600_000)),
+            1 | 2 => self.disk.crash_after(self.rng.below(1500)),
+            3 => self.disk.fill_up_after(self.rng.below(1500)),
             _ => {}
         }
-        for _ in 0..self.chance.below(8) {
-            if self.chance.one_in(12) {
+        for _ in 0..self.rng.below(8) {
+            if self.rng.one_in(12) {
                 self.disk.fail_next_sync();
             }
-            match self.chance.below(3) {
+            match self.rng.below(3) {
                 0 => match store.settle() {
                     Ok(()) => {
                         for at in (0..2).filter(|at| !self.failed[*at]) {
@@ -552,16 +552,16 @@ impl Lives {
                     }
                     Err(_) => self.fail(),
                 },
-                _ if self.failed.contains(&true) && self.chance.one_in(2) => self.start_over(store),
+                _ if self.failed.contains(&true) && self.rng.one_in(2) => self.start_over(store),
                 choice => self.save(store, choice == 1),
             }
         }
     }
 
     fn save(&mut self, store: &mut Store<FaultyDisk>, both: bool) {
-        let chosen: Vec<usize> = if both { vec![0, 1] } else { vec![self.chance.below(2)] };
+        let chosen: Vec<usize> = if both { vec![0, 1] } else { vec![self.rng.below(2)] };
         self.term += 1;
-        let state = if self.chance.one_in(20) { largest(self.term) } else { small(self.term) };
+        let state = if self.rng.one_in(20) { largest(self.term) } else { small(self.term) };
         let batch: Vec<_> =
             chosen.iter().map(|&at| (self.groups[at].clone(), state.clone())).collect();
         let result = store.save(&batch);
@@ -589,7 +589,7 @@ impl Lives {
     /// What starts over stands in both slots of a new file, or nothing has changed, or it is not
     /// known which.
     fn start_over(&mut self, store: &mut Store<FaultyDisk>) {
-        let at = self.chance.below(2);
+        let at = self.rng.below(2);
         self.term += 1;
         let state = small(self.term);
         match store.start_over(&[(self.groups[at].clone(), state.clone())]) {
@@ -605,19 +605,20 @@ impl Lives {
         }
     }
 
-    fn die(&mut self) {
-        let fate = [Fate::Lost, Fate::Kept, Fate::Drawn, Fate::Drawn][self.chance.below(4)];
-        if self.chance.one_in(3) {
+    fn crash(&mut self) {
+        let unsynced =
+            [Unsynced::Lost, Unsynced::Kept, Unsynced::Random, Unsynced::Random][self.rng.below(4)];
+        if self.rng.one_in(3) {
             self.disk.kill();
         } else {
-            self.disk.lose_power(fate);
+            self.disk.lose_power(unsynced);
         }
         for at in 0..2 {
             // Rot of one slot is survived only while the other one is a copy.
-            if self.copied[at] && self.chance.one_in(2) {
-                let slot = self.chance.below(2) * SLOT_LEN;
-                let byte = slot + self.chance.below(200);
-                self.disk.rot(&file_name(&self.groups[at]), byte, 1 << self.chance.below(8));
+            if self.copied[at] && self.rng.one_in(2) {
+                let slot = self.rng.below(2) * SLOT_LEN;
+                let byte = slot + self.rng.below(200);
+                self.disk.flip_bits(&file_name(&self.groups[at]), byte, 1 << self.rng.below(8));
                 self.copied[at] = false;
             }
         }

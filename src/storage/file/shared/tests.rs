@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::super::faults::{Chance, Fate, FaultyDisk};
+use super::super::faults::{FaultyDisk, Rng, Unsynced};
 use super::super::samples::{cluster, group, largest, node, small};
 use super::super::store::Store;
 use super::*;
@@ -43,7 +43,7 @@ fn terms(disk: &FaultyDisk, groups: usize) -> Vec<u64> {
     states.into_iter().map(|state| state.map_or(0, |state| state.term.0)).collect()
 }
 
-fn refusal(disk: &FaultyDisk) -> &'static str {
+fn load_error_code(disk: &FaultyDisk) -> &'static str {
     store(disk).load(&id(0)).expect_err("the start is refused").code()
 }
 
@@ -81,13 +81,13 @@ fn a_save_costs_one_sync_and_its_copy_another_however_many_groups_there_are() {
             store.settle().and_then(|()| store.settle()).expect("a sound disk");
             assert_eq!((disk.syncs() - syncs, disk.ops() - ops), (2, 6));
         }
-        disk.lose_power(Fate::Lost);
+        disk.lose_power(Unsynced::Lost);
         assert_eq!(terms(&disk, groups), vec![11; groups]);
     }
 }
 
 #[test]
-fn a_vote_does_not_pay_for_what_other_groups_have_proclaimed() {
+fn a_save_writes_only_the_changed_states() {
     let (disk, mut store) = settled(MANY);
     store.save(&batch(1..MANY, &largest(3))).expect("the file grows");
     disk.fill_up_after(300);
@@ -108,7 +108,7 @@ fn a_group_stays_where_it_was_created_while_others_come_and_go() {
 }
 
 /// Each way to write, as what was saved before, the call, and its states.
-fn ways() -> Vec<(&'static str, Vec<States>, Step, States)> {
+fn write_paths() -> Vec<(&'static str, Vec<States>, Step, States)> {
     let save: Step = |store, states| store.save(states);
     let heal: Step = |store, states| store.start_over(states);
     let after = |state| vec![batch(0..MANY, &small(1)), batch(0..1, &state)];
@@ -127,13 +127,13 @@ fn ways() -> Vec<(&'static str, Vec<States>, Step, States)> {
 /// Stops each way at each of its operations and within its writes. Then `then` has its turn, and
 /// says whether it has saved the states after all.
 fn interrupt(then: impl Fn(&FaultyDisk, &mut Store<FaultyDisk>, &States) -> bool) {
-    for (way, before, step, states) in ways() {
+    for (path, before, step, states) in write_paths() {
         let begin = || {
             let disk = FaultyDisk::new(1);
             let mut store = store(&disk);
             before.iter().for_each(|states| store.save(states).expect("a sound disk"));
             let old = load(&mut store, MANY);
-            if way == "heal" {
+            if path == "heal" {
                 disk.fail_next_sync();
                 store.settle().expect_err("the sync failed");
             }
@@ -148,18 +148,21 @@ fn interrupt(then: impl Fn(&FaultyDisk, &mut Store<FaultyDisk>, &States) -> bool
             disk.crash_after(at);
             let saved = step(&mut first, &states).is_ok();
             let saved = then(&disk, &mut first, &states) || saved;
-            for (fate, seed) in
-                [Fate::Lost, Fate::Kept, Fate::Drawn, Fate::Drawn].into_iter().zip(0..)
+            for (unsynced, seed) in
+                [Unsynced::Lost, Unsynced::Kept, Unsynced::Random, Unsynced::Random]
+                    .into_iter()
+                    .zip(0..)
             {
-                let (disk, context) = (disk.fork(), format!("{way}, stopped after {at}, {fate:?}"));
-                disk.chance(4 * at as u64 + seed);
-                disk.lose_power(fate);
+                let (disk, context) =
+                    (disk.fork(), format!("{path}, stopped after {at}, {unsynced:?}"));
+                disk.reseed(4 * at as u64 + seed);
+                disk.lose_power(unsynced);
                 let mut next = store(&disk);
                 for (group, found) in load(&mut next, MANY).into_iter().enumerate() {
                     assert!(found == new[group] || !saved && found == old[group], "{context}");
                 }
                 save(&mut next, 0..MANY, 9);
-                disk.lose_power(Fate::Lost);
+                disk.lose_power(Unsynced::Lost);
                 assert_eq!(terms(&disk, MANY), [9; MANY], "{context}");
             }
         }
@@ -181,37 +184,37 @@ fn a_failure_of_any_operation_is_healed_by_starting_over() {
 }
 
 #[test]
-fn one_rotten_slot_is_repaired_and_two_refuse_the_start() {
+fn one_corrupt_slot_is_repaired_and_two_fail_the_load() {
     let (before, _) = settled(MANY);
     let heads = (0..Head::default().encode().len()).map(|at| HEADS.map(|head| head + at));
     let logs = (0..2 * MANY * 230).step_by(97).map(|at| LOGS.map(|log| log + at));
     for [one, other] in heads.chain(logs).flat_map(|[a, b]| [[a, b], [b, a]]) {
         let disk = before.fork();
-        disk.rot(NAME, one, 0x10);
+        disk.flip_bits(NAME, one, 0x10);
         let both = disk.fork();
-        both.rot(NAME, other, 0x10);
-        assert_eq!(refusal(&both), "corrupt", "byte {one}");
+        both.flip_bits(NAME, other, 0x10);
+        assert_eq!(load_error_code(&both), "corrupt", "byte {one}");
         store(&both).start_over(&batch(0..1, &small(3))).expect_err("it held other votes, too");
         let mut store = store(&disk);
         load(&mut store, 1);
         store.settle().expect("a sound disk");
-        disk.rot(NAME, other, 0x10);
+        disk.flip_bits(NAME, other, 0x10);
         assert_eq!(terms(&disk, MANY), [2; MANY], "byte {one}");
     }
 }
 
 #[test]
-fn what_was_added_to_a_rotten_log_is_found_without_its_copy() {
+fn an_uncopied_append_to_a_corrupt_log_is_recovered() {
     for (log, crash) in LOGS.into_iter().flat_map(|log| [(log, 0), (log, 1000)]) {
         let (disk, mut first) = settled(MANY);
-        disk.rot(NAME, log + 100, 1);
+        disk.flip_bits(NAME, log + 100, 1);
         save(&mut first, 0..MANY, 3);
-        disk.lose_power(Fate::Lost);
+        disk.lose_power(Unsynced::Lost);
         let mut second = store(&disk);
         load(&mut second, 1);
         disk.crash_after(crash);
         second.save(&batch(0..MANY, &small(4))).expect_err("it crashes");
-        disk.lose_power(Fate::Kept);
+        disk.lose_power(Unsynced::Kept);
         assert_eq!(terms(&disk, MANY), [3; MANY]);
     }
 }
@@ -222,28 +225,28 @@ fn a_file_that_is_cut_or_cannot_be_read_is_not_taken_for_an_older_one() {
     disk.fail_reads_from(Some(LOGS[1] as u64));
     assert_eq!(terms(&disk, MANY), [2; MANY]);
     disk.fail_reads_from(Some(0));
-    assert_eq!(refusal(&disk), "io");
+    assert_eq!(load_error_code(&disk), "io");
     disk.fail_reads_from(None);
     disk.truncate(NAME, LOGS[1]);
     assert_eq!(terms(&disk, MANY), [2; MANY]);
     for len in [LOGS[0] + 3000, LOGS[0], 10, 0] {
         disk.truncate(NAME, len);
-        assert_eq!(refusal(&disk), "corrupt", "{len} bytes");
+        assert_eq!(load_error_code(&disk), "corrupt", "{len} bytes");
     }
 }
 
 #[test]
-fn nonsense_under_a_matching_checksum_is_refused() {
+fn an_invalid_log_with_a_valid_checksum_is_refused() {
     let (disk, _) = settled(MANY);
     let mut head = Head::empty(9, SLOT_LEN as u64).extended(b"no frame");
     overwrite(&disk, LOGS[0], b"no frame");
     overwrite(&disk, HEADS[0], &head.encode());
-    assert_eq!(refusal(&disk), "corrupt");
+    assert_eq!(load_error_code(&disk), "corrupt");
     let sizes = [0, 1, SLOT_LEN as u64, 1 << 48, 1 << 63, u64::MAX];
     for size in sizes.into_iter().flat_map(|capacity| sizes.map(|len| (capacity, len))) {
         (head.capacity, head.len) = size;
         HEADS.into_iter().for_each(|at| overwrite(&disk, at, &head.encode()));
-        assert_eq!(refusal(&disk), "corrupt", "{size:?}");
+        assert_eq!(load_error_code(&disk), "corrupt", "{size:?}");
     }
 }
 
@@ -267,7 +270,7 @@ fn a_file_of_another_owner_or_of_a_newer_release_is_refused() {
     let checksum = crc32fast::hash(&newer[12..]);
     newer[8..12].copy_from_slice(&checksum.to_le_bytes());
     overwrite(&disk, HEADS[1], &newer);
-    assert_eq!(refusal(&disk), "unknown_version");
+    assert_eq!(load_error_code(&disk), "unknown_version");
 }
 
 #[test]
@@ -284,18 +287,18 @@ fn a_failed_sync_poisons_every_group_and_one_new_file_heals_them() {
         assert_eq!(store.save(&batch(7..8, &small(4))).expect_err("poisoned").code(), "poisoned");
         assert_eq!(disk.ops(), ops, "the disk was not touched");
         store.start_over(&batch(0..1, &small(5))).expect("the disk is well again");
-        assert!(!disk.leads_to(NAME, &failed).expect("a sound disk"));
+        assert!(!disk.resolves_to(NAME, &failed).expect("a sound disk"));
         assert_eq!(terms(&disk.fork(), 3), [5, 2, 2]);
         store.start_over(&batch(1..999, &small(5))).expect("a sound disk");
         save(&mut store, 999..1000, 5);
         assert_eq!(disk.syncs() - syncs, 4, "the file, its name, and two saves");
-        disk.lose_power(Fate::Lost);
+        disk.lose_power(Unsynced::Lost);
         assert_eq!(terms(&disk, 1000), [5; 1000]);
     }
 }
 
 #[test]
-fn a_batch_that_finds_no_room_fails_alone() {
+fn a_batch_that_does_not_fit_fails_without_poisoning_the_store() {
     let (disk, mut store) = settled(MANY);
     let mut large = largest(3);
     disk.fill_up_after(1000);
@@ -322,7 +325,7 @@ fn a_file_that_vanishes_is_noticed_and_written_anew_with_every_group() {
 }
 
 #[test]
-fn starting_over_spares_another_disk_in_either_kind_of_file() {
+fn starting_over_never_overwrites_the_file_of_another_disk() {
     for (own, others) in [(MANY, MANY), (MANY, 1), (1, MANY)] {
         let (mut disk, mut old) = settled(own);
         let name = if own == 1 { file_name(&id(0)) } else { NAME.to_owned() };
@@ -333,27 +336,27 @@ fn starting_over_spares_another_disk_in_either_kind_of_file() {
         assert_eq!((error.code(), terms(&disk, 1)), ("replaced", vec![1]));
         if own != others {
             disk.rename("away", &name).expect("a sound disk");
-            assert_eq!(refusal(&disk), "other", "nothing says which of two states counts");
+            assert_eq!(load_error_code(&disk), "other", "nothing says which of two states counts");
         }
     }
 }
 
 /// Random lives of two groups with files of their own, and many without.
 #[test]
-fn whatever_was_acknowledged_is_found_again() {
+fn acknowledged_states_survive_random_faults() {
     for seed in 0..100 {
         let (disk, mut first) = settled(2);
         save(&mut first, 0..MANY, 2);
-        disk.chance(seed);
-        let mut chance = Chance(!seed);
+        disk.reseed(seed);
+        let mut rng = Rng(!seed);
         let mut possible = vec![vec![2]; MANY + 2];
         possible[MANY..].fill(vec![0]);
-        for life in 1..12 {
-            live(&disk, &mut chance, &mut possible, 100 * life);
-            if chance.one_in(3) {
+        for start in 1..12 {
+            run_process(&disk, &mut rng, &mut possible, 100 * start);
+            if rng.one_in(3) {
                 disk.kill();
             } else {
-                disk.lose_power(Fate::Drawn);
+                disk.lose_power(Unsynced::Random);
             }
             for (found, possible) in terms(&disk, MANY + 2).into_iter().zip(&mut possible) {
                 assert!(possible.contains(&found), "seed {seed}: {found} instead of {possible:?}");
@@ -364,25 +367,25 @@ fn whatever_was_acknowledged_is_found_again() {
 }
 
 /// `possible` has the term that was acknowledged to each group, and those tried since.
-fn live(disk: &FaultyDisk, chance: &mut Chance, possible: &mut [Vec<u64>], from: u64) {
+fn run_process(disk: &FaultyDisk, rng: &mut Rng, possible: &mut [Vec<u64>], from: u64) {
     let mut store = store(disk);
-    match chance.below(4) {
-        0 => disk.crash_after(chance.below(900_000)),
-        1 => disk.crash_after(chance.below(12_000)),
+    match rng.below(4) {
+        0 => disk.crash_after(rng.below(900_000)),
+        1 => disk.crash_after(rng.below(12_000)),
         _ => {}
     }
-    for term in from..from + chance.below(12) as u64 {
-        if chance.one_in(10) {
+    for term in from..from + rng.below(12) as u64 {
+        if rng.one_in(10) {
             disk.fail_next_sync();
         }
-        if chance.one_in(3) {
+        if rng.one_in(3) {
             let _ = store.settle();
         }
-        let first = chance.below(possible.len());
-        let groups = first..possible.len().min(first + 1 + chance.below(3));
-        let state = if chance.one_in(15) { largest(term) } else { small(term) };
+        let first = rng.below(possible.len());
+        let groups = first..possible.len().min(first + 1 + rng.below(3));
+        let state = if rng.one_in(15) { largest(term) } else { small(term) };
         let states = batch(groups.clone(), &state);
-        let saved = if chance.one_in(3) { store.start_over(&states) } else { store.save(&states) };
+        let saved = if rng.one_in(3) { store.start_over(&states) } else { store.save(&states) };
         for possible in &mut possible[groups] {
             possible.retain(|_| saved.is_err());
             possible.push(term);

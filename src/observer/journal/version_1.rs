@@ -40,7 +40,7 @@ const CODES: &[(&str, &str, &str)] = &[
 pub(super) fn upgrade(line: &mut Value) {
     rename(line);
     if let Some(kind) = line.pointer_mut("/event/kind").and_then(Value::as_object_mut) {
-        complete(kind);
+        add_missing_fields(kind);
     }
 }
 
@@ -66,7 +66,7 @@ fn rename(value: &mut Value) {
 }
 
 /// Adds the fields that version 1 did not have.
-fn complete(kind: &mut Map<String, Value>) {
+fn add_missing_fields(kind: &mut Map<String, Value>) {
     let zero = || json!({ "secs": 0, "nanos": 0 });
     let missing = match kind.get("event").and_then(Value::as_str) {
         Some("election_ended") => vec![("took", zero()), ("trigger", json!("election_timeout"))],
