@@ -116,13 +116,13 @@ impl<F: FnMut(&Event) + Send + 'static> Observer for F {
     }
 }
 
-/// Supplies the trace context of outgoing requests. Called on the observers' thread, after they have
-/// seen the event that announces the request. If the answer takes more than a tenth of the election
-/// timeout, or two milliseconds for a heartbeat, the request leaves without a context, and so does
-/// every other until the observers have caught up.
+/// Supplies the trace context of outgoing requests. Called on the observers' thread, after they
+/// have seen the event that announces the request. If the call takes more than a tenth of the
+/// election timeout, or two milliseconds for a heartbeat, the request is sent without a context, as
+/// are all others until the observers have caught up.
 pub trait Propagator: Send + 'static {
-    /// The context of a request that an event [`RequestSent`](crate::event::EventKind::RequestSent)
-    /// announced.
+    /// Returns the context of the request that a
+    /// [`RequestSent`](crate::event::EventKind::RequestSent) event announced.
     fn request(&mut self, group: &GroupId, id: RequestId) -> TraceContext;
 
     /// The context of this node's newest election in the group. A leader sends it to its followers.
@@ -136,7 +136,7 @@ pub trait Propagator: Send + 'static {
         true
     }
 
-    /// The ids that the group's next election will have, if they are certain.
+    /// Returns the trace and span ids of the group's next election, if they can be fixed now.
     #[doc(hidden)]
     fn reserve(&mut self, _group: &GroupId) -> Option<Reservation> {
         None

@@ -16,8 +16,8 @@ pub mod contract;
 pub mod file;
 pub mod memory;
 
-/// So many groups have a file each, and start over each by itself. More share their syncs, and so
-/// their failures.
+/// Up to this many groups have a file each and start over separately. More share a file, and
+/// therefore its syncs and failures.
 pub(crate) const FEW_GROUPS: usize = 8;
 
 /// A store for the hard state of each group.
@@ -60,7 +60,7 @@ pub trait Storage: Send + 'static {
 
     /// Recovers from a failed `save`, `settle` or `verify` by rewriting the storage.
     ///
-    /// It must durably replace the stored content with `states`, the newest of each group, without
+    /// Must durably replace the stored content with `states`, the newest of each group, without
     /// relying on anything that the failure touched. If it fails, it is called again after a while.
     /// After `Ok`, the storage is as good as one that never failed.
     ///
@@ -102,8 +102,8 @@ pub trait Storage: Send + 'static {
         Ok(false)
     }
 
-    /// Durably records whether the member is drained, and returns `true`. The default stores nothing
-    /// and returns `false`: a drain then ends at the next restart, and its caller is told so.
+    /// Durably records whether the member is drained, and returns `true`. The default stores
+    /// nothing and returns `false`: a drain then ends at the next restart, and its reply says so.
     ///
     /// # Errors
     /// [`StorageError`]; the drain or undrain is refused. The member goes on voting.
@@ -128,7 +128,7 @@ pub fn recover(storage: &mut dyn Storage, config: &Config) -> Result<HardState, 
     Ok(states.swap_remove(0))
 }
 
-/// [`recover`] for every group in one save, with the chance of a node that a simulation may keep.
+/// [`recover`] for every group, in one save. `clock` supplies the time and the random disk ids.
 pub(crate) fn recover_all(
     storage: &mut dyn Storage,
     configs: &[Config],
@@ -167,8 +167,8 @@ fn new_disk(clock: &Clock) -> DiskId {
     DiskId((halves.0 << 64 | halves.1).max(1))
 }
 
-/// A volatile store cannot count its starts; the wall clock in nanoseconds rises between them as
-/// long as nobody sets it back, which the documentation of volatile stores says.
+/// Returns the wall clock in nanoseconds, because a volatile store cannot count its starts. It
+/// rises between starts unless the clock is set back, a limit that `VolatileStorage` documents.
 fn volatile_incarnation(clock: &Clock) -> Incarnation {
     Incarnation(crate::types::nanos(clock.since_epoch()).max(1))
 }

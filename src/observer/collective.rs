@@ -11,8 +11,8 @@ use crate::types::{NodeId, Term, Time};
 
 /// The state of the whole group, as one node last saw it. It is a local view, not a consensus.
 ///
-/// A leader hears from every member at each heartbeat. A follower hears from its leader only; what it
-/// knows of the others comes from elections, and may be old.
+/// A leader has contact with every member at each heartbeat. A follower has contact only with its
+/// leader; its view of the others comes from elections, and may be stale.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CollectiveState {
@@ -65,8 +65,8 @@ pub struct MemberState {
     /// The estimated duration of the member's latest awaited write. For another member it includes
     /// processing time.
     pub disk_latency: Option<Duration>,
-    /// Whether it is willing to lead, or why not. Known of this node, and on a leader of every
-    /// member as it said last.
+    /// Whether the member is willing to lead, or why not. Known for this node, and on a leader for
+    /// every member, as last reported.
     pub willingness: Option<Willingness>,
     /// Whether the member leads and runs work. Known only for this node.
     pub works: Option<bool>,

@@ -1,12 +1,11 @@
-//! Commands of the user, and where they came from.
+//! User commands, as reported to observers.
 
 use std::sync::Arc;
 
 use crate::message::Identity;
 use crate::types::TraceContext;
 
-/// A command of the user that the node is about to execute. The events that follow from it, if any,
-/// come at the next instant.
+/// A user command that the node is about to execute. Any events that it causes follow directly.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UserCommand {
     /// The node that executes it.

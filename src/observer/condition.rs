@@ -104,7 +104,7 @@ impl ConditionKind {
     }
 }
 
-/// `[the text](of a link)` becomes its text.
+/// Replaces each Markdown link with its text.
 fn without_links(markdown: &str) -> String {
     let mut plain = String::new();
     let mut rest = markdown;
@@ -224,7 +224,7 @@ pub struct TimingSeen {
     pub own_heartbeat: Duration,
 }
 
-/// The longest heartbeat interval, in milliseconds, that is looked for behind a fingerprint.
+/// The longest heartbeat interval that is tried when matching a fingerprint.
 const HEARTBEAT_SEARCH_MAX_MS: u64 = 2_000;
 
 impl TimingSeen {
@@ -255,7 +255,7 @@ impl fmt::Display for TimingSeen {
 pub(crate) const NO_SUCH_GROUP: &str = "it does not run this group";
 
 impl PeerCause {
-    /// What a failed call says.
+    /// Classifies a failed call.
     pub(crate) fn of(error: &CallError) -> PeerCause {
         let mentions = |text: &str, words: &[&str]| words.iter().any(|word| text.contains(word));
         match error {
@@ -286,7 +286,8 @@ impl PeerCause {
         }
     }
 
-    /// What is wrong with who answers for `asked`; `None` if it is that node, of this cluster.
+    /// Checks the identity `who` that replied to a call for `asked`; `None` if it is the right
+    /// node.
     pub(crate) fn of_stranger(me: &Identity, asked: &NodeId, who: &Identity) -> Option<PeerCause> {
         if who.cluster != me.cluster {
             return Some(PeerCause::OtherCluster {
@@ -332,7 +333,7 @@ impl PeerCause {
     }
 }
 
-/// Whether two nodes can be of one cluster. A node without a record fits every cluster of its name.
+/// Whether two nodes may stem from the same bootstrap. A node without a record matches any.
 pub(crate) fn same_founding(a: &Identity, b: &Identity) -> bool {
     a.cluster_hash == b.cluster_hash || a.cluster_hash.0 == 0 || b.cluster_hash.0 == 0
 }
@@ -406,7 +407,7 @@ impl fmt::Display for Condition {
     }
 }
 
-/// What is wrong with the certificates of this node: the details of their conditions.
+/// The details of this node's certificate conditions; `None` where a condition does not hold.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct CertificateReport {
     pub(crate) rejected: Option<String>,

@@ -3,7 +3,7 @@
 //!
 //! [`Recent`] is an [`Observer`] and a handle: one clone observes, another one is read. It keeps a
 //! fixed number of elections per group, and of rounds and answers per election, so that a flapping
-//! cluster cannot fill the memory. What was left out is counted.
+//! cluster cannot fill the memory. Omitted rounds and answers are counted.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -100,22 +100,22 @@ pub enum Perspective {
 /// A campaign of the node itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Campaign {
-    /// Counts the attempts since a leader was known, from 1.
+    /// The number of this attempt since a leader was last known, from 1.
     pub attempt: u64,
-    /// Why the node campaigned.
+    /// The cause of the campaign.
     pub trigger: Trigger,
     /// The timeout that the node waited for, if any.
     pub waited: Option<TimeoutWait>,
     /// The previous leader, and its term.
     pub previous: Option<(NodeId, Term)>,
-    /// The last accepted contact with it.
+    /// The last accepted contact with the previous leader.
     pub last_contact: Option<Time>,
     /// The rounds of pre-votes and votes, in order: the first and the last ones, if there were too
     /// many.
     pub rounds: Vec<Round>,
-    /// How many rounds were left out.
+    /// The number of rounds omitted from `rounds`.
     pub rounds_left_out: u64,
-    /// From the election to the committed no-op; `None` if it was not elected.
+    /// The progress from winning the vote to committing the no-op; `None` if not elected.
     pub establishing: Option<Establishing>,
     /// A one-sentence summary; `None` while the campaign runs.
     pub summary: Option<String>,
@@ -182,9 +182,9 @@ pub struct Establishing {
     pub own_record: Option<Duration>,
     /// The requests that carried the no-op, as long as it was not committed.
     pub requests: Vec<Question>,
-    /// When the no-op was committed.
+    /// The time at which the no-op was committed.
     pub established: Option<Time>,
-    /// From the last accepted contact with the leader before to the committed no-op.
+    /// The time from the last accepted contact with the previous leader to the committed no-op.
     pub leaderless: Option<Duration>,
     /// The time at which all lease grants to former leaders had expired.
     pub exclusive: Option<Time>,
@@ -215,7 +215,7 @@ pub enum Answered {
         verdict: Verdict,
         /// The remaining time of a lease grant to another node, or of the reason for the refusal.
         remainder: Duration,
-        /// From sending to the reply.
+        /// The time from sending the request to the reply.
         round_trip: Duration,
         /// The voter's share of the round trip, including its disk write.
         processing_time: Duration,
@@ -226,7 +226,7 @@ pub enum Answered {
     Failed {
         /// The error.
         error: CallError,
-        /// From sending to the failure.
+        /// The time from sending the request to the failure.
         after: Duration,
     },
 }
@@ -236,7 +236,7 @@ pub enum Answered {
 pub struct Asked {
     /// The voter's replies, in order: the last ones, if there were too many.
     pub answers: Vec<GivenAnswer>,
-    /// How many answers were left out.
+    /// The number of replies omitted from `answers`.
     pub answers_left_out: u64,
     /// The eventual leader of that term, and when this node learned of it.
     pub leader: Option<(NodeId, Time)>,
@@ -253,7 +253,7 @@ pub struct GivenAnswer {
     pub remainder: Duration,
     /// The time at which the reply was sent.
     pub at: Time,
-    /// From the request to the answer.
+    /// The time from receiving the request to sending the reply.
     pub processing_time: Duration,
     /// The share of `processing_time` spent on the disk.
     pub disk: Option<Duration>,

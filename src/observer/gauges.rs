@@ -13,19 +13,19 @@ use crate::message::{CallError, Identity};
 use crate::status::TelemetryStatus;
 use crate::types::{Term, Time, nanos};
 
-/// The roles, in the order of [`Gauges`]' numbers.
+/// The roles, indexed by the value of `Gauges::role`.
 const ROLES: [Role; 5] =
     [Role::Follower, Role::PreCandidate, Role::Candidate, Role::Leader, Role::Stopped];
 
-/// Why heartbeats failed, by [`CallError::code`].
+/// Every [`CallError::code`], in the order of the `failed` counters.
 const FAILURE_CODES: [&str; 6] =
     ["timeout", "connection_refused", "connection_closed", "unreachable", "tls", "malformed_reply"];
 
-/// How long the largest lag is remembered, at least; at most twice as long.
+/// The largest lag is remembered for one to two of these windows.
 const LAG_WINDOW: Duration = Duration::from_secs(60);
 
-/// The gauges of one group on one node. The driver updates them on the heartbeat path, without locks
-/// or allocations; anyone may read them at any time.
+/// The gauges of one group on one node. The driver updates them on the heartbeat path, without
+/// locks or allocations; any thread may read them at any time.
 #[derive(Debug)]
 pub struct Gauges {
     who: Arc<Identity>,
@@ -60,7 +60,7 @@ pub struct DriverGauges {
     telemetry: Mutex<Option<Arc<dyn TelemetryProbe>>>,
 }
 
-/// Tells whether a member's elections are exported.
+/// Reports whether a member's elections are exported.
 pub(crate) trait TelemetryProbe:
     std::fmt::Debug + Send + Sync + std::panic::RefUnwindSafe
 {
@@ -86,12 +86,11 @@ pub struct Traffic {
     received: AtomicU64,
 }
 
-/// How late the driver served its deadlines.
+/// The delay with which the driver served its deadlines.
 #[derive(Debug, Default)]
 pub struct Lag {
     newest: AtomicU64,
     largest: AtomicU64,
-    /// When the present window began.
     window_start: AtomicU64,
     current: AtomicU64,
     previous: AtomicU64,
@@ -140,7 +139,7 @@ impl Gauges {
         Term(self.term.load(Ordering::Relaxed))
     }
 
-    /// How many heartbeats this node sent to its followers.
+    /// The number of heartbeats that this node sent to its followers.
     #[must_use]
     pub fn heartbeats_sent(&self) -> u64 {
         self.sent.load(Ordering::Relaxed)
@@ -182,8 +181,8 @@ impl Gauges {
         load_time(&self.lease_end)
     }
 
-    /// As leader: since when no work has run under it, and no node in contact is willing to lead
-    /// (`LeaderIdled`).
+    /// As leader: the time since which it has run no work while no node in contact is willing to
+    /// lead (the event `LeaderIdled`).
     #[must_use]
     pub fn idle_since(&self) -> Option<Time> {
         load_time(&self.idle_since)
@@ -222,7 +221,7 @@ impl Gauges {
         self.leader_contact.store(at.0, Ordering::Relaxed);
     }
 
-    /// `None` unless this node leads.
+    /// Both times are `None` unless this node leads.
     pub(crate) fn set_leadership(&self, quorum_contact: Option<Time>, lease_end: Option<Time>) {
         self.quorum_contact.store(quorum_contact.unwrap_or_default().0, Ordering::Relaxed);
         self.lease_end.store(lease_end.unwrap_or_default().0, Ordering::Relaxed);
@@ -268,7 +267,7 @@ impl DriverGauges {
         probe.map(|probe| probe.status())
     }
 
-    /// The bytes of the transport.
+    /// The byte counters of the transport.
     #[must_use]
     pub fn traffic(&self) -> &Traffic {
         &self.traffic
@@ -280,19 +279,19 @@ impl DriverGauges {
         Duration::from_nanos(self.busy_ns.load(Ordering::Relaxed))
     }
 
-    /// How late the driver served its deadlines.
+    /// The delay with which the driver served its deadlines.
     #[must_use]
     pub fn lag(&self) -> &Lag {
         &self.lag
     }
 
-    /// How far the observers are behind.
+    /// The backlog of the observers.
     #[must_use]
     pub fn observers(&self) -> &ObserverBacklog {
         &self.observers
     }
 
-    /// How long the whole certificate chain of this node is still valid; `None` without TLS.
+    /// The remaining validity of this node's whole certificate chain; `None` without TLS.
     #[must_use]
     pub fn certificate_remaining(&self, now: Time) -> Option<Duration> {
         load_time(&self.certificate_end).map(|end| end.since(now))
@@ -303,8 +302,8 @@ impl DriverGauges {
         self.certificate_end.store(end.0, Ordering::Relaxed);
     }
 
-    /// The condition `certificate_expiring` lasts while less than this
-    /// [remains](DriverGauges::certificate_remaining); `None` without the built-in TLS.
+    /// The [remaining validity](DriverGauges::certificate_remaining) below which the condition
+    /// `certificate_expiring` holds; `None` without the built-in TLS.
     #[must_use]
     pub fn certificate_threshold(&self) -> Option<Duration> {
         let threshold = self.certificate_threshold_ns.load(Ordering::Relaxed);
@@ -332,8 +331,8 @@ impl DriverGauges {
             .then(|| self.certificate_report.lock().unwrap_or_else(PoisonError::into_inner).clone())
     }
 
-    /// How many requests were refused before they reached a node: they came from another cluster, or
-    /// too many were waiting.
+    /// The number of requests rejected before they reached a node, because they came from another
+    /// cluster or too many were queued.
     #[must_use]
     pub fn turned_away(&self) -> u64 {
         self.turned_away.load(Ordering::Relaxed)
@@ -377,14 +376,15 @@ impl ObserverBacklog {
         self.contexts.load(Ordering::Relaxed)
     }
 
-    /// Whether a message has waited for them in vain, and they have not caught up since.
+    /// Whether a request timed out waiting for the observers, and they have not caught up since.
     pub(crate) fn is_late(&self) -> bool {
         self.late.load(Ordering::Relaxed)
     }
 
+    /// Records that a request was sent without its trace context.
     pub(crate) fn miss(&self) {
         self.contexts.fetch_add(1, Ordering::Relaxed);
-        // Whoever has caught up meanwhile was late for this one only.
+        // If the queue has emptied meanwhile, later requests may wait for a context again.
         self.late.store(self.waiting() > 0, Ordering::Relaxed);
     }
 
@@ -396,11 +396,12 @@ impl ObserverBacklog {
         self.events.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Records that `items` more were queued for the observers.
     pub(crate) fn hand_over(&self, items: usize) {
         self.waiting.fetch_add(items, Ordering::Relaxed);
     }
 
-    /// One more was shown.
+    /// Records that one queued item was delivered to the observers.
     pub(crate) fn note_shown(&self) {
         let before = self
             .waiting
@@ -457,7 +458,7 @@ impl Lag {
         Duration::from_nanos(current.max(previous))
     }
 
-    /// Only the driver writes, so that the window may move without a lock.
+    /// Records a lag. Only the driver calls this, so the window can advance without a lock.
     fn record(&self, now: Time, late: Duration) {
         let age = now.since(Time(self.window_start.load(Ordering::Relaxed)));
         if age >= LAG_WINDOW {

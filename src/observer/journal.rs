@@ -107,7 +107,7 @@ pub const QUEUE_MAX: usize = 16 * 1024;
 pub const BYTES_MAX: u64 = 128 * 1024 * 1024;
 /// [`BYTES_MAX`] for the default journal of `hustings run`.
 pub(crate) const IN_DATA_DIR_BYTES_MAX: u64 = 16 * 1024 * 1024;
-/// How long the end of a journal waits for its disk.
+/// The longest that dropping a journal waits for its disk.
 const FINISH_MAX: Duration = Duration::from_secs(2);
 
 /// An error from writing or reading a journal.
@@ -232,7 +232,7 @@ impl Journal {
         Journal::start(file, in_data_dir::InDataDir::new(space, bytes_max), QUEUE_MAX, false)
     }
 
-    /// A handle for downloads, which does not keep the journal open.
+    /// Returns a handle for downloads, which does not keep the journal open.
     pub(crate) fn source(&self) -> Source {
         Source(Arc::clone(&self.handle.shared))
     }
@@ -318,7 +318,7 @@ impl Observer for Journal {
     }
 }
 
-/// What the clones of a journal share; its end is the end of the thread.
+/// The state that clones of a journal share. Dropping it stops the writer thread.
 #[derive(Debug)]
 struct Handle {
     shared: Arc<Shared>,
@@ -342,8 +342,7 @@ impl Drop for Handle {
             return;
         }
         if let Some(thread) = self.thread.take() {
-            // The writer has no panic of its own; if the sink had one, there is nobody left to
-            // tell.
+            // Only the sink can panic, and no caller is left to report that to.
             let _ = thread.join();
         }
     }
@@ -353,7 +352,7 @@ impl Drop for Handle {
 struct Shared {
     file: String,
     queue_max: usize,
-    /// Held for a push or a swap only, never while the disk works: the driver takes it too.
+    /// Locked only for a push or a swap, never during I/O, because the driver locks it too.
     state: Mutex<State>,
     wake_writer: Condvar,
     wake_flushers: Condvar,
@@ -365,7 +364,7 @@ impl Shared {
     }
 }
 
-/// What waits for the disk.
+/// An item in the write queue.
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "events come in bursts, and need no allocation")]
 enum Entry {
@@ -376,7 +375,7 @@ enum Entry {
 #[derive(Debug, Default)]
 struct State {
     entries: VecDeque<Entry>,
-    /// Came after all of `entries`, since the queue is full until it is taken as a whole.
+    /// The entries dropped after `entries`: a full queue stays full until it is taken whole.
     dropped: u64,
     flushes_requested: u64,
     flushes_done: u64,
@@ -386,7 +385,7 @@ struct State {
 }
 
 impl State {
-    /// Whether the thread has written its last.
+    /// Whether the writer thread has exited.
     fn has_ended(&self) -> bool {
         self.flushes_done == u64::MAX
     }

@@ -65,14 +65,14 @@ impl WorkState {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WorkFailure {
-    /// It returned this error, panicked, or could not be started. At most [`STATUS_LEN_MAX`] bytes
-    /// of the text are kept.
+    /// The work returned this error, panicked, or could not be started. At most
+    /// [`STATUS_LEN_MAX`] bytes of the text are kept.
     Error(Arc<str>),
     /// The command exited with this status.
     Exit(i32),
     /// The command was ended by this signal.
     Signal(i32),
-    /// It showed no progress within the `work_timeout`, and was stopped.
+    /// The work showed no progress within the `work_timeout`, and was stopped.
     Stalled,
 }
 

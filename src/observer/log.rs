@@ -1,4 +1,4 @@
-//! The log lines of an election: `tracing` events that name their span.
+//! Logs election events through `tracing`, with the ids of their spans.
 
 use std::fmt;
 
@@ -26,7 +26,7 @@ use crate::types::{Millis, NodeId, TraceContext};
 /// for each node ([`condition`](super::condition)).
 pub const TARGET: &str = "hustings::election";
 
-/// Writes a line. Its name belongs to the call site, so that each kind of event needs one.
+/// Logs one event. `tracing` fixes the name per call site, so each kind of event needs its own.
 macro_rules! line {
     ($event:expr, $context:expr, $level:ident $name:literal) => {
         tracing::event!(
@@ -50,7 +50,7 @@ macro_rules! line {
     };
 }
 
-/// Writes the function `write`: it needs a call site for each kind of event.
+/// Generates `write`, with a call site for each kind of event.
 macro_rules! lines {
     ($_event:ident $(
         $kind:ident { $($_field:ident),* } $name:literal,
@@ -88,7 +88,7 @@ impl Log {
         });
     }
 
-    /// Writes the line of a condition.
+    /// Logs that a condition began, still lasts, or ended.
     pub fn write_condition(&self, news: &ConditionNews) {
         let condition = &news.condition;
         let lasted = Millis(std::time::Duration::from_millis(

@@ -1,4 +1,4 @@
-//! What a node knows of its peers, for metrics.
+//! Per-peer gauges for metrics: last contact, heartbeat gaps and clock offset.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -22,19 +22,19 @@ pub struct PeerGauges {
     last_contact: AtomicU64,
     votes: AtomicBool,
     gaps: AtomicU64,
-    /// In seconds, as bits.
+    /// Seconds, as the bits of an `f64`.
     clock_offset: AtomicU64,
 }
 
 impl Peers {
-    /// Every peer that was a follower or a leader since the start.
+    /// Returns every peer that has been this node's follower or leader since it started.
     #[must_use]
     pub fn known(&self) -> Vec<(NodeId, Arc<PeerGauges>)> {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         known.iter().map(|(name, peer)| (name.clone(), peer.clone())).collect()
     }
 
-    /// How many followers vote, and how many of them are in contact.
+    /// Returns the number of voting followers, and the number of those in contact.
     pub(super) fn voters(&self, now: Time) -> (u32, u32) {
         let contact_max = Duration::from_nanos(self.contact_max.load(Ordering::Relaxed));
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
@@ -44,12 +44,12 @@ impl Peers {
         })
     }
 
-    /// How long a silent peer counts as in contact.
+    /// Sets how long a silent peer still counts as in contact.
     pub(crate) fn set_contact_max(&self, limit: Duration) {
         self.contact_max.store(nanos(limit), Ordering::Relaxed);
     }
 
-    /// The gauges of that peer, for the driver to keep.
+    /// Returns the gauges of a peer, creating them on first use.
     pub(crate) fn get(&self, name: &NodeId) -> Arc<PeerGauges> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         known.entry(name.clone()).or_default().clone()
@@ -57,8 +57,8 @@ impl Peers {
 }
 
 impl PeerGauges {
-    /// As leader: when the follower was heard last, or when this node began to lead. `None` while
-    /// it does not lead.
+    /// Returns the time of the last contact with this follower, or of this node's election if there
+    /// was none since. `None` while this node does not lead.
     #[must_use]
     pub fn heard(&self) -> Option<Time> {
         Some(Time(self.last_contact.load(Ordering::Relaxed))).filter(|at| *at != Time::ZERO)
@@ -70,8 +70,7 @@ impl PeerGauges {
         self.votes.load(Ordering::Relaxed)
     }
 
-    /// How often the leader, or a follower, was silent for more than two heartbeats and then heard
-    /// again.
+    /// Returns how often contact with the peer resumed after more than two heartbeat intervals.
     #[must_use]
     pub fn gaps(&self) -> u64 {
         self.gaps.load(Ordering::Relaxed)
@@ -88,7 +87,7 @@ impl PeerGauges {
         self.clock_offset.store(offset.as_secs_f64().to_bits(), Ordering::Relaxed);
     }
 
-    /// It is a follower from now on, or has another vote.
+    /// Starts tracking the peer as a follower, or updates whether it votes.
     pub(crate) fn follow(&self, now: Time, votes: bool) {
         self.votes.store(votes, Ordering::Relaxed);
         if self.heard().is_none() {
@@ -96,15 +95,15 @@ impl PeerGauges {
         }
     }
 
-    /// The follower was heard. Returns when it was heard before.
+    /// Records contact with the follower, and returns the time of the previous contact.
     pub(crate) fn hear(&self, now: Time) -> Time {
-        // The driver alone writes it, and a swap would lock the memory bus.
+        // Only the driver writes this, so a load and a store avoid the cost of an atomic swap.
         let before = self.last_contact.load(Ordering::Relaxed);
         self.last_contact.store(now.0, Ordering::Relaxed);
         Time(before)
     }
 
-    /// It is no follower any more.
+    /// Stops tracking the peer as a follower.
     pub(crate) fn forget(&self) {
         self.last_contact.store(Time::ZERO.0, Ordering::Relaxed);
         self.clock_offset.store(0, Ordering::Relaxed);

@@ -1,5 +1,5 @@
-//! What comes again and again while no leader is known: told once, and then counted. A member that
-//! reaches no quorum campaigns many times a second, for as long as it lasts.
+//! Collapses events that repeat while no leader is known: emits the first, and counts the rest. A
+//! member without a quorum campaigns many times a second, which would flood logs and journals.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -13,11 +13,11 @@ use crate::event::{Event, EventKind, Outcome};
 use crate::message::{Identity, RequestKind};
 use crate::types::{ClusterId, GroupId, NodeId, Time};
 
-/// How long what was told counts as known, and how long one count goes on.
+/// The time for which an event suppresses its repeats, and the interval between counts.
 const PERIOD: Duration = Duration::from_secs(60);
-/// More than an election among many members has events.
+/// The limit of held-back events: more than one election among many members produces.
 const PENDING_MAX: usize = 128;
-/// Of how many different events it is known that they were told.
+/// The number of distinct events remembered per node.
 const SEEN_MAX: usize = 256;
 
 /// A count of events that were omitted as repeats: failed elections and their related events, while
@@ -69,17 +69,17 @@ impl fmt::Display for Repeated {
     }
 }
 
-/// What is to be told, in this order.
+/// An item that the filter emits.
 #[derive(Debug)]
 pub(super) enum Output<'a, C> {
-    /// Something new, or what led to it.
+    /// A new event, or an earlier event of the same election.
     Event(&'a Event, C),
-    /// The same as before: it is in the next count.
+    /// A repeated event, which the next `Count` includes.
     Repeat(&'a Event, C),
     Count(&'a Repeated),
 }
 
-/// Sorts the events of several nodes. `C` is what goes with an event.
+/// Separates new events from repeats, per node. `C` is a tag that accompanies each event.
 #[derive(Debug)]
 pub(super) struct RepeatFilter<C> {
     nodes: BTreeMap<(GroupId, NodeId, ClusterId), History<C>>,
@@ -87,17 +87,17 @@ pub(super) struct RepeatFilter<C> {
 
 #[derive(Debug)]
 struct History<C> {
-    /// What was told or counted, and when it happened last.
+    /// Each distinct event, and the time of its last occurrence.
     seen: Vec<(EventKey, Time)>,
-    /// The events of the present election, as long as all of them are known: if it turns out to be
-    /// another than those before, it is told from its start.
+    /// The current election's events, held back while all are repeats. If a new one follows, the
+    /// election is emitted from its start.
     pending: VecDeque<(Event, C)>,
-    /// How many known events are still told, since they follow upon something new.
+    /// The number of repeats still to emit in full, because they follow a new event.
     verbose_left: usize,
     count: Option<Repeated>,
 }
 
-/// Two events are the same if these are: times, numbers and terms differ each time.
+/// The fields that identify a repeat. Times, counters and terms are ignored.
 #[derive(Debug, PartialEq, Eq)]
 struct EventKey {
     kind: Discriminant<EventKind>,
@@ -113,22 +113,21 @@ impl<C> Default for RepeatFilter<C> {
 }
 
 impl<C: Copy> RepeatFilter<C> {
-    /// Looks at an event, and tells what there is to tell now. Keeps a copy of what may only repeat
-    /// what was told.
+    /// Takes an event, and emits all items that are ready. A possible repeat is held back.
     pub(super) fn observe(&mut self, event: &Event, tag: C, emit: &mut impl FnMut(Output<'_, C>)) {
         let Identity { group, node, cluster, .. } = Identity::clone(&event.who);
         let name = (group, node, cluster);
         if event.leader.is_none() {
             return self.nodes.entry(name).or_insert_with(History::new).observe(event, tag, emit);
         }
-        // With a leader everything is new, and nothing need be remembered.
+        // While a leader is known, no event counts as a repeat.
         if let Some(mut node) = self.nodes.remove(&name) {
             node.flush(emit);
         }
         emit(Output::Event(event, tag));
     }
 
-    /// Tells what is held back and what was counted.
+    /// Emits all counts and held-back events.
     pub(super) fn flush(&mut self, emit: &mut impl FnMut(Output<'_, C>)) {
         self.nodes.values_mut().for_each(|node| node.flush(emit));
     }
@@ -172,7 +171,7 @@ impl<C: Copy> History<C> {
         self.pending.drain(..).for_each(|(event, tag)| emit(Output::Event(&event, tag)));
     }
 
-    /// Whether nothing like it happened lately. From now on it is known.
+    /// Records the event, and returns whether no equal one occurred within [`PERIOD`].
     fn is_new(&mut self, event: &Event) -> bool {
         let Some(key) = EventKey::of(&event.kind) else { return true };
         let now = event.at;
@@ -194,7 +193,7 @@ fn emit_count<C>(count: &mut Option<Repeated>, emit: &mut impl FnMut(Output<'_, 
 }
 
 impl EventKey {
-    /// `None` for what is worth telling each time.
+    /// Returns `None` for events that are never collapsed.
     fn of(kind: &EventKind) -> Option<EventKey> {
         let (request, codes) = match kind {
             EventKind::RoleChanged { from } => (None, [from.code(), ""]),
@@ -225,7 +224,7 @@ impl EventKey {
     }
 }
 
-/// The node that asks, is asked, or answers.
+/// Returns the other node of a request, reply or transfer.
 pub(super) fn peer(kind: &EventKind) -> Option<&NodeId> {
     match kind {
         EventKind::RequestSent { to, .. }

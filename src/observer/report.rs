@@ -1,5 +1,5 @@
-//! What a member reports beside its events: that it runs, which peers it reaches, and which
-//! conditions hold. Journals and spans record it, so that silence in a recording means something.
+//! Member reports: liveness, peer contact, conditions and the work's outcomes. Journals and spans
+//! record them, so that a reader can distinguish an idle member from a dead one.
 
 use std::fmt::Write;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use crate::event::Role;
 use crate::message::Identity;
 use crate::types::{NodeId, Term, Time};
 
-/// The usual time between two signs of life.
+/// The default interval between liveness reports.
 pub(crate) const ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A report of one member of one group, with its state at that moment.
@@ -40,9 +40,9 @@ pub struct MemberReport {
 pub enum ReportKind {
     /// The driver's loop runs. A stalled or dead driver sends none.
     Alive(SignOfLife),
-    /// A follower of this leader, or a voter of this member without a leader, has not answered for
-    /// the configured election timeout, or cannot be called. Comes again when the cause changes. After a burst
-    /// of ten for one peer, at most one comes every ten seconds.
+    /// A peer has not answered for the configured election timeout, or cannot be called. A leader
+    /// reports its followers, and a member without a leader reports the voters. Repeated when the
+    /// cause changes: after a burst of ten for one peer, at most every ten seconds.
     #[non_exhaustive]
     PeerLost {
         /// The peer.
@@ -52,13 +52,13 @@ pub enum ReportKind {
         /// The time since the last contact; `None` if this process has had none.
         silent_for: Option<Duration>,
     },
-    /// A lost peer is heard again.
+    /// Contact with a lost peer has resumed.
     #[non_exhaustive]
     PeerRegained {
         /// The peer.
         peer: NodeId,
     },
-    /// A condition began, changed or ended. A change is reported with the next sign of life.
+    /// A condition began, changed or ended. A change is reported with the next liveness report.
     #[non_exhaustive]
     Condition {
         /// The condition.
@@ -81,7 +81,7 @@ pub enum ReportKind {
     WorkOutcome {
         /// The term under which the work began.
         work_term: Term,
-        /// How long it ran: whole milliseconds.
+        /// The duration of the run, in whole milliseconds.
         ran: Duration,
         /// `None` if it finished.
         failure: Option<WorkFailure>,
@@ -91,7 +91,7 @@ pub enum ReportKind {
     WorkStalled {
         /// The term under which the work began.
         work_term: Term,
-        /// Since its last progress: whole milliseconds.
+        /// The time since its last progress, in whole milliseconds.
         silent_for: Duration,
         /// `false` if it shows progress again.
         holds: bool,
@@ -113,19 +113,19 @@ pub enum ReportKind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SignOfLife {
-    /// The next one is due within this time: whole seconds.
+    /// The time within which the next report is due, in whole seconds.
     pub interval: Duration,
     /// Whether the member leads and holds the exclusive lease.
     pub is_exclusive: bool,
     /// Whether work runs under its leadership.
     pub is_working: bool,
-    /// Why it would run no work as leader: `drained`, `witness` or `finished`.
+    /// The reason why it would run no work as leader: `drained`, `witness` or `finished`.
     pub(crate) idle: Option<&'static str>,
     /// The other voters, and the members without a vote if it leads. A follower's leader is first.
     pub peers: Vec<PeerContact>,
     /// The smallest election timeout in force: whole milliseconds.
     pub election_timeout: Duration,
-    /// The longest delay of its timers since the previous sign of life: whole milliseconds.
+    /// The longest delay of its timers since the previous report, in whole milliseconds.
     pub stall: Duration,
     /// The conditions that hold.
     pub conditions: Vec<ConditionKind>,
@@ -142,13 +142,13 @@ pub struct PeerContact {
     /// [`PeerCause::Answers`] if they are in contact, [`PeerCause::Untried`] if nothing is known, as
     /// between two followers, and otherwise why it is lost.
     pub cause: PeerCause,
-    /// The median round trip since the previous sign of life, without the peer's processing time:
+    /// The median round trip since the previous report, without the peer's processing time, in
     /// whole microseconds.
     pub round_trip: Option<Duration>,
 }
 
-/// Peers as journals and spans write them: `b=140 c=silent d=non_voter,ok e`. Names contain no
-/// space, `=` or `,`.
+/// Formats peers for journals and spans: `b=140 c=silent d=non_voter,ok e`. Names contain no space,
+/// `=` or `,`.
 pub(crate) fn peers_text(peers: &[PeerContact]) -> String {
     let word = |peer: &PeerContact| {
         let contact = match peer.cause {
@@ -167,13 +167,13 @@ pub(crate) fn peers_text(peers: &[PeerContact]) -> String {
     peers.iter().map(word).collect::<Vec<_>>().join(" ")
 }
 
-/// The peers of a condition, likewise: `b=connection_refused c=silent`.
+/// Formats the peers of a condition: `b=connection_refused c=silent`.
 pub(crate) fn causes_text(condition: &Condition) -> String {
     let words = condition.peers.iter().map(|peer| format!("{}={}", peer.node, peer.cause.code()));
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// The codes of conditions, with spaces between.
+/// Joins the codes of conditions with spaces.
 pub(crate) fn conditions_text(conditions: &[ConditionKind]) -> String {
     conditions.iter().map(|kind| kind.code()).collect::<Vec<_>>().join(" ")
 }

@@ -26,7 +26,7 @@ pub struct HeartbeatSample {
 pub enum SampleKind {
     /// As leader: a round is about to be sent. Its requests follow.
     Round {
-        /// Counts the rounds of this leadership, from 1.
+        /// The number of the round within this leadership, from 1.
         number: u64,
         /// The longest preceding silence of a follower, if one was silent for more than two
         /// heartbeats and has just been heard again.
@@ -47,9 +47,9 @@ pub enum SampleKind {
         from: NodeId,
         /// The verdict.
         verdict: Verdict,
-        /// How long the follower took, on its own clock.
+        /// The follower's processing time, on its own clock.
         processing_time: Duration,
-        /// From the request to the answer.
+        /// The time from the request to the reply.
         round_trip: Duration,
         /// The offset of the follower's wall clock from this node's, if it reported its time.
         clock_offset: Option<ClockOffset>,
@@ -71,16 +71,16 @@ pub enum SampleKind {
         id: RequestId,
         /// Its trace context; none if the leader did not sample it.
         context: TraceContext,
-        /// How this node answered.
+        /// This node's verdict.
         verdict: Verdict,
         /// The time since the previous heartbeat of this leader and term; `None` for the first.
         interval: Option<Duration>,
-        /// Whether that was more than two heartbeats.
+        /// Whether `interval` exceeds two heartbeat intervals.
         ends_gap: bool,
     },
 }
 
-/// How far the wall clock of another node is ahead of this one's, or behind it.
+/// The offset of another node's wall clock from this node's.
 ///
 /// Measured from a request and its reply, assuming equal delay in both directions (as NTP does, RFC
 /// 5905 section 8). The error is at most half the round trip.

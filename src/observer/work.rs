@@ -1,4 +1,4 @@
-//! The work that runs under a leadership, and when each piece of it last proved that it is alive.
+//! Tracks the work that runs under a leadership, and when each instance last reported progress.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,7 +11,7 @@ use crate::types::{Term, Time};
 #[derive(Debug, Default)]
 pub struct RunningWork {
     running: Mutex<Vec<Arc<Liveness>>>,
-    /// How many pieces are stalled. Read on the heartbeat path, so that no lock is needed there.
+    /// The number of stalled instances. Atomic, so that the heartbeat path takes no lock.
     stalled: AtomicUsize,
     summary: Mutex<WorkSummary>,
 }
@@ -37,7 +37,7 @@ pub(crate) struct FailedRun {
     pub(crate) failure: WorkFailure,
 }
 
-/// When one piece of work last proved that it is alive.
+/// The progress of one instance of work.
 #[derive(Debug)]
 pub(crate) struct Liveness {
     alive_at: AtomicU64,
@@ -66,7 +66,7 @@ impl RunningWork {
             .min()
     }
 
-    /// The driver hears of a start or an end a moment late, so the running pieces overrule it.
+    /// Returns the driver's summary, corrected by the running instances: the driver lags slightly.
     pub(crate) fn summary(&self) -> WorkSummary {
         let mut summary = self.summary.lock().unwrap_or_else(PoisonError::into_inner).clone();
         summary.state = match (self.silent_since(), summary.state) {
@@ -101,7 +101,7 @@ impl RunningWork {
         was_stalled
     }
 
-    /// Returns whether this is a change. Work that has ended is never stalled.
+    /// Sets the stalled flag, and returns whether it changed. Ended work is never stalled.
     pub(crate) fn set_stalled(&self, work: &Arc<Liveness>, stalled: bool) -> bool {
         let running = self.running();
         let runs = running.iter().any(|running| Arc::ptr_eq(running, work));

@@ -106,7 +106,7 @@ fn check_overwrite(open: &mut Open<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// Names that a file system or a case-insensitive index may confuse.
+/// Uses names that a file system or a case-insensitive index may confuse.
 fn check_similar_group_names(open: &mut Open<'_>) -> Result<(), String> {
     let mut names: Vec<String> =
         ["main", "Main", "MAIN", "main.", ".main", "..", "a:b", "a_b", "a-b", "a%62", "é", "@"]
@@ -168,7 +168,7 @@ fn check_settle(open: &mut Open<'_>) -> Result<(), String> {
     verify("the newer state replaces a settled one", &mut *storage, &group, Some(&state(2)))
 }
 
-/// A storage need not be able to start over; one that says it did holds the state as after a save.
+/// `start_over` may fail, but if it succeeds it must act like a save.
 fn check_start_over(open: &mut Open<'_>) -> Result<(), String> {
     let (group, beside) = (group("afresh"), group("beside"));
     let mut storage = open();
@@ -257,7 +257,7 @@ fn verify(
     Err(format!("broken: {rule} (group {group}): found {found}, expected {expected}"))
 }
 
-/// Short enough to read, though a state may have 80 KiB.
+/// Formats a state in at most 400 characters; a whole one may take 80 KiB.
 fn summary(state: Option<&HardState>) -> String {
     let Some(state) = state else { return "nothing".to_owned() };
     let mut text = format!("{state:?}");

@@ -1,5 +1,5 @@
-//! Folds events into summaries of elections. They are short, and kept for each of many groups: lists
-//! grow by no more than they need.
+//! Folds events into election summaries. Lists grow by `reserve_exact`, because they are short and
+//! are kept for each of many groups.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,24 +12,22 @@ use crate::event::{Ballot, CallId, Event, EventKind, PersistCause, WriteId};
 use crate::message::{RequestId, RequestKind};
 use crate::types::{NodeId, Term, Time};
 
-/// How many rounds of a campaign are kept: learning a record takes a round each, more is a cluster
-/// that cannot agree.
+/// The rounds kept per campaign. Each adopted record costs one; more means repeated failure.
 const ROUNDS_MAX: usize = 16;
-/// How many requests of a round are kept: each member twice.
+/// The requests kept per round: two per member.
 const REQUESTS_MAX: usize = 2 * crate::record::MEMBERS_MAX;
-/// How many answers to one candidate in one term are kept.
+/// The answers kept per candidate and term.
 const ANSWERS_MAX: usize = 16;
 
-/// What is known of one group's elections.
 #[derive(Debug, Default)]
 pub(super) struct GroupHistory {
     elections: VecDeque<(u64, ElectionSummary)>,
-    /// Numbers the summaries, so that the open campaign is found however many came after it.
+    /// The id of the next summary. `own` is the id of this node's newest campaign.
     next: u64,
     own: Option<u64>,
-    /// The write under way, and what waits for it.
+    /// The write in progress, and its causes.
     write: Option<(WriteId, Vec<PersistCause>)>,
-    /// How long the disk took for the votes that the newest write made durable.
+    /// The calls whose votes the newest write made durable, with the duration of that write.
     vote_writes: Vec<(CallId, Duration)>,
 }
 
@@ -100,7 +98,7 @@ impl GroupHistory {
         ));
     }
 
-    /// The newest campaign of this node, unless newer elections have taken its place.
+    /// Returns this node's newest campaign and its term, unless it was evicted.
     fn own_campaign(&mut self) -> Option<(&mut Term, &mut Campaign)> {
         let own = self.own?;
         let (_, election) = self.elections.iter_mut().rev().find(|(number, _)| *number == own)?;
@@ -118,7 +116,7 @@ impl GroupHistory {
         for cause in causes {
             match cause {
                 PersistCause::Vote { call } => self.vote_writes.push((call, took)),
-                // The write may have started before its round: the round is there at its end.
+                // The write may start before its round does, so look the round up at its end.
                 PersistCause::OwnVote => {
                     let rounds = self.own_campaign().map(|(_, campaign)| &mut campaign.rounds);
                     let mut newest_first = rounds.into_iter().flatten().rev();
@@ -215,7 +213,7 @@ fn new_summary(
     }
 }
 
-/// Notes how the newest round of that number and kind was decided.
+/// Records the outcome of the newest round with the event's number and ballot.
 fn round_ended(campaign: &mut Campaign, event: &Event) {
     let EventKind::RoundEnded { ballot, round, outcome, granted, denied, unanswered } = &event.kind
     else {
@@ -234,7 +232,6 @@ fn round_ended(campaign: &mut Campaign, event: &Event) {
     }
 }
 
-/// Takes an event into the own campaign.
 fn update_campaign(campaign: &mut Campaign, term: &mut Term, event: &Event) {
     let now = event.at;
     match &event.kind {
@@ -272,7 +269,7 @@ fn update_campaign(campaign: &mut Campaign, term: &mut Term, event: &Event) {
             campaign.leadership_ended.get_or_insert((*cause, now));
         }
         EventKind::Elected { barrier } => {
-            // Nobody tells the leader who leads.
+            // The leader itself gets no `LeaderChanged` event.
             campaign.leader.get_or_insert_with(|| (event.who.node.clone(), event.term, now));
             campaign.establishing.get_or_insert(Establishing {
                 elected: now,
@@ -306,7 +303,7 @@ fn round_started(campaign: &mut Campaign, term: &mut Term, event: &Event) {
     };
     *term = *asked_term;
     if campaign.rounds.len() >= ROUNDS_MAX {
-        // The newest rounds tell how it ended; of the ones before, the first tell how it began.
+        // Drop a middle round, to keep both the start and the end of the campaign.
         campaign.rounds.remove(ROUNDS_MAX / 2);
         campaign.rounds_left_out += 1;
     }

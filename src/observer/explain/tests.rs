@@ -1,4 +1,4 @@
-//! Hand-written event sequences, and the trees they make.
+//! Tests the summaries and trees of scripted event sequences.
 
 use super::*;
 use crate::event::{
@@ -33,7 +33,7 @@ struct Feeder {
     who: Arc<Identity>,
     term: u64,
     sequence: u64,
-    /// When each call came.
+    /// The arrival time of each call.
     calls: BTreeMap<u64, u64>,
 }
 
@@ -271,7 +271,7 @@ fn a_won_election() -> Feeder {
     );
     n2.ask(15_000, 8, "n0", RequestKind::AppendEntries);
     n2.emit(22_260, EventKind::BecameExclusive { after: us(9000) });
-    // The next leadership is another election's story.
+    // A later leader must not change this election's summary.
     n2.term = 5;
     n2.leader(900_000, "n0");
     n2

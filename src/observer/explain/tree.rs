@@ -1,4 +1,4 @@
-//! A summary as a tree of text.
+//! Renders an election summary as a text tree.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::event::{Counted, Outcome, Trigger};
 use crate::message::{RequestKind, Verdict};
 use crate::types::{Millis, NodeId, Time};
 
-/// A tree: what happened, how long it took, and the single answers below.
+/// Shows a title, a branch for each phase with its duration, and a leaf for each request.
 impl fmt::Display for ElectionSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("election ")?;
@@ -46,7 +46,7 @@ impl ElectionSummary {
             (Some(waited), _) => write!(f, " after {waited}")?,
             (None, _) => {}
         }
-        // The summary tells it as well.
+        // A finished campaign's summary already names the previous leader.
         if let Some((leader, term)) =
             campaign.previous.as_ref().filter(|_| campaign.summary.is_none())
         {
@@ -259,7 +259,7 @@ fn row(
 ) -> fmt::Result {
     let [name, middle, end] = columns;
     let line = format!("{trunk}{name:<first$}  {middle:<second$}  {end}");
-    // A caller's text may hold line breaks (the message of an error): the tree stays a tree.
+    // An error message may contain line breaks, which would break the tree.
     let line: String = line.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
     write!(f, "\n{}", line.trim_end())
 }

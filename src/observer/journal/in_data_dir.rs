@@ -1,8 +1,8 @@
 //! The files of the default journal of `hustings run`, which share a disk with the member's vote.
 //!
 //! They never exceed their limit, leave a reserve free, and are never synced. No file stays open
-//! between batches, so that [`Space`] can free it at any time. Lines that the disk does not take wait
-//! in memory: a full disk is an incident that needs evidence.
+//! between batches, so that [`Space`] can free it at any time. Lines that cannot be written wait in
+//! memory, because they are needed to diagnose the full disk.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
@@ -17,9 +17,9 @@ use super::writer::{BUFFER_KEPT, dropped_line};
 /// The bytes that the journal leaves free: a new state file takes a quarter of them.
 const RESERVED_BYTES: u64 = 1024 * 1024;
 const RESERVED_INODES: u64 = 8;
-/// The journal takes at most one part in this many of its file system.
+/// The journal takes at most `1 / VOLUME_PARTS` of its file system.
 const VOLUME_PARTS: u64 = 4;
-/// How many bytes may wait in memory: three hours of an idle member.
+/// The bytes that may wait in memory: three hours of an idle member.
 const UNWRITTEN_MAX: usize = 1024 * 1024;
 /// The file that exists while a member holds the directory.
 const LOCK: &str = "lock";
@@ -29,7 +29,7 @@ pub(super) struct InDataDir {
     bytes_max: u64,
     /// Whole lines, oldest first.
     unwritten: Vec<u8>,
-    /// How many lines before `unwritten` were discarded.
+    /// The number of lines discarded before `unwritten`.
     dropped: u64,
     is_failing: bool,
 }
@@ -42,7 +42,7 @@ impl InDataDir {
     fn write_unwritten(&mut self) -> io::Result<()> {
         let space = Arc::clone(&self.space);
         let _writing = space.lock();
-        // Otherwise the directory is being deleted, or this is the mount point of a lost disk.
+        // Without the lock file, the directory is being deleted or its disk was unmounted.
         if !space.directory.join(LOCK).try_exists()? {
             return Err(io::Error::other("the data directory is gone"));
         }
@@ -74,7 +74,7 @@ impl InDataDir {
     fn append(&self, lines: &[u8], limit: u64, volume: &Volume) -> io::Result<()> {
         let (current, rotated) = (self.space.current(), self.space.rotated());
         let (len, added) = (len_of(&current)?, lines.len() as u64 + 1);
-        // It was written under a higher limit.
+        // The rotated file can be this large only if it was written under a higher limit.
         if len_of(&rotated)? + len + added > limit {
             fs::remove_file(rotated)?;
         }
@@ -124,7 +124,7 @@ impl InDataDir {
     }
 }
 
-/// Takes whole lines, and never fails.
+/// Accepts only whole lines. Never fails: lines that cannot be written stay in memory.
 impl Write for InDataDir {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
         self.unwritten.extend_from_slice(lines);

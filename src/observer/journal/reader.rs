@@ -1,4 +1,4 @@
-//! Journals back into events.
+//! Parses journal lines.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
@@ -13,8 +13,8 @@ use crate::event::Event;
 use crate::message::Identity;
 use crate::types::{ClusterHash, ClusterId, DiskId, GroupId, Incarnation, NodeId, Time, nanos};
 
-/// The longest line that is read, in bytes: twice an event with the names of all members, each as
-/// long as it may be. A list of short names takes up to four times as much memory as text.
+/// The longest line that is read, in bytes: twice an event that names all members at the maximum
+/// name length. Bounds memory, as a parsed list of short names takes up to four times its text.
 pub(super) const LINE_MAX: u64 = 128 * 1024;
 
 /// A line of a journal.
@@ -140,7 +140,7 @@ struct Head {
     v: Option<u64>,
 }
 
-/// A field of the future is ignored, in the line as well as in the event.
+/// The content of a line. Unknown fields are ignored, here and in the event.
 #[derive(Deserialize)]
 struct Body {
     run: Option<Run>,
@@ -168,7 +168,7 @@ impl ParseError {
 fn parse(bytes: &[u8]) -> Result<Line, ParseError> {
     let text = bytes.trim_ascii();
     let invalid = |error: serde_json::Error| {
-        // What breaks off was being written; what is complete and wrong was never a line of ours.
+        // Incomplete JSON is an interrupted write. Other invalid JSON was never a journal line.
         if error.is_eof() {
             ParseError::Torn(text.len())
         } else {

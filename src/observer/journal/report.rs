@@ -1,5 +1,5 @@
-//! A report as a line: a `run` with further fields, which earlier releases ignore. An idle member
-//! writes nothing else, so the usual values are left out.
+//! Serializes a member report as a `run` line with extra fields, which earlier releases ignore.
+//! Default values are omitted, because these lines are all that an idle member writes.
 
 use std::time::{Duration, SystemTime};
 
@@ -21,15 +21,15 @@ pub(super) struct ReportLine<'a> {
     body: Body<'a>,
     #[serde(flatten)]
     term: TermField,
-    /// Left out by the leader itself.
+    /// Omitted by the leader itself.
     #[serde(skip_serializing_if = "Option::is_none")]
     leader: Option<&'a NodeId>,
-    /// Left out if it is the leader, or if there is neither.
+    /// Omitted if it equals the leader, or if there is neither a vote nor a leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     vote: Option<&'a Option<NodeId>>,
 }
 
-/// Release b7a8ccd skips a line without `term`, and complains of an unknown report that has one.
+/// Newer reports use `in_term`: release b7a8ccd complains of an unknown report that has `term`.
 #[derive(Serialize)]
 #[serde(rename_all = "snake_case")]
 enum TermField {
@@ -206,9 +206,9 @@ fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// How many bytes the report takes in a journal.
+/// Returns the length in bytes of the report's journal line.
 pub(crate) fn line_len(report: &MemberReport) -> usize {
-    // Any time of this century has as many digits.
+    // Any realistic wall time has the same number of digits.
     let wall = SystemTime::UNIX_EPOCH + Duration::from_secs(2_000_000_000);
     let line = ReportLine::of(report, Anchor { wall, at: report.at });
     serde_json::to_vec(&line).map_or(0, |line| line.len() + 1)

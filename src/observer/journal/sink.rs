@@ -7,32 +7,31 @@ use std::path::{Path, PathBuf};
 use super::snapshot::{Snapshot, not_a_file};
 use crate::storage::file::resolves_to;
 
-/// What lines are written to.
 pub(super) trait Sink: Write + Send + 'static {
     fn sync(&mut self) -> io::Result<()>;
 
-    /// Goes over to another file if that has taken this one's place. Says then whether its last
-    /// line is torn.
+    /// Opens a new file if the current one is full, empty or no longer at its path. Returns `Some`
+    /// if it did, with whether the new file's last line is torn.
     fn reopen_if_needed(&mut self) -> io::Result<Option<bool>> {
         Ok(None)
     }
 
-    /// Everything that was written so far.
+    /// Returns everything written so far.
     fn snapshot(&mut self) -> io::Result<Snapshot> {
         Err(not_a_file())
     }
 }
 
-/// A file, and the name under which people look for it.
+/// A journal file that is rotated when full, and reopened when renamed or deleted.
 pub(super) struct RotatingFile {
     path: PathBuf,
     file: File,
-    /// A file of that length is full.
+    /// The length in bytes at which the file is rotated.
     len_max: u64,
 }
 
 impl RotatingFile {
-    /// Whether its last line is torn, too.
+    /// Opens the file for appending. Also returns whether its last line is torn.
     pub(super) fn open(path: &Path, len_max: u64) -> io::Result<(RotatingFile, bool)> {
         // The process may change its working directory before the file is opened again.
         let path = std::path::absolute(path)?;
@@ -41,7 +40,6 @@ impl RotatingFile {
         Ok((RotatingFile { path, file, len_max }, torn))
     }
 
-    /// The name of the file before this one.
     fn rotated_path(&self) -> PathBuf {
         let mut name = self.path.clone().into_os_string();
         name.push(".1");
@@ -78,7 +76,7 @@ impl Sink for RotatingFile {
             }
         }
         let (reopened, torn) = RotatingFile::open(&self.path, self.len_max)?;
-        // Whoever flushes later asks for what is in the old one, too.
+        // A later flush must cover the lines in the old file, too.
         std::mem::replace(self, reopened).sync()?;
         Ok(Some(torn))
     }
@@ -101,7 +99,7 @@ impl<W: Write + Send + 'static> Sink for WriterSink<W> {
     }
 }
 
-/// Whether the last line has no end. Leaves the position at the end.
+/// Whether the last line lacks its newline. Leaves the position at the end.
 pub(super) fn ends_torn(file: &mut File) -> io::Result<bool> {
     if file.seek(SeekFrom::End(0))? == 0 {
         return Ok(false);

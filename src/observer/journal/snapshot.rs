@@ -1,4 +1,4 @@
-//! A journal as it was at one moment, for a download.
+//! Point-in-time snapshots of a journal, for downloads.
 //!
 //! The writer thread opens the files between two batches and notes their lengths. A later rotation
 //! only renames or unlinks them, so the download loses and repeats no line.
@@ -27,7 +27,7 @@ pub(crate) struct Snapshot {
     files: Vec<Part>,
     /// The newest lines, if the disk had no room for them.
     pub(super) unwritten: Vec<u8>,
-    /// Why the newest lines are missing, if they are.
+    /// The write error because of which the newest lines are missing, if any.
     pub(crate) write_error: Option<String>,
 }
 
@@ -42,7 +42,7 @@ struct Part {
 }
 
 impl Source {
-    /// Includes everything that the journal has observed. Blocks while its disk does.
+    /// Returns a snapshot of everything observed so far. Blocks while the journal's disk does.
     ///
     /// # Errors
     /// [`ErrorKind::Unsupported`] if the journal is not written to a regular file.
@@ -90,8 +90,8 @@ impl Snapshot {
         self.files.iter().map(|part| Arc::downgrade(&part.file))
     }
 
-    /// Reads the lines, and passes them on in chunks. It leaves out an unfinished last line of a
-    /// file, and the lines of other writers: a journal may share its file with the application's log.
+    /// Passes the lines to `send` in chunks. Skips a file's unfinished last line, and lines of
+    /// other writers: a journal may share its file with the application's log.
     ///
     /// # Errors
     /// Those of `send`, and of a file that cannot be read to its end.

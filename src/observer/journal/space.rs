@@ -1,7 +1,7 @@
-//! The disk space of the journal in a data directory, which the member's state may take back.
+//! Deletes the journal in a data directory when the member's state needs the disk space.
 //!
-//! The journal leaves some blocks and inodes free, but another program can take those. So a write of
-//! the storage that fails on a full disk deletes the journal's files, oldest first, and is repeated.
+//! The journal leaves some blocks and inodes free, but another program can use them up. A storage
+//! write that fails on a full disk therefore deletes journal files, oldest first, and retries.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -44,7 +44,7 @@ impl Space {
         self.downloads.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Wraps the storage of the same directory.
+    /// Wraps the directory's storage, so that its writes delete the journal on a full disk.
     pub(crate) fn yield_to(self: Arc<Space>, storage: impl Storage) -> impl Storage {
         Reclaiming { storage, space: self, saved: Vec::new() }
     }
@@ -91,10 +91,10 @@ fn delete(path: &Path) -> io::Result<()> {
     std::fs::remove_file(path)
 }
 
-/// A storage that takes the journal's space before it reports a full disk.
+/// A storage that deletes journal files and retries before it reports a full disk.
 ///
-/// A write of a state is never repeated on the file that failed: it starts over in a new one. That is
-/// needed on copy-on-write file systems, where even overwriting a slot takes new blocks.
+/// A state write is retried with `start_over`, never on the file that failed. This matters on
+/// copy-on-write file systems, where even overwriting a slot needs new blocks.
 struct Reclaiming<S> {
     storage: S,
     space: Arc<Space>,

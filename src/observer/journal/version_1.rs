@@ -1,12 +1,10 @@
-//! Reads what version 1 wrote: its words are replaced by those of today, so that the events
-//! themselves know one name each.
+//! Upgrades journal lines of version 1, so that the event types need no aliases for old names.
 
 use serde_json::{Map, Value, json};
 
-/// The version of which lines are brought up to date.
 pub(super) const VERSION: u64 = 1;
 
-/// Fields that have another name now, wherever they stand.
+/// Renamed fields, at any depth: the old name and the new one.
 const FIELDS: &[(&str, &str)] = &[
     ("founding", "cluster_hash"),
     ("life", "start_id"),
@@ -15,14 +13,14 @@ const FIELDS: &[(&str, &str)] = &[
     ("floor", "votes_above"),
 ];
 
-/// Yes or no, where there is a name for each now: the field, its new name, no, yes.
+/// Booleans that became enums: the old field, the new field, and the values for false and true.
 const FLAGS: &[(&str, &str, &str, &str)] = &[
     ("pre_vote", "ballot", "vote", "pre_vote"),
     ("won", "outcome", "not_won", "won"),
     ("late", "counted", "yes", "no"),
 ];
 
-/// Values that have another name now, with their field.
+/// Renamed values: the field, the old value and the new one.
 const CODES: &[(&str, &str, &str)] = &[
     ("event", "founded", "bootstrapped"),
     ("event", "named", "disk_admitted"),
@@ -36,7 +34,7 @@ const CODES: &[(&str, &str, &str)] = &[
     ("willingness", "contends", "willing"),
 ];
 
-/// Brings a line up to date. What version 1 did not say reads as zero, or as the likeliest cause.
+/// Upgrades a line. Missing durations become zero, and missing causes the likeliest one.
 pub(super) fn upgrade(line: &mut Value) {
     rename(line);
     if let Some(kind) = line.pointer_mut("/event/kind").and_then(Value::as_object_mut) {
@@ -65,7 +63,6 @@ fn rename(value: &mut Value) {
     }
 }
 
-/// Adds the fields that version 1 did not have.
 fn add_missing_fields(kind: &mut Map<String, Value>) {
     let zero = || json!({ "secs": 0, "nanos": 0 });
     let missing = match kind.get("event").and_then(Value::as_str) {

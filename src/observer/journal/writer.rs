@@ -1,4 +1,4 @@
-//! The thread that writes.
+//! The journal's writer thread: serializes queued entries and writes them in batches.
 
 use std::collections::VecDeque;
 use std::io;
@@ -37,7 +37,7 @@ enum Body<'a> {
     Dropped(u64),
 }
 
-/// The line that says how many entries are missing at its place.
+/// Returns a `dropped` line, which records that `lost` entries are missing at its position.
 pub(super) fn dropped_line(lost: u64) -> Vec<u8> {
     let line = JournalLine { v: JOURNAL_VERSION, body: Body::Dropped(lost), wall_unix_ns: None };
     let mut bytes = serde_json::to_vec(&line).unwrap_or_default();
@@ -45,12 +45,12 @@ pub(super) fn dropped_line(lost: u64) -> Vec<u8> {
     bytes
 }
 
-/// The memory for lines that is kept between batches.
+/// The buffer capacity, in bytes, that is kept between batches.
 pub(super) const BUFFER_KEPT: usize = 64 * 1024;
 
-/// How long one reading of both clocks counts: they drift apart by some milliseconds an hour.
+/// The lifetime of an anchor: the wall and monotonic clocks drift by some milliseconds an hour.
 const ANCHOR_AGE_MAX: Duration = Duration::from_secs(3600);
-/// How far the wall clock may be set beside what the last reading foretells.
+/// The deviation of the wall clock from the anchor's prediction at which a new anchor is taken.
 const ANCHOR_ERROR_MAX: Duration = Duration::from_millis(100);
 
 /// Writes batches until the journal is closed and the queue is empty.
@@ -77,7 +77,7 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
         let written = writer.write(&mut batch, dropped, flushes || closed || !snapshots.is_empty());
         for wanted in snapshots {
             let snapshot = writer.sink.snapshot();
-            // A failed write is repeated with every batch, so this one has failed if any is missing.
+            // Every batch retries after a failure, so `written` is an error if lines are missing.
             let write_error = written.as_ref().err().map(ToString::to_string);
             let _ = wanted.send(snapshot.map(|snapshot| snapshot.with_write_error(write_error)));
         }
@@ -100,7 +100,7 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
     }
 }
 
-/// Frees whoever waits in a flush, however the thread ends.
+/// Releases callers that wait for a flush or a snapshot when the thread ends, even by a panic.
 struct ExitGuard(Arc<Shared>);
 
 impl ExitGuard {
@@ -127,19 +127,19 @@ struct Writer<S> {
     sink: S,
     /// Whether the file may end within a line.
     torn: bool,
-    /// How many events are lost and not yet told.
+    /// The number of lost entries that no `dropped` line has recorded yet.
     missing: u64,
     clocks: fn() -> Anchor,
-    /// The reading of both clocks that the newest `run` lines tell.
+    /// The reading of both clocks that the newest `run` lines record.
     anchor: Option<Anchor>,
-    /// The lives that have their `run` line.
+    /// The node starts whose `run` line has been written.
     runs: Vec<Arc<Identity>>,
     last: Option<Arc<Identity>>,
     buffer: Vec<u8>,
     repeats: RepeatFilter<()>,
-    /// How many events the buffer tells of.
+    /// The number of entries that `buffer` covers, including counted repeats.
     buffered: u64,
-    /// Whether the file for the buffer could be had, once there is something to write.
+    /// The result of preparing the sink for this batch; `None` until the batch has a line.
     opened: Option<io::Result<()>>,
 }
 
@@ -160,8 +160,8 @@ impl<S: Sink> Writer<S> {
         }
     }
 
-    /// Writes what was lost before the batch, the batch, and that `dropped` more came after it.
-    /// `all` leaves nothing held back that may only repeat what was written.
+    /// Writes the batch, with `dropped` lines for entries lost before and after it. `flush` also
+    /// writes the events that are held back as possible repeats.
     fn write(&mut self, batch: &mut VecDeque<Entry>, dropped: u64, flush: bool) -> io::Result<()> {
         self.buffer.clear();
         self.buffered = 0;
@@ -170,7 +170,7 @@ impl<S: Sink> Writer<S> {
         for entry in batch.drain(..) {
             match entry {
                 Entry::Event(event) => repeats.observe(&event, (), &mut |item| self.emit(&item)),
-                // Past the events that are held back, so that it ends no count.
+                // Reports bypass the repeat filter, so that they do not end a count.
                 Entry::Report(report) => self.push_report(&report),
             }
         }
@@ -187,8 +187,7 @@ impl<S: Sink> Writer<S> {
                 self.torn = false;
                 self.missing = 0;
             }
-            // How much of the batch arrived is unknown: all of it counts as lost, and the lives
-            // introduce themselves again.
+            // The write may be partial: count the whole batch as lost, and repeat the `run` lines.
             Err(_) => {
                 self.torn = true;
                 self.missing += self.buffered + dropped;
@@ -198,8 +197,7 @@ impl<S: Sink> Writer<S> {
         written
     }
 
-    /// Before the first line of a batch, and only then: a full file makes room for something, and
-    /// never for an empty one.
+    /// Rotates or reopens the sink before a batch's first line, so an empty batch never rotates it.
     fn prepare_sink(&mut self) {
         if self.opened.is_some() {
             return;
@@ -248,8 +246,7 @@ impl<S: Sink> Writer<S> {
         }
     }
 
-    /// Where the last reading of the clocks counts no more, every life introduces itself again with
-    /// a new one.
+    /// Replaces an outdated anchor, after which every node gets a new `run` line.
     fn refresh_anchor(&mut self) {
         let now = (self.clocks)();
         if self.anchor.is_none_or(|anchor| is_outdated(anchor, now)) {
@@ -258,7 +255,6 @@ impl<S: Sink> Writer<S> {
         }
     }
 
-    /// Every life introduces itself again.
     fn forget_runs(&mut self) {
         self.runs.clear();
         self.last = None;
@@ -291,8 +287,7 @@ impl<S: Sink> Writer<S> {
 
     fn push_line(&mut self, line: &impl Serialize) {
         let start = self.buffer.len();
-        // Only a map with keys that are no strings, or a failing sink, could fail; a vector and
-        // events are neither.
+        // Cannot fail: lines have no maps with non-string keys, and writing to a `Vec` succeeds.
         if serde_json::to_writer(&mut self.buffer, line).is_err() {
             self.buffer.truncate(start);
             return;

@@ -1,5 +1,4 @@
-//! What the store needs from a file system: a seam, so that tests can put a faulty one in its
-//! place.
+//! The file system operations of the store, as traits so that tests can inject faults.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -16,16 +15,16 @@ pub(super) trait BlockFile {
     /// Reads some bytes; 0 at the end of the file.
     fn read_at(&mut self, offset: u64, into: &mut [u8]) -> io::Result<usize>;
 
-    /// Writes some of the bytes, and says how many.
+    /// Writes some of the bytes, and returns how many.
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<usize>;
 
-    /// Makes what was written durable.
+    /// Makes earlier writes durable.
     fn sync(&mut self) -> io::Result<()>;
 
-    /// Lets later reads see the disk rather than a cache, where the system can.
+    /// Evicts the file from the page cache, where the OS supports it.
     fn drop_cache(&mut self) {}
 
-    /// Gives the file today's date, if nobody has changed it for a day: cleaners take what is old.
+    /// Updates a modification time older than a day, so that temp-file cleaners keep the file.
     fn refresh_mtime(&mut self) {}
 
     fn write_all_at(&mut self, mut offset: u64, mut bytes: &[u8]) -> io::Result<()> {
@@ -59,21 +58,17 @@ pub(super) trait BlockFile {
     }
 }
 
-/// A directory of files.
 pub(super) trait Directory {
-    /// Its files.
     type File: BlockFile;
 
-    /// For errors.
     fn path(&self) -> &Path;
 
-    /// Opens a file, `None` if there is none.
+    /// Opens a file; `None` if it does not exist.
     fn open(&mut self, name: &str) -> io::Result<Option<Self::File>>;
 
-    /// Creates an empty file in the place of any other.
+    /// Creates an empty file, replacing any file of that name.
     fn create(&mut self, name: &str) -> io::Result<Self::File>;
 
-    /// Renames a file.
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()>;
 
     /// Deletes a file, if there is one.
@@ -82,31 +77,30 @@ pub(super) trait Directory {
     /// Makes creations and renames durable.
     fn sync(&mut self) -> io::Result<()>;
 
-    /// Whether a restart would find that file by this name, as far as the system can tell.
+    /// Whether `name` still refers to the open `file`, as far as the OS can tell.
     fn resolves_to(&self, name: &str, file: &Self::File) -> io::Result<bool>;
 
-    /// Whether it is still the directory that this value locked, as far as the system can tell: a
-    /// deleted one may have been created again, and locked by another process.
+    /// Whether this value still holds the directory's lock, as far as the OS can tell. A deleted
+    /// directory may have been recreated and locked by another process.
     fn holds_lock(&self) -> io::Result<bool> {
         Ok(true)
     }
 
-    /// Creates and locks it again where it is not ours any more.
+    /// Recreates and locks the directory if its lock was lost.
     fn relock(&mut self) -> Result<(), StorageError> {
         Ok(())
     }
 
-    /// As [`BlockFile::stay_young`], for what belongs to the directory itself.
+    /// Like [`BlockFile::refresh_mtime`], for the lock file.
     fn refresh_mtime(&mut self) {}
 }
 
-/// An open file, or directory, that is locked where the system can: cleaners of old files spare
-/// what is locked, and a second process notices under whatever name it comes.
+/// An open file or directory, locked where the OS supports it. Temp-file cleaners skip locked
+/// files, and a second process sees the lock through any path.
 #[derive(Debug)]
 pub(super) struct LockedFile(File);
 
-/// A process that another thread is just starting shares the open file until it runs its own
-/// program, so that closing alone would unlock it a moment later.
+/// Unlocks explicitly: a forked child shares the open file until `exec`, and would keep the lock.
 #[cfg(unix)]
 impl Drop for LockedFile {
     fn drop(&mut self) {
@@ -115,8 +109,8 @@ impl Drop for LockedFile {
 }
 
 impl LockedFile {
-    /// Locks it, unless another process does. A file system without locks is no reason to fail:
-    /// what decides is the lock file, and that one was locked.
+    /// Locks `file`, and fails only if it is locked already. Other errors are ignored, because the
+    /// directory's lock file already excludes other processes.
     fn new(file: File) -> io::Result<LockedFile> {
         match try_lock(&file) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => Err(error),
@@ -142,15 +136,14 @@ impl BlockFile for LockedFile {
 
     #[cfg(target_os = "linux")]
     fn drop_cache(&mut self) {
-        // Advice only: a system that ignores it reads its cache, as every other system does.
+        // Only advice: if the kernel ignores it, reads come from the cache, as on other systems.
         let _ = rustix::fs::fadvise(&self.0, 0, None, rustix::fs::Advice::DontNeed);
     }
 
     fn refresh_mtime(&mut self) {
         let changed = self.0.metadata().and_then(|metadata| metadata.modified());
         if changed.is_ok_and(|at| at.elapsed().is_ok_and(|age| age >= DAY)) {
-            // Not permitted to whoever may write the file and does not own it. Should it be
-            // deleted, that is noticed.
+            // Fails unless this user owns the file. If a cleaner then deletes it, `verify` notices.
             let _ = self.0.set_modified(SystemTime::now());
         }
     }
@@ -165,15 +158,15 @@ pub(super) struct OsDirectory {
     #[cfg(unix)]
     handle: LockedFile,
     lock: LockedFile,
-    /// Struck off when the lock is free.
+    /// Declared after `lock`, so that the claim ends only once the lock is released.
     _claim: Claim,
 }
 
-/// The directories that members of this process have or want, so that whoever is refused learns
-/// whether it waits for itself.
+/// The number of members in this process that hold or want each directory. It lets
+/// [`StorageError::Locked`] report whether this process holds the lock.
 static CLAIMS: Mutex<BTreeMap<PathBuf, usize>> = Mutex::new(BTreeMap::new());
 
-/// One of those.
+/// A registration in [`CLAIMS`], removed on drop.
 #[derive(Debug)]
 struct Claim(PathBuf);
 
@@ -184,7 +177,7 @@ impl Claim {
         Claim(path)
     }
 
-    /// Whether it is on the list for another member.
+    /// Whether another member in this process claims the same directory.
     fn is_shared(&self) -> bool {
         Claim::registry().get(&self.0).is_some_and(|count| *count > 1)
     }
@@ -204,7 +197,6 @@ impl Drop for Claim {
     }
 }
 
-/// The name of the lock file.
 const LOCK: &str = "lock";
 
 impl OsDirectory {
@@ -256,7 +248,7 @@ impl Directory for OsDirectory {
     }
 
     fn create(&mut self, name: &str) -> io::Result<LockedFile> {
-        // A new file, and not the old one emptied: that one's last sync may have failed.
+        // Use a new inode instead of truncating: the old file's last sync may have failed.
         self.remove(name)?;
         let path = self.path.join(name);
         LockedFile::new(OpenOptions::new().read(true).write(true).create_new(true).open(path)?)
@@ -293,8 +285,7 @@ impl Directory for OsDirectory {
         if self.holds_lock().map_err(failed)? {
             return Ok(());
         }
-        // Where a disk was unmounted, its mount point is left: what is written there hides when the
-        // disk comes back.
+        // Do not write to a bare mount point: the files would be hidden when the disk is remounted.
         let device = self.handle.0.metadata().map(|metadata| metadata.dev());
         if device_at(&self.path).map_err(failed)? != device.map_err(failed)? {
             return Err(failed(io::Error::other("its file system is not mounted there any more")));
@@ -312,9 +303,8 @@ impl Directory for OsDirectory {
     }
 }
 
-/// Cleaners spare a directory that is locked, even if it is shared. Should somebody else have
-/// locked it for itself, such as a script around this process, nothing is lost: what decides are
-/// the lock file and the state files.
+/// Takes a shared lock, so that temp-file cleaners skip the directory. A failure, as when a wrapper
+/// script has locked it, is harmless: the lock file and state files exclude other processes.
 #[cfg(unix)]
 fn lock_directory_shared(path: &Path) -> Result<LockedFile, StorageError> {
     let directory = File::open(path).map_err(|source| io_error("open", path, source))?;
@@ -322,7 +312,7 @@ fn lock_directory_shared(path: &Path) -> Result<LockedFile, StorageError> {
     Ok(LockedFile(directory))
 }
 
-/// Whether that path leads to this open file: not if it was deleted, renamed or replaced.
+/// Whether `path` refers to the open file; `false` if that was deleted, renamed or replaced.
 #[cfg(unix)]
 pub(crate) fn resolves_to(path: &Path, open: &File) -> io::Result<bool> {
     use std::os::unix::fs::MetadataExt;
@@ -337,13 +327,13 @@ pub(crate) fn resolves_to(path: &Path, open: &File) -> io::Result<bool> {
     }
 }
 
-/// Elsewhere files have no number that the standard library tells.
+/// Checks only that the path exists: the standard library exposes no inode numbers here.
 #[cfg(not(unix))]
 pub(crate) fn resolves_to(path: &Path, _: &File) -> io::Result<bool> {
     path.try_exists()
 }
 
-/// The device on which that path is, or would be created.
+/// Returns the device that holds `path`, or would if it were created.
 #[cfg(unix)]
 fn device_at(path: &Path) -> io::Result<u64> {
     use std::os::unix::fs::MetadataExt;
@@ -352,8 +342,7 @@ fn device_at(path: &Path) -> io::Result<u64> {
     std::fs::metadata(found).map(|metadata| metadata.dev())
 }
 
-/// Whether a process has one of these files of a directory. To find out each is locked for a
-/// moment.
+/// Whether a process has locked the directory or one of `files`. Briefly locks each to find out.
 pub(super) fn is_in_use(directory: &Path, files: &[PathBuf]) -> io::Result<bool> {
     for file in files.iter().chain([&directory.join(LOCK)]) {
         match File::open(file).and_then(LockedFile::new) {
@@ -368,18 +357,17 @@ pub(super) fn is_in_use(directory: &Path, files: &[PathBuf]) -> io::Result<bool>
     Ok(false)
 }
 
-/// What Windows says of a file that another process does not share.
+/// The Windows error code for a file that another process has opened without sharing.
 const SHARING_VIOLATION: i32 = 32;
 
-/// Whether it lies where systems delete what is old.
+/// Whether `path` is in temporary storage, where the system may delete old files.
 pub(super) fn is_temporary(path: &Path) -> bool {
     let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let temporary = [PathBuf::from("/tmp"), PathBuf::from("/var/tmp"), std::env::temp_dir()];
     temporary.iter().any(|temporary| real(path).starts_with(real(temporary)))
 }
 
-/// Creates the directory and those above it, and makes them durable: a state saved in a directory
-/// that vanishes with the power would be forgotten.
+/// Durably creates the directory and its parents, so that a power loss cannot remove them.
 fn create_durably(path: &Path) -> Result<(), StorageError> {
     let missing: Vec<&Path> =
         path.ancestors().take_while(|p| !p.as_os_str().is_empty() && !p.exists()).collect();
@@ -399,8 +387,7 @@ pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-/// Elsewhere a directory cannot be synced through the standard library; renames are durable when
-/// the system says so.
+/// Does nothing: the standard library cannot sync a directory here, so durability is up to the OS.
 #[cfg(not(unix))]
 pub(super) fn sync_directory(_path: &Path) -> io::Result<()> {
     Ok(())
@@ -413,7 +400,7 @@ fn lock(path: &Path) -> Result<LockedFile, StorageError> {
     Ok(LockedFile(file))
 }
 
-/// [`ErrorKind::WouldBlock`] if somebody else holds it.
+/// Takes an exclusive lock, or fails with [`ErrorKind::WouldBlock`] if it is held.
 #[cfg(unix)]
 fn try_lock(file: &File) -> io::Result<()> {
     use rustix::fs::{FlockOperation, flock};
@@ -422,7 +409,7 @@ fn try_lock(file: &File) -> io::Result<()> {
     loop {
         match flock(file, FlockOperation::NonBlockingLockExclusive) {
             Err(Errno::INTR) => {}
-            // Where the lock is carried over a network.
+            // Network file systems report a held lock this way.
             Err(Errno::ACCESS) => return Err(ErrorKind::WouldBlock.into()),
             locked => return Ok(locked?),
         }
@@ -449,7 +436,7 @@ fn lock(path: &Path) -> Result<LockedFile, StorageError> {
     }
 }
 
-/// Nothing is locked here: it is up to the user that no two processes share a directory.
+/// Locks nothing: the user must ensure that no two processes share a directory.
 #[cfg(not(any(unix, windows)))]
 fn lock(path: &Path) -> Result<LockedFile, StorageError> {
     open_lock(OpenOptions::new().read(true), path).map(LockedFile)

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::storage::StorageError;
 
-/// [`StorageError::Lost`] unless the path leads to what is open.
+/// Returns [`StorageError::Lost`] unless `path` still resolves to the open file.
 pub(super) fn lost_unless(path: &Path, resolves: io::Result<bool>) -> Result<(), StorageError> {
     match resolves {
         Ok(true) => Ok(()),
@@ -26,7 +26,7 @@ pub(super) fn read_back_differs(path: &Path) -> StorageError {
     io_error("read", path, io::Error::other("the data read back differs from what was written"))
 }
 
-/// An [`StorageError::Io`] with advice for what the system said, or [`StorageError::Locked`].
+/// Returns [`StorageError::Io`] with advice, or [`StorageError::Locked`] for a held lock.
 pub(super) fn io_error(action: &'static str, path: &Path, source: io::Error) -> StorageError {
     if source.kind() == ErrorKind::WouldBlock {
         return StorageError::Locked { path: path.to_owned(), by_this_process: false };
@@ -59,7 +59,7 @@ pub(super) fn io_error(action: &'static str, path: &Path, source: io::Error) -> 
     StorageError::Io { action, path: path.to_owned(), source, advice }
 }
 
-/// What the standard library has no word for on every system.
+/// OS errors that have no portable [`ErrorKind`].
 #[derive(Debug, Clone, Copy)]
 enum ErrorClass {
     TooManyOpenFiles,
@@ -72,8 +72,7 @@ fn has_class(error: &io::Error, class: ErrorClass) -> bool {
 
     let errnos: &[Errno] = match class {
         ErrorClass::TooManyOpenFiles => &[Errno::MFILE, Errno::NFILE],
-        // What file systems answer that have no such call: shared folders of virtual machines, some
-        // of FUSE and of networks.
+        // Returned by file systems without the call: VM shared folders, some FUSE and network ones.
         ErrorClass::Unsupported => &[
             Errno::INVAL,
             Errno::NOTSUP,

@@ -1,7 +1,7 @@
-//! A disk in memory that loses power, tears writes, fails syncs, fills up and rots.
+//! An in-memory disk that loses power, tears writes, fails syncs, fills up and flips bits.
 //!
-//! It keeps what the system's cache shows apart from what the disk holds. A write goes to the
-//! cache, a sync moves it to the disk; what power loss makes of the rest is drawn.
+//! The page cache and the disk are modelled separately. A write goes to the cache, and a sync moves
+//! it to the disk. [`Unsynced`] decides what a power loss does to the rest.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,12 +32,12 @@ impl Rng {
     }
 }
 
-/// What becomes of writes that were not synced when the power goes.
+/// The effect of a power loss on unsynced writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Unsynced {
     Lost,
     Kept,
-    /// Each write is lost, kept, cut somewhere, or keeps any of its sectors.
+    /// Each write is lost, kept, truncated, or kept in a random subset of its sectors.
     Random,
 }
 
@@ -53,7 +53,7 @@ struct State {
     inodes: Vec<Inode>,
     names: BTreeMap<String, usize>,
     durable_names: BTreeMap<String, usize>,
-    /// Each change of names since the last sync of the directory, as the whole map after it.
+    /// A snapshot of `names` after each change since the last sync of the directory.
     name_changes: Vec<BTreeMap<String, usize>>,
     crash_after: Option<usize>,
     space: Option<usize>,
@@ -61,12 +61,12 @@ struct State {
     fail_syncs: bool,
     fail_read_from: Option<u64>,
     short_writes: bool,
-    /// What each operation took, or would have, from what is left until a crash.
+    /// The cost of each attempted operation, in the units of `crash_after`.
     costs: Vec<usize>,
     syncs: usize,
 }
 
-/// A handle; clones are the same disk.
+/// A handle to a simulated disk. Clones share the disk.
 #[derive(Debug, Clone)]
 pub(super) struct FaultyDisk {
     state: Rc<RefCell<State>>,
@@ -84,7 +84,7 @@ impl FaultyDisk {
         FaultyDisk { state: Rc::default(), rng: Rc::new(RefCell::new(Rng(seed))) }
     }
 
-    /// Another disk with the same content and the same future.
+    /// Returns an independent copy, including the pending faults and the random state.
     pub(super) fn fork(&self) -> FaultyDisk {
         FaultyDisk {
             state: Rc::new(RefCell::new(self.state.borrow().clone())),
@@ -92,12 +92,11 @@ impl FaultyDisk {
         }
     }
 
-    /// Draws from another seed from now on.
     pub(super) fn reseed(&self, seed: u64) {
         *self.rng.borrow_mut() = Rng(seed);
     }
 
-    /// Everything fails after that many written bytes and other operations.
+    /// Fails every operation once `cost` is spent: one per written byte or other operation.
     pub(super) fn crash_after(&self, cost: usize) {
         self.state.borrow_mut().crash_after = Some(cost);
     }
@@ -107,17 +106,17 @@ impl FaultyDisk {
         self.state.borrow_mut().space = Some(bytes);
     }
 
-    /// The next sync fails, what was dirty is lost or not, and the cache goes on showing it.
+    /// Fails the next sync. Dirty data may be lost, but the cache still shows it.
     pub(super) fn fail_next_sync(&self) {
         self.state.borrow_mut().fail_sync = true;
     }
 
-    /// Every sync of a file fails.
+    /// Fails every sync of a file.
     pub(super) fn fail_syncs(&self) {
         self.state.borrow_mut().fail_syncs = true;
     }
 
-    /// Reads at this offset and behind it fail with `EIO`.
+    /// Fails reads at or after `offset` with `EIO`.
     pub(super) fn fail_reads_from(&self, offset: Option<u64>) {
         self.state.borrow_mut().fail_read_from = offset;
     }
@@ -126,18 +125,18 @@ impl FaultyDisk {
         self.state.borrow_mut().short_writes = short;
     }
 
-    /// How many operations reached the disk.
+    /// The number of operations attempted.
     pub(super) fn ops(&self) -> usize {
         self.state.borrow().costs.len()
     }
 
-    /// How many of them were syncs, of a file or of the directory.
+    /// The number of syncs, of a file or of the directory.
     pub(super) fn syncs(&self) -> usize {
         self.state.borrow().syncs
     }
 
-    /// What [`FaultyDisk::crash_after`] takes to stop before, within and after each operation that
-    /// followed the first `ops`.
+    /// Returns the [`FaultyDisk::crash_after`] values that stop before, within and after each
+    /// operation since the first `ops`.
     pub(super) fn crash_points_since(&self, ops: usize) -> BTreeSet<usize> {
         let (mut points, mut spent) = (BTreeSet::new(), 0);
         for cost in &self.state.borrow().costs[ops..] {
@@ -147,12 +146,12 @@ impl FaultyDisk {
         points
     }
 
-    /// The process dies: the cache stays, with all that is dirty.
+    /// Simulates a process crash: injected faults end, and the cache keeps its dirty data.
     pub(super) fn kill(&self) {
         self.repair();
     }
 
-    /// The power fails: the cache is gone.
+    /// Simulates a power loss: injected faults end, and the cache is dropped.
     pub(super) fn lose_power(&self, unsynced: Unsynced) {
         self.repair();
         let mut state = self.state.borrow_mut();
@@ -202,7 +201,7 @@ impl FaultyDisk {
         state.fail_syncs = false;
     }
 
-    /// Takes `cost` from what is left until the crash; says how much of it is granted.
+    /// Deducts `cost` from the budget until the crash, and returns the amount that was available.
     fn spend(&self, cost: usize) -> io::Result<usize> {
         let mut state = self.state.borrow_mut();
         state.costs.push(cost);

@@ -44,7 +44,7 @@ pub(super) fn read_slot(file: &mut impl BlockFile, at: usize) -> Result<Slot, Re
     slot::decode(&frame).map_err(ReadError::Slot)
 }
 
-/// Reads no more than the frame, so that a bad sector behind it does no harm.
+/// Reads the frame in slot `at` and nothing more, so that a bad sector after it does no harm.
 pub(super) fn read_frame(
     mut read: impl FnMut(u64, &mut [u8]) -> std::io::Result<()>,
     at: usize,
@@ -61,9 +61,8 @@ pub(super) fn slot_offset(at: usize) -> u64 {
     (at * SLOT_LEN) as u64
 }
 
-/// The name of a group's file. Two groups never share one, not even where the file system ignores
-/// case or reserves names; what is not a lower-case letter, a digit, `-` or `_` is escaped, and
-/// long names end in a hash.
+/// Returns the name of a group's file, unique even on file systems that ignore case or reserve
+/// names. All bytes but `a-z`, `0-9`, `-` and `_` are escaped, and long names end in a hash.
 pub(super) fn file_name(group: &GroupId) -> String {
     const ESCAPED_LEN_MAX: usize = 150;
     let mut escaped = String::new();
@@ -75,7 +74,7 @@ pub(super) fn file_name(group: &GroupId) -> String {
     }
     if escaped.len() > ESCAPED_LEN_MAX {
         escaped.truncate(ESCAPED_LEN_MAX);
-        // `~` is never left unescaped, so that no short name looks like this.
+        // `~` is otherwise escaped, so this cannot equal a short name.
         escaped.push_str(&format!("~{:016x}", fnv1a(group.as_str().as_bytes())));
     }
     format!("group-{escaped}.state")
@@ -85,8 +84,7 @@ pub(super) fn staged_name(group: &GroupId) -> String {
     format!("{}.new", file_name(group))
 }
 
-/// FNV-1a, 64 bit. Should two long names ever collide, the second group is refused as the wrong
-/// owner.
+/// If two long names collide, the second group is refused with [`StorageError::WrongOwner`].
 fn fnv1a(bytes: &[u8]) -> u64 {
     let mix = |hash: u64, &byte: &u8| (hash ^ u64::from(byte)).wrapping_mul(0x0000_0100_0000_01b3);
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, mix)

@@ -1,13 +1,13 @@
-//! The bytes of the file that many groups share, and what its two slots amount to.
+//! Encodes and reads the shared state file, and selects the newer of its two slots.
 //!
 //! ```text
 //! 0             head of slot 0      2 * SLOT_LEN              log of slot 0
 //! SLOT_LEN      head of slot 1      2 * SLOT_LEN + capacity   log of slot 1
 //! ```
 //!
-//! A log is a row of [frames](super::slot), one for each state; of those of a group the last one
-//! counts. A head is a frame around the capacity (u64), the length (u64) and the CRC-32 of its log.
-//! So a slot is readable as a whole or not at all: damage is never taken for the end of a log.
+//! A log is a sequence of [frames](super::slot), one per state; a group's last frame is current. A
+//! head is a frame that holds the capacity (u64), the length (u64) and the CRC-32 of its log. A
+//! slot is thus readable entirely or not at all: damage is never mistaken for the end of a log.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,10 +19,10 @@ use super::slot::{self, SLOT_LEN, Slot, SlotError, unknown_version, unreadable};
 use crate::storage::StorageError;
 use crate::types::GroupId;
 
-/// More than any member has states for, and too little for an offset to overflow.
+/// Larger than any real log, and small enough that offsets cannot overflow.
 const CAPACITY_MAX: u64 = 1 << 48;
 
-/// Says which bytes are the log of a slot.
+/// The header of a slot, which locates and checksums its log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Head {
     pub(super) sequence: u64,
@@ -32,7 +32,7 @@ pub(super) struct Head {
     checksum: u32,
 }
 
-/// What two slots amount to.
+/// The newest readable log, and the index `at` of its slot.
 #[derive(Debug)]
 pub(super) struct NewestLog {
     pub(super) at: usize,
@@ -41,13 +41,13 @@ pub(super) struct NewestLog {
     pub(super) other: OtherSlot,
 }
 
-/// How the slot beside the newest one is.
+/// The state of the slot that is not the newest.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum OtherSlot {
     Copy,
     Older,
     Unreadable(String),
-    /// It holds the beginning of the log, which the newest one has lost: neither may be written.
+    /// Holds the start of the log, which is corrupt in the newest slot. Neither may be written.
     HoldsPrefix,
 }
 
@@ -56,7 +56,7 @@ impl Head {
         Head { sequence, capacity, len: 0, checksum: 0 }
     }
 
-    /// The head of this log with those bytes behind it.
+    /// Returns the head after `bytes` are appended to the log.
     pub(super) fn extended(self, bytes: &[u8]) -> Head {
         let mut hasher = crc32fast::Hasher::new_with_initial(self.checksum);
         hasher.update(bytes);
@@ -87,7 +87,7 @@ impl Head {
 }
 
 impl NewestLog {
-    /// Chooses as [`slot::newest`] does. `read` fills a buffer from an offset of the file.
+    /// Selects a slot like [`slot::newest`]. `read` fills a buffer from a file offset.
     pub(super) fn read(
         path: &Path,
         mut read: impl FnMut(u64, &mut [u8]) -> io::Result<()>,
@@ -99,8 +99,8 @@ impl NewestLog {
             Ok((head, read_log(&mut read, at, head, Vec::new())?))
         });
         let newest = choose(path, slots)?;
-        // A save adds to a log that may have rotted long before. What it added was acknowledged,
-        // and what stands before that is in the other slot.
+        // A save may have appended to a log whose start was already corrupt. The appended states
+        // were acknowledged, so rebuild that log from them and the other slot's intact prefix.
         let at = 1 - newest.at;
         if let Some(head) = heads[at].filter(|head| head.sequence > newest.head.sequence)
             && let Ok(log) = read_log(&mut read, at, head, newest.log.clone())
@@ -112,7 +112,7 @@ impl NewestLog {
 
     /// The last state of each group. `path` is only named in errors.
     pub(super) fn states(&self, path: &Path) -> Result<BTreeMap<GroupId, Slot>, StorageError> {
-        // The checksum matched, so this is no torn write: an older slot is no way out.
+        // The checksum matched, so this is no torn write, and the older slot is no valid fallback.
         let refused = |fault: SlotError| corrupt(path, &fault, &"it holds nothing newer");
         let mut states = BTreeMap::new();
         let mut rest = &self.log[..];
@@ -151,8 +151,7 @@ fn choose(
     Ok(NewestLog { at, head, log, other })
 }
 
-/// Reads the rest of a log that begins with `log`. Piece by piece: a head may claim more than the
-/// file holds.
+/// Reads the rest of a log that starts with `log`, in chunks: a head may overstate the length.
 fn read_log(
     mut read: impl FnMut(u64, &mut [u8]) -> io::Result<()>,
     at: usize,

@@ -1,4 +1,4 @@
-//! Checks that an idle disk still takes writes.
+//! Checks that an idle disk still accepts writes.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use super::layout::slot_offset;
 use super::slot::SLOT_LEN;
 use crate::storage::StorageError;
 
-/// No release reads a file of this name. One that a crash left is replaced.
+/// No release reads a file of this name. A leftover from a crash is replaced.
 pub(super) const NAME: &str = "probe";
 
 /// Too large for a file system to keep it in the inode, so that it needs free space.
@@ -65,7 +65,7 @@ mod tests {
         Store::open(disk.clone(), cluster(), node("a")).expect("a sound disk")
     }
 
-    /// Term 2 is in one slot only.
+    /// Returns an idle store with term 2 in only one slot.
     fn idle(groups: usize) -> (FaultyDisk, Store<FaultyDisk>) {
         let disk = FaultyDisk::new(1);
         let mut store = open(&disk);

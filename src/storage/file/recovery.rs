@@ -49,10 +49,9 @@ fn state_files(directory: &Path) -> Result<Vec<PathBuf>, StorageError> {
     Ok(files)
 }
 
-/// The states in each of the files.
 fn read_files(files: &[PathBuf]) -> Result<Vec<Vec<Slot>>, StorageError> {
     let read = |file: &PathBuf| match file.ends_with(shared::NAME) {
-        // A member that runs may rewrite each log just while it is read.
+        // Retry once: a running member may rewrite each log while it is being read.
         true => read_shared(file).or_else(|_| read_shared(file)),
         false => read_file(file).map(|slot| vec![slot]),
     };
@@ -72,7 +71,7 @@ fn read_file(path: &Path) -> Result<Slot, StorageError> {
     let bytes = std::fs::read(path).map_err(|source| io_error("read", path, source))?;
     let (first, second) = bytes.split_at(SLOT_LEN.min(bytes.len()));
     let slots = [slot::decode(first), slot::decode(second)];
-    // Whose it is, it says itself.
+    // Accept the owner that the file names.
     match slots {
         [Err(first), Err(second)] => Err(corrupt(path, &first, &second)),
         [Ok(Slot { ref owner, .. }), _] | [_, Ok(Slot { ref owner, .. })] => {
@@ -99,7 +98,7 @@ pub fn recovered(slot: &Slot, fence_floor: u64) -> Result<HardState, StorageErro
         members: vec![Member { node: node.clone(), disk: state.disk, voter: true }],
         proclaimed: record.proclaimed.clone(),
     };
-    // A founding of its own: members that were not gone after all are refused, and refuse this one.
+    // A new cluster hash, so that this member and any old members that return refuse each other.
     let cluster_hash = ClusterHash(Clock::default().random().clamp(1, ClusterHash::WITHHELD.0 - 1));
     Ok(HardState {
         cluster_hash,
@@ -111,7 +110,7 @@ pub fn recovered(slot: &Slot, fence_floor: u64) -> Result<HardState, StorageErro
     })
 }
 
-/// The record that lists this member, or why there is none.
+/// Returns the slot's record, or the reason why it has none that lists this member.
 fn own_record(slot: &Slot) -> Result<&Record, &'static str> {
     match slot.state.record.as_deref() {
         None => Err("holds no record: the group was never bootstrapped on this disk"),
@@ -172,13 +171,13 @@ impl Plan {
         Ok(Plan { directory: directory.to_owned(), changes, skipped })
     }
 
-    /// Each group that will be recovered: its state now, and afterwards.
+    /// Returns the current and the recovered state of each group that will be recovered.
     #[must_use]
     pub fn changes(&self) -> &[(Slot, HardState)] {
         &self.changes
     }
 
-    /// Each group that stays as it is, and why, as words that follow "this member".
+    /// Returns each skipped group, with a reason phrased to follow "this member".
     #[must_use]
     pub fn skipped(&self) -> &[(GroupId, &'static str)] {
         &self.skipped
@@ -187,14 +186,15 @@ impl Plan {
     /// Writes the changes. **Do this on one member only**: see the [module](self).
     ///
     /// # Errors
-    /// [`StorageError::Locked`] if a process has the directory, and others if it is not as planned:
-    /// nothing was changed. If a write fails, the error says that the outcome is unknown.
+    /// [`StorageError::Locked`] if the directory is in use, or another error if it has changed
+    /// since planning; nothing is written then. If a write fails, the error says that the outcome
+    /// is unknown.
     pub fn apply(self) -> Result<(), StorageError> {
         let Some((Slot { owner, .. }, _)) = self.changes.first() else { return Ok(()) };
         let mut storage = FileStorage::open(&self.directory, &owner.cluster, &owner.node)?;
         let mut states = Vec::new();
         for (before, after) in self.changes {
-            // Again, now that nobody else can write it.
+            // Reread the state, now that the lock excludes other writers.
             if storage.load(&before.owner.group)? != Some(before.state) {
                 return Err(StorageError::Other(format!(
                     "{} was not changed: the state of {} differs from the one just read. Stop the \

@@ -1,4 +1,4 @@
-//! States for the tests.
+//! Sample states and names for the storage tests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(super) fn owner() -> Owner {
     Owner { cluster: cluster(), group: group("main"), node: node("a") }
 }
 
-/// Every field is set, and all but the disk differ between terms.
+/// Returns a state of typical size, with most fields derived from `term`.
 pub(super) fn small(term: u64) -> HardState {
     let member =
         |name: &str, disk| Member { node: node(name), disk: DiskId(disk), voter: disk != 3 };

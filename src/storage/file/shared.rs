@@ -1,7 +1,7 @@
-//! The file that many groups share, so that one sync serves them all.
+//! Saves many groups in one shared file, so that one sync serves them all.
 //!
-//! Its two slots take turns as those of one group do, and each holds every state. A slot is a
-//! [log](super::log), so that a save writes what has changed rather than what there is.
+//! The two slots alternate, as in a per-group file, and each holds every state. A slot is a
+//! [log](super::log), so a save appends only the states that changed.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,25 +20,25 @@ use crate::types::{ClusterId, GroupId, NodeId};
 #[cfg(test)]
 mod tests;
 
-/// No group's own file has this name.
+/// Cannot collide with a per-group file, whose name starts with `group-`.
 pub(super) const NAME: &str = "groups.state";
 const STAGED_NAME: &str = "groups.state.new";
 
-/// The least room for each group in a log, in bytes. A state with three members takes a quarter.
+/// The minimum log capacity per group. A state with three members takes a quarter of it.
 const GROUP_LEN_MIN: usize = 1024;
 
 /// States to save, one for each group.
 pub(super) type Batch<'a> = BTreeMap<&'a GroupId, &'a HardState>;
 
 /// **Invariant:** unless the file is to be replaced, slot `newest` holds `states` durably and is
-/// never written to, and the other one holds the same log without its end, `uncopied`.
+/// never written to. The spare slot holds the same log without the suffix `uncopied`.
 #[derive(Debug)]
 pub(super) struct SharedFile<F> {
     cluster: ClusterId,
     node: NodeId,
     path: PathBuf,
     file: Option<F>,
-    /// Also of groups that nobody asks for: they may come back, and must find their votes.
+    /// Includes groups that are no longer configured: they may return, and must find their votes.
     states: BTreeMap<GroupId, HardState>,
     newest: usize,
     head: Head,
@@ -46,17 +46,16 @@ pub(super) struct SharedFile<F> {
     next: NextSave,
 }
 
-/// The least that the next save has to do.
+/// The cheapest kind of write that the next save may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum NextSave {
     Append,
-    /// The log is a predecessor's, and may have been read from a cache.
+    /// A previous process wrote the log, and it may have been read from the page cache.
     Rewrite,
-    /// Nothing may be written to this file any more.
+    /// The file must not be written again.
     Replace,
 }
 
-/// States on their way to the disk.
 pub(super) struct Prepared<'a, F> {
     batch: Batch<'a>,
     head: Head,
@@ -64,11 +63,11 @@ pub(super) struct Prepared<'a, F> {
 }
 
 enum Mode<F> {
-    /// These bytes follow the log.
+    /// Append these bytes to the log.
     Append(Vec<u8>),
-    /// These bytes are the log.
+    /// Replace the log with these bytes.
     Rewrite(Vec<u8>),
-    /// This file is staged.
+    /// Rename this staged file over the current one.
     Replace(F),
 }
 
@@ -94,7 +93,7 @@ impl<F: BlockFile> SharedFile<F> {
         }
     }
 
-    /// Reads a file that was synced, and keeps it.
+    /// Loads the states from `file`, which the caller has synced, and keeps it open.
     pub(super) fn open(&mut self, mut file: F) -> Result<(), StorageError> {
         let (NewestLog { at, head, log, other }, states) = self.read(&mut file)?;
         let path = self.path.display();
@@ -121,7 +120,6 @@ impl<F: BlockFile> SharedFile<F> {
         &self.states
     }
 
-    /// Whatever is saved next goes to a new file.
     pub(super) fn require_new_file(&mut self) {
         self.next = NextSave::Replace;
     }
@@ -130,13 +128,12 @@ impl<F: BlockFile> SharedFile<F> {
         self.file.iter_mut().for_each(BlockFile::refresh_mtime);
     }
 
-    /// Whether the file takes a write; `None` if it may not be written.
+    /// Checks that the file accepts a write; `None` if it is missing or must not be written.
     pub(super) fn probe(&mut self) -> Option<Result<(), StorageError>> {
         let file = self.file.as_mut().filter(|_| self.next != NextSave::Replace)?;
         Some(probe::touch_spare(file, &self.path, self.newest))
     }
 
-    /// Whether a restart would find the file.
     pub(super) fn check_not_lost(
         &self,
         directory: &impl Directory<File = F>,
@@ -146,8 +143,7 @@ impl<F: BlockFile> SharedFile<F> {
         lost_unless(&self.path, resolves)
     }
 
-    /// Chooses the cheapest way to save the batch, `None` if it is empty. Changes nothing that is
-    /// ever read.
+    /// Plans the cheapest write of `batch`; `None` if it is empty. Changes no saved state.
     pub(super) fn prepare<'a>(
         &self,
         directory: &mut impl Directory<File = F>,
@@ -212,7 +208,7 @@ impl<F: BlockFile> SharedFile<F> {
                 lost_unless(directory.path(), directory.holds_lock())?;
                 let failed = |source| io_error("create", &self.path, source);
                 directory.rename(STAGED_NAME, NAME).map_err(failed)?;
-                // Also if the sync fails: it is not to be taken for the file of another disk.
+                // Set before the sync, so that a failure does not make it look like a foreign file.
                 self.file = Some(file);
                 directory.sync().map_err(failed)?;
             }
@@ -222,7 +218,7 @@ impl<F: BlockFile> SharedFile<F> {
         Ok(())
     }
 
-    /// Makes the other slot a copy, durably.
+    /// Durably copies the newest slot to the spare one.
     pub(super) fn copy(&mut self) -> Result<(), StorageError> {
         if !self.uncopied.is_empty() && self.next != NextSave::Replace {
             let next = std::mem::replace(&mut self.next, NextSave::Replace);
@@ -233,8 +229,8 @@ impl<F: BlockFile> SharedFile<F> {
         Ok(())
     }
 
-    /// Where the name does not lead to this file, a process may have been started meanwhile, and
-    /// have voted with disks of its own: in a shared file, or in one for each group.
+    /// Fails if this file was lost and another process has since saved states here, in a shared
+    /// file or in per-group files. That process may have voted under its own disk ids.
     pub(super) fn refuse_foreign(
         &self,
         directory: &mut impl Directory<File = F>,
@@ -255,7 +251,7 @@ impl<F: BlockFile> SharedFile<F> {
         };
         let file = directory.open(NAME).map_err(|source| io_error("open", &self.path, source))?;
         match file.map(|mut file| self.read(&mut file)) {
-            // Nobody can start with what is unreadable.
+            // No process can start from an unreadable file, so it may be replaced.
             None | Some(Err(StorageError::Io { .. } | StorageError::Corrupt { .. })) => Ok(()),
             Some(Err(error)) => Err(error),
             Some(Ok((_, states))) if states.iter().all(is_own) => Ok(()),
@@ -306,7 +302,7 @@ impl<F: BlockFile> SharedFile<F> {
     }
 }
 
-/// The file of this group alone, if there is one. It must not be open.
+/// Returns the path of the group's own file, if it exists. The file must not be open.
 pub(super) fn own_file_path(
     directory: &mut impl Directory,
     group: &GroupId,
@@ -317,8 +313,7 @@ pub(super) fn own_file_path(
     Ok(file.map(|_| path))
 }
 
-/// Creates the file beside its final name, in its full size and with the log in both slots, and
-/// reads it back from the disk.
+/// Creates a full-size temporary file with `log` in both slots, and verifies it from the disk.
 fn stage<D: Directory>(directory: &mut D, head: Head, log: &[u8]) -> Result<D::File, StorageError> {
     let path = directory.path().join(STAGED_NAME);
     let mut file =
@@ -337,7 +332,7 @@ fn stage<D: Directory>(directory: &mut D, head: Head, log: &[u8]) -> Result<D::F
     }
 }
 
-/// Writes the end of a log, and its head. They may reach the disk in any order: the checksum tells.
+/// Writes a log's suffix and its head. The checksum detects if only one of them reaches the disk.
 fn write_slot(file: &mut impl BlockFile, at: usize, head: Head, suffix: &[u8]) -> io::Result<()> {
     file.write_all_at(head.log_offset(at) + head.len - suffix.len() as u64, suffix)?;
     file.write_all_at(slot_offset(at), &head.encode())

@@ -1,6 +1,6 @@
 //! One slot of a state file: a checksummed frame around one hard state. Pure functions, no I/O.
 //!
-//! The frame is the same in every version, so that a release can tell a file of a newer one from a
+//! The frame is the same in every version, so that a release can distinguish a newer file from a
 //! damaged one:
 //!
 //! ```text
@@ -9,9 +9,9 @@
 //! 12 length of the body    20 sequence (u64)          28 body
 //! ```
 //!
-//! Numbers are little-endian. The body names its owner, then the state. It and each of its nested
-//! parts carries its length, and what follows the known fields is ignored: a release may append
-//! fields and keep the version. It raises the version when an older release must not read the file.
+//! Numbers are little-endian. The body holds the owner, then the state. The body and each nested
+//! part carry their length, and bytes after the known fields are ignored, so a release may append
+//! fields and keep the version. The version rises when older releases must not read the file.
 
 use std::fmt;
 use std::path::Path;
@@ -36,7 +36,7 @@ pub(super) const HEADER_LEN: usize = 28;
 const MAGIC: [u8; 8] = *b"hustings";
 const CHECKED_FROM: usize = 12;
 
-/// Whose state a file holds.
+/// The cluster, group and node that a state belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Owner {
     /// The cluster.
@@ -54,47 +54,45 @@ impl fmt::Display for Owner {
     }
 }
 
-/// What a readable slot holds.
+/// The decoded content of a slot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Slot {
-    /// Rises by one with each save; the slot with the larger one is newer, equal ones are copies.
+    /// The save counter. The slot with the larger value is newer; equal values mean copies.
     pub sequence: u64,
-    /// Whose state it is.
+    /// The owner of the state.
     pub owner: Owner,
     /// The state.
     pub state: HardState,
 }
 
-/// Why a slot cannot be used.
+/// The reason why a slot cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SlotError {
-    /// Torn, rotten or not a slot.
+    /// The slot is torn, corrupt, or not a slot at all.
     #[error("{0}")]
     Unreadable(String),
-    /// Intact, and of a version that this release does not know.
+    /// The slot is intact, but has a version that this release does not know.
     #[error("version {0} is newer than {VERSION}")]
     UnknownVersion(u16),
 }
 
-/// What two slots amount to.
+/// The newer of a file's two slots, and the condition of the other.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Newest {
-    /// Which slot holds the newest state: 0 or 1.
+    /// The index of the slot with the newest state: 0 or 1.
     pub at: usize,
-    /// Its content.
+    /// The content of that slot.
     pub slot: Slot,
-    /// Whether the other slot is a copy of it. If not, rot of this one would lose it: it is to be
-    /// copied.
+    /// Whether the other slot is a copy. If not, the caller must copy it to survive corruption.
     pub copied: bool,
-    /// What is wrong with the other slot, if it is unreadable.
+    /// The reason why the other slot is unreadable, if it is.
     pub fault: Option<String>,
 }
 
-/// The bytes of a slot, without padding: what is written to disk.
+/// Encodes a slot for the disk, without padding.
 ///
-/// A state that is larger than the library permits may give more than [`SLOT_LEN`]; the caller must
-/// not write that.
+/// A state above the library's limits may exceed [`SLOT_LEN`]; the caller must not write it.
 #[must_use]
 pub fn encode(owner: &Owner, sequence: u64, state: &HardState) -> Vec<u8> {
     frame(sequence, |body| {
@@ -105,21 +103,21 @@ pub fn encode(owner: &Owner, sequence: u64, state: &HardState) -> Vec<u8> {
     })
 }
 
-/// Reads a slot; bytes after the frame are ignored.
+/// Decodes a slot, ignoring bytes after the frame.
 ///
 /// # Errors
-/// [`SlotError`] says what is wrong with it. Damage of up to four adjacent bytes is always found,
-/// any other with all but one in 2^32.
+/// [`SlotError`] if the slot is damaged or too new. Damage to at most four adjacent bytes is always
+/// detected; other damage is missed once in 2^32 cases.
 pub fn decode(bytes: &[u8]) -> Result<Slot, SlotError> {
     let (sequence, mut body) = unframe(bytes)?;
     let owner = Owner { cluster: body.name()?, group: body.name()?, node: body.name()? };
     Ok(Slot { sequence, owner, state: body.state()? })
 }
 
-/// Chooses between two slots: the newest readable one.
+/// Returns the newest readable slot of the two.
 ///
-/// One unreadable slot is a write that was torn before it was acknowledged, or rot of one of two
-/// copies: either way the other one holds what was acknowledged. `path` is only named in errors.
+/// An unreadable slot is either a torn, unacknowledged write or a corrupt copy. In both cases the
+/// other slot holds the acknowledged state. `path` is used only in errors.
 ///
 /// # Errors
 /// [`StorageError::WrongOwner`], [`StorageError::UnknownVersion`], or [`StorageError::Corrupt`] if
@@ -162,7 +160,7 @@ pub fn newest(
     }
 }
 
-/// A frame around what `put_body` appends.
+/// Builds a frame around the body that `put_body` appends.
 pub(super) fn frame(sequence: u64, put_body: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     let mut frame = Vec::with_capacity(512);
     frame.extend_from_slice(&MAGIC);
@@ -175,7 +173,7 @@ pub(super) fn frame(sequence: u64, put_body: impl FnOnce(&mut Vec<u8>)) -> Vec<u
     frame
 }
 
-/// The sequence and the body of an intact frame.
+/// Verifies a frame, and returns its sequence number and body.
 pub(super) fn unframe(bytes: &[u8]) -> Result<(u64, Reader<'_>), SlotError> {
     let frame_len = frame_len(bytes)?;
     let frame = bytes.get(..frame_len).ok_or_else(|| unreadable("it is truncated"))?;
@@ -194,7 +192,7 @@ pub(super) fn unframe(bytes: &[u8]) -> Result<(u64, Reader<'_>), SlotError> {
     Ok((header.u64()?, Reader(body)))
 }
 
-/// How long a frame is that starts with these bytes, at most [`SLOT_LEN`].
+/// Returns the length of the frame that starts with `bytes`, at most [`SLOT_LEN`].
 pub(super) fn frame_len(bytes: &[u8]) -> Result<usize, SlotError> {
     let header = bytes.get(..HEADER_LEN).ok_or_else(|| unreadable("it is truncated"))?;
     if header[..MAGIC.len()] != MAGIC {
@@ -216,7 +214,7 @@ pub(super) fn unreadable(what: &str) -> SlotError {
     SlotError::Unreadable(what.to_owned())
 }
 
-/// Writes the length, then the checksum of everything behind the checksum.
+/// Fills in the header's body length and checksum.
 fn seal(frame: &mut [u8]) {
     let body_len = length(frame.len() - HEADER_LEN);
     frame[CHECKED_FROM..CHECKED_FROM + 4].copy_from_slice(&body_len.to_le_bytes());
@@ -224,12 +222,12 @@ fn seal(frame: &mut [u8]) {
     frame[MAGIC.len()..CHECKED_FROM].copy_from_slice(&checksum.to_le_bytes());
 }
 
-/// Saturates: such a frame is too large for a slot and never written.
+/// Converts a length to `u32`, saturating: such a frame exceeds a slot and is never written.
 fn length(len: usize) -> u32 {
     u32::try_from(len).unwrap_or(u32::MAX)
 }
 
-/// At most 253 bytes, which the name types ensure.
+/// Appends a name after its one-byte length. The name types limit it to 253 bytes.
 fn put_name(out: &mut Vec<u8>, name: &str) {
     out.push(u8::try_from(name.len()).unwrap_or(u8::MAX));
     out.extend_from_slice(name.as_bytes());
@@ -271,8 +269,7 @@ fn put_record(out: &mut Vec<u8>, record: &Record) {
     out.extend_from_slice(&record.proclaimed);
 }
 
-/// Reads fields from the front. A slot whose checksum matches was written by this library, so its
-/// errors are unlikely; they are handled all the same, since a file is input.
+/// A cursor over a frame's fields. Checks every field despite the checksum: a file is input.
 pub(super) struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -313,7 +310,7 @@ impl<'a> Reader<'a> {
         self.array().map(|bytes| DiskId(u128::from_le_bytes(bytes)))
     }
 
-    /// A part that starts with its length in four bytes.
+    /// Reads a nested part, which starts with its length as a `u32`.
     fn part(&mut self) -> Result<&'a [u8], SlotError> {
         let len = usize::try_from(self.u32()?).map_err(|_| unreadable("a part is too long"))?;
         self.take(len)
@@ -397,7 +394,7 @@ mod tests {
         }
     }
 
-    /// The format is on disks: a change of these bytes needs a new version.
+    /// The format is released: changing these bytes needs a new version.
     #[test]
     fn the_bytes_are_pinned() {
         let bytes = encode(&owner(), 9, &small(5));
@@ -449,7 +446,6 @@ mod tests {
         );
     }
 
-    /// A file is input: whatever stands under a matching checksum gives an error, never a panic.
     #[test]
     fn an_invalid_body_with_a_valid_checksum_is_refused() {
         let bytes = encode(&owner(), 9, &small(5));

@@ -1,4 +1,4 @@
-//! The two slots of each group: which one is written, when, and what a crash leaves.
+//! Saves each group's state in two alternating slots, and recovers from failed writes.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use crate::record::HardState;
 use crate::storage::{FEW_GROUPS, StorageError};
 use crate::types::{ClusterId, GroupId, NodeId};
 
-/// The files of a directory: one for each of a few groups, and one that all others share.
+/// The state files of a directory: one for each of a few groups, and one shared by all others.
 ///
 /// **Invariant:** a group never moves from one kind of file to the other.
 #[derive(Debug)]
@@ -24,11 +24,11 @@ pub(super) struct Store<D: Directory> {
     shared: SharedFile<D::File>,
     /// Whether the shared file was read, or found missing.
     is_shared_loaded: bool,
-    /// What the disk holds of these groups is unknown since a failure.
+    /// The poisoned groups: their state on disk is unknown since a failure.
     failed: BTreeMap<GroupId, Failure>,
-    /// The last check could not write a new file, and the log has said so.
+    /// Whether the last probe failed to write a new file. Only changes are logged.
     cannot_create_files: bool,
-    /// Dropped last, and its lock with it: whoever gets that finds the files free.
+    /// Dropped last, so that the next owner of the directory's lock finds the files unlocked.
     directory: D,
 }
 
@@ -38,8 +38,8 @@ struct Failure {
     cause: String,
 }
 
-/// **Invariant:** slot `newest` holds `state` durably, and nothing is ever written to it. Only the
-/// other one is, and only after its sync do they change places.
+/// The file of one group. **Invariant:** slot `newest` holds `state` durably and is never written
+/// to. The spare slot is written, and the two swap roles only after its sync.
 #[derive(Debug)]
 struct OwnFile<F> {
     file: F,
@@ -47,11 +47,10 @@ struct OwnFile<F> {
     newest: usize,
     sequence: u64,
     state: HardState,
-    /// What `settle` has to write to the other slot.
+    /// The frame that `settle` must still copy to the spare slot.
     uncopied: Option<Vec<u8>>,
 }
 
-/// A state on its way to the disk.
 struct Prepared {
     owner: Owner,
     sequence: u64,
@@ -65,8 +64,7 @@ impl<D: Directory> Store<D> {
         cluster: ClusterId,
         node: NodeId,
     ) -> Result<Store<D>, StorageError> {
-        // A predecessor may have been killed between a rename and its sync: what it renamed must
-        // not vanish later.
+        // The previous process may have died between a rename and its sync: make it durable.
         let synced = directory.sync();
         synced.map_err(|source| io_error("sync", directory.path(), source))?;
         let shared =
@@ -116,16 +114,15 @@ impl<D: Directory> Store<D> {
                 staged.insert(write.owner.group.clone(), self.stage(write)?);
             }
         }
-        // Until here nothing was changed, and a failure concerns one group. From here on a failure
-        // leaves doubt.
+        // A failure above changed nothing. A failure below leaves the disk's content unknown.
         let written: Vec<GroupId> = states.iter().map(|(group, _)| group.clone()).collect();
         let saved = self.write(writes, staged).and_then(|()| self.write_shared(shared_batch));
         let saved = saved.and_then(|()| self.check_not_lost(&written));
         self.poison_if_failed(saved, &written)
     }
 
-    /// The states for files of their own, and those for the shared one. Of two states of one group
-    /// the later one counts.
+    /// Splits the states into those for per-group files and those for the shared file. If a group
+    /// occurs twice, its later state is kept.
     fn partition<'a>(
         &mut self,
         states: &'a [(GroupId, HardState)],
@@ -144,8 +141,8 @@ impl<D: Directory> Store<D> {
         Ok((own_batch, shared_batch))
     }
 
-    /// A file that was deleted takes writes as any other, and no restart finds them: before a save
-    /// counts, and now and then, what is open is compared with what its name leads to.
+    /// Checks that the lock file and the groups' files are still at their paths. Writes to a
+    /// deleted file succeed, but a restart would not find them.
     fn check_not_lost(&self, groups: &[GroupId]) -> Result<(), StorageError> {
         lost_unless(self.directory.path(), self.directory.holds_lock())?;
         if groups.iter().any(|group| self.shared.states().contains_key(group)) {
@@ -173,8 +170,8 @@ impl<D: Directory> Store<D> {
         self.poison_if_failed(checked, &[])
     }
 
-    /// Fails only if a save would: a save overwrites its file, which works also where no new file
-    /// can be written, as on most full disks.
+    /// Checks that the disk accepts writes. Fails only if a save would: a save overwrites its file,
+    /// which can succeed where creating a file fails, as on most full disks.
     fn probe(&mut self) -> Result<(), StorageError> {
         let Err(error) = probe::write_new_file(&mut self.directory) else {
             if std::mem::take(&mut self.cannot_create_files) {
@@ -218,9 +215,8 @@ impl<D: Directory> Store<D> {
         self.poison_if_failed(settled, &[])
     }
 
-    /// Writes each state to a new file, and lets that take the old one's place once it was read
-    /// back from the disk: nothing depends on the file whose write or sync failed, or on what the
-    /// system remembers of it.
+    /// Writes each state to a new file, reads it back, and renames it over the old one. Nothing
+    /// then depends on the file whose write or sync failed, or on its cached pages.
     pub(super) fn start_over(
         &mut self,
         states: &[(GroupId, HardState)],
@@ -240,8 +236,7 @@ impl<D: Directory> Store<D> {
             if !(0..2).all(|at| read_slot(&mut file, at).is_ok_and(is_intact)) {
                 return Err(read_back_differs(&self.directory.path().join(staged_name(group))));
             }
-            // What takes the place of a file could take that of another process's, which a write to
-            // an open one never does.
+            // Recheck the lock: unlike a write, a rename could replace another process's file.
             self.check_not_lost(&[])?;
             self.publish(file, write)?;
             self.failed.remove(group);
@@ -249,8 +244,7 @@ impl<D: Directory> Store<D> {
         Ok(())
     }
 
-    /// The first groups that start over after a failure replace the shared file. For those that
-    /// follow it is one that never failed.
+    /// Replaces the shared file on the first call after a failure. Later calls are ordinary saves.
     fn start_over_shared(&mut self, batch: Batch<'_>) -> Result<(), StorageError> {
         if batch.is_empty() {
             return Ok(());
@@ -268,8 +262,7 @@ impl<D: Directory> Store<D> {
         Ok(())
     }
 
-    /// A new file ends the doubt about every group in it, also about those that wrote nothing and
-    /// never heard of a failure.
+    /// Writes the shared file. Replacing it unpoisons all of its groups, even those not in `write`.
     fn write_shared(
         &mut self,
         write: Option<shared::Prepared<'_, D::File>>,
@@ -283,9 +276,8 @@ impl<D: Directory> Store<D> {
         Ok(())
     }
 
-    /// Where another file stands in the place of this group's, only what this disk itself wrote may
-    /// be replaced: a process that was started there meanwhile has minted a disk of its own, and
-    /// voted with it.
+    /// Fails if the group's path now leads to another disk's file, or to a later incarnation's. A
+    /// process started there meanwhile may have voted, and its vote must not be overwritten.
     fn refuse_foreign(&mut self, group: &GroupId, state: &HardState) -> Result<(), StorageError> {
         let name = file_name(group);
         let path = self.directory.path().join(&name);
@@ -296,7 +288,7 @@ impl<D: Directory> Store<D> {
         }
         let file = self.directory.open(&name).map_err(|source| io_error("open", &path, source))?;
         match file.map(|file| OwnFile::open(file, path.clone(), &self.owner(group))) {
-            // Nobody can start with what is unreadable.
+            // No process can start from an unreadable file, so it may be replaced.
             None | Some(Err(StorageError::Io { .. } | StorageError::Corrupt { .. })) => Ok(()),
             Some(Err(error)) => Err(error),
             Some(Ok(found)) => {
@@ -307,8 +299,8 @@ impl<D: Directory> Store<D> {
         }
     }
 
-    /// After a failed sync the system may forget what was not written and report success the next
-    /// time: nothing that this value could still do would prove anything.
+    /// Fails if any of `groups` is poisoned. After a failed sync the kernel may discard the
+    /// unwritten pages and report success next time, so a retry would prove nothing.
     fn check_not_poisoned<'a>(
         &self,
         groups: impl IntoIterator<Item = &'a GroupId>,
@@ -319,8 +311,7 @@ impl<D: Directory> Store<D> {
         }
     }
 
-    /// A failure leaves doubt about every file here: they share a disk, and what is written
-    /// together fails together.
+    /// On an I/O error or a lost file, poisons every known group and `new`: they share a disk.
     fn poison_if_failed(
         &mut self,
         result: Result<(), StorageError>,
@@ -355,7 +346,7 @@ impl<D: Directory> Store<D> {
         Ok(())
     }
 
-    /// As [`Store::open_group`], for the shared file, in which that group may be.
+    /// Loads the shared file, if it exists and was not loaded yet. A failed sync poisons `group`.
     fn open_shared(&mut self, group: &GroupId) -> Result<(), StorageError> {
         if !self.is_shared_loaded
             && let Some(file) = self.open_synced(shared::NAME, group)?
@@ -374,9 +365,8 @@ impl<D: Directory> Store<D> {
         let path = self.directory.path().join(name);
         let file = self.directory.open(name).map_err(|source| io_error("open", &path, source))?;
         let Some(mut file) = file else { return Ok(None) };
-        // What a killed predecessor wrote may still be on its way, and what its failed sync lost
-        // may still be in the cache. The next save relies on the newest slot: it must be on the
-        // disk, not only look so.
+        // The cache may show data that a killed process never synced, or that a failed sync lost.
+        // The next save relies on the newest slot, so sync it and read it from the disk.
         let synced = file.sync().map_err(|source| io_error("sync", &path, source));
         self.poison_if_failed(synced, std::slice::from_ref(group))?;
         file.drop_cache();
@@ -400,8 +390,8 @@ impl<D: Directory> Store<D> {
         Ok(Prepared { owner, sequence, state: state.clone(), frame })
     }
 
-    /// Writes first and syncs then, so that the system may do several groups at once. The groups
-    /// are open, and new files are staged.
+    /// Issues all writes before the first sync, so that the kernel can flush groups in parallel.
+    /// Each group's file must be open or in `staged`.
     fn write(
         &mut self,
         writes: Vec<Prepared>,
@@ -423,11 +413,10 @@ impl<D: Directory> Store<D> {
         Ok(())
     }
 
-    /// Creates a group's file beside its final name: a file of that name always has two slots that
-    /// were once durable, so that one without any is known to have lost an acknowledged state.
+    /// Creates a group's file under a temporary name. A file with the final name thus always had
+    /// two durable slots, and one with no readable slot has lost an acknowledged state.
     ///
-    /// If it fails nothing was changed: what stands beside the name is never read, and replaced the
-    /// next time.
+    /// A failure changes nothing: the temporary file is never loaded, and is replaced next time.
     fn stage(&mut self, write: &Prepared) -> Result<D::File, StorageError> {
         let name = staged_name(&write.owner.group);
         let path = self.directory.path().join(&name);
@@ -475,7 +464,6 @@ impl<F: BlockFile> OwnFile<F> {
         Ok(OwnFile { file, path, newest: at, sequence, state, uncopied })
     }
 
-    /// Writes the frame to the slot that does not hold the newest state.
     fn write_spare(&mut self, frame: &[u8]) -> Result<(), StorageError> {
         let offset = slot_offset(1 - self.newest);
         self.file
@@ -494,7 +482,7 @@ impl<F: BlockFile> OwnFile<F> {
         self.uncopied = Some(write.frame);
     }
 
-    /// Makes the other slot a copy, durably: until then rot of the newest one would lose it.
+    /// Durably copies the newest slot to the spare one, so that the state survives losing either.
     fn copy(&mut self) -> Result<(), StorageError> {
         if let Some(frame) = self.uncopied.take() {
             self.write_spare(&frame)?;

@@ -1,5 +1,4 @@
-//! The store on a faulty disk: whatever happens, an acknowledged state is found again, or the start
-//! is refused.
+//! Tests that on a faulty disk the store finds every acknowledged state or refuses to start.
 
 use super::faults::{FaultyDisk, Rng, Unsynced};
 use super::layout::file_name;
@@ -40,14 +39,13 @@ fn disk_with(states: &[HardState], copied: bool) -> FaultyDisk {
     disk
 }
 
-/// Every byte of the frame, or those around the sectors of a large one, and the operations behind
-/// it.
+/// Returns crash points at each byte of a small frame, or each sector of a large one, and after it.
 fn crash_points(state: &HardState) -> Vec<usize> {
     let len = slot::encode(&owner(), 9, state).len();
     (0..len + 4).filter(|at| len < 2000 || at % 512 == 0 || *at + 8 > len).collect()
 }
 
-/// After a crash the next life must work as well: save, settle, and find it again.
+/// Asserts that a restarted store can save, settle and load a state.
 fn assert_usable(disk: &FaultyDisk, context: &str) {
     let mut next = store(disk);
     next.load(&main()).expect("the state is readable");
@@ -170,8 +168,7 @@ fn a_crash_while_the_file_is_created_leaves_nothing_or_the_state() {
     }
 }
 
-/// The next process sees in the cache what no sync made durable, and must not build on it before it
-/// is.
+/// The next process sees unsynced data in the cache, and must sync it before relying on it.
 #[test]
 fn a_kill_before_the_sync_and_power_loss_after_the_next_save_forget_nothing() {
     let whole = 2 * SLOT_LEN + 5;
@@ -241,7 +238,7 @@ fn two_corrupt_slots_fail_the_load() {
     assert!(error.contains("/disk/group-main.state") && error.contains("checksum"), "{error}");
 }
 
-/// A file of the final name had an acknowledged state: an empty one has lost it.
+/// A file with its final name once held an acknowledged state, so an empty one has lost it.
 #[test]
 fn a_file_that_lost_its_content_is_corrupt_and_not_new() {
     for len in [0, 10, 100] {
@@ -277,7 +274,7 @@ fn short_writes_are_continued() {
     assert_eq!(load(&disk), Some(largest(8)));
 }
 
-/// The second sync would report success for what the first one lost.
+/// A second sync would report success for data that the first one lost.
 #[test]
 fn after_a_failed_sync_nothing_is_tried_again() {
     for failing in ["save", "settle"] {
@@ -320,8 +317,7 @@ fn after_a_failed_sync_nothing_is_tried_again() {
     }
 }
 
-/// The file whose sync failed is never used again: not its inode, and not what the cache shows of
-/// it.
+/// Neither the inode nor the cached pages of the failed file are used again.
 #[test]
 fn after_a_failed_sync_a_new_file_takes_the_place_of_the_old_one() {
     for failing in ["save", "settle"] {
@@ -462,7 +458,6 @@ fn no_two_groups_share_a_file() {
     }
 }
 
-/// No vote is ever forgotten: random lives of two groups on a disk that does its worst.
 #[test]
 fn acknowledged_states_survive_random_faults() {
     for seed in 0..400 {
@@ -470,17 +465,17 @@ fn acknowledged_states_survive_random_faults() {
     }
 }
 
+/// Runs two groups through random faults and restarts, and checks that no vote is forgotten.
 struct CrashLoop {
     seed: u64,
     rng: Rng,
     disk: FaultyDisk,
     groups: [GroupId; 2],
-    /// What was acknowledged, and what was tried since; the first is `None` until a state was
-    /// acknowledged.
+    /// Each group's last acknowledged state. `tried` holds its failed saves since then.
     acked: [Option<HardState>; 2],
     tried: [Vec<HardState>; 2],
     failed: [bool; 2],
-    /// Whether both slots are known to hold what was acknowledged.
+    /// Whether both slots are known to hold the acknowledged state.
     copied: [bool; 2],
     term: u64,
 }
@@ -527,7 +522,7 @@ impl CrashLoop {
                 "seed {}: found {found:?} instead of {acked:?} or {tried:?}",
                 self.seed
             );
-            // What was loaded is what the node builds on: it is durable from now on.
+            // The node relies on the loaded state, so it counts as acknowledged from now on.
             (self.acked[at], self.tried[at], self.failed[at]) = (found, Vec::new(), false);
         }
     }
@@ -573,7 +568,7 @@ impl CrashLoop {
             }
             self.copied[at] = false;
         }
-        // A full disk fails a new group before anything was written: then nothing is in doubt.
+        // A full disk fails a new group before any write, which does not poison the store.
         if matches!(result, Err(StorageError::Io { .. }))
             && store.load(&self.groups[chosen[0]]).is_err()
         {
@@ -581,13 +576,12 @@ impl CrashLoop {
         }
     }
 
-    /// Both files are in doubt as far as they are there.
+    /// Marks both groups as poisoned.
     fn fail(&mut self) {
         self.failed = [true; 2];
     }
 
-    /// What starts over stands in both slots of a new file, or nothing has changed, or it is not
-    /// known which.
+    /// Starts one group over. Success puts the state in both slots; a failure may have saved it.
     fn start_over(&mut self, store: &mut Store<FaultyDisk>) {
         let at = self.rng.below(2);
         self.term += 1;
@@ -614,7 +608,7 @@ impl CrashLoop {
             self.disk.lose_power(unsynced);
         }
         for at in 0..2 {
-            // Rot of one slot is survived only while the other one is a copy.
+            // A corrupt slot is survivable only while the other one is a copy.
             if self.copied[at] && self.rng.one_in(2) {
                 let slot = self.rng.below(2) * SLOT_LEN;
                 let byte = slot + self.rng.below(200);

@@ -1,31 +1,30 @@
-//! The term at which a recovered member continues.
+//! Chooses the term at which a recovered member continues.
 //!
-//! Terms are divided into ranges, which are dealt to [`LANES`] lanes in turn. Each member has a lane
+//! Terms are divided into ranges, and range `n` belongs to lane `n % LANES`. Each member has a lane
 //! and recovers to the start of one of its ranges. Members of different lanes therefore never share
-//! a range, whatever their terms and floors are.
+//! a range, whatever their terms and fence floors are.
 
 use super::super::slot::Slot;
 use crate::config::FENCE_FLOOR_MAX;
 use crate::record::{MEMBERS_MAX, Record};
 use crate::types::{NodeId, Term};
 
-/// How many terms the lost members can have begun that the last one knows nothing of. At one
-/// election every 150 ms, two days.
+/// The number of terms that lost members may have begun unknown to the survivor: two days of one
+/// election every 150 ms.
 const UNSEEN_TERMS: u64 = 1_000_000;
 
-/// How many elections a recovered cluster can hold before it reaches the next range.
+/// The terms per range: a recovered cluster can hold this many elections before the next range.
 const RANGE: u64 = 1_000_000;
 
 /// A prime above any difference between two bytes of a name. More lanes would use up terms faster.
 const LANES: u64 = 251;
 const _: () = assert!(LANES > MEMBERS_MAX as u64);
 
-/// How far above the member's term a floor beyond [`FENCE_FLOOR_MAX`] may be. The fences of other
-/// recoveries are within that; a mistyped number is not.
+/// The maximum distance above the member's term of a fence floor beyond [`FENCE_FLOOR_MAX`].
+/// Fencing tokens from other recoveries are within it; a mistyped number is not.
 const FLOOR_AHEAD_MAX: u64 = 1 << 30;
 
-/// The start of this member's first range above all terms that may have been used, or why there is
-/// none.
+/// Returns the start of this member's first range above all terms that may have been used.
 pub(super) fn after_recovery(slot: &Slot, record: &Record, floor: u64) -> Result<Term, String> {
     let term = slot.state.term.0;
     let floor_max = term.saturating_add(FLOOR_AHEAD_MAX).max(FENCE_FLOOR_MAX);
@@ -40,8 +39,8 @@ pub(super) fn after_recovery(slot: &Slot, record: &Record, floor: u64) -> Result
     start.map(Term).ok_or_else(|| format!("has no term left after {term}"))
 }
 
-/// The lane follows from the name, so that it is the same in records that list other members. Where
-/// names in the record collide, the later one takes the next free lane.
+/// Derives the member's lane from its name, so that it is the same in records that list other
+/// members. If names in the record collide, the later one takes the next free lane.
 fn lane(slot: &Slot, record: &Record) -> u64 {
     let Term(recovered_at) = slot.state.votes_above.unwrap_or_default();
     if record.members.len() == 1 && recovered_at > 0 && recovered_at.is_multiple_of(RANGE) {
@@ -62,7 +61,7 @@ fn lane(slot: &Slot, record: &Record) -> u64 {
     preferred_lane(&slot.owner.node)
 }
 
-/// Names that differ in one character, or in a number of two digits, never collide.
+/// Hashes a name to a lane. Names that differ in one character or a two-digit number never collide.
 fn preferred_lane(node: &NodeId) -> u64 {
     node.as_str().bytes().fold(0, |lane, byte| (lane * 10 + u64::from(byte)) % LANES)
 }

@@ -1,4 +1,4 @@
-//! Many groups on a faulty disk: what they cost, and that no acknowledged state is ever forgotten.
+//! Tests the shared file on a faulty disk: the cost of saves, and their durability.
 
 use std::ops::Range;
 
@@ -37,7 +37,7 @@ fn load(store: &mut Store<FaultyDisk>, groups: usize) -> Vec<Option<HardState>> 
     (0..groups).map(|at| store.load(&id(at)).expect("the state is readable")).collect()
 }
 
-/// The terms that a start finds; 0 for none.
+/// Returns each group's term after a restart; 0 for no state.
 fn terms(disk: &FaultyDisk, groups: usize) -> Vec<u64> {
     let states = load(&mut store(disk), groups);
     states.into_iter().map(|state| state.map_or(0, |state| state.term.0)).collect()
@@ -107,7 +107,7 @@ fn a_group_stays_where_it_was_created_while_others_come_and_go() {
     assert!((0..14).all(|at| disk.has(&file_name(&id(at))) == (at < FEW_GROUPS)));
 }
 
-/// Each way to write, as what was saved before, the call, and its states.
+/// Returns each write path: its name, the earlier saves, the call, and the call's states.
 fn write_paths() -> Vec<(&'static str, Vec<States>, Step, States)> {
     let save: Step = |store, states| store.save(states);
     let heal: Step = |store, states| store.start_over(states);
@@ -124,8 +124,8 @@ fn write_paths() -> Vec<(&'static str, Vec<States>, Step, States)> {
     ]
 }
 
-/// Stops each way at each of its operations and within its writes. Then `then` has its turn, and
-/// says whether it has saved the states after all.
+/// Crashes each write path at each operation and within its writes, then checks the states after a
+/// power loss. `then` runs after the crash, and returns whether it saved the states.
 fn interrupt(then: impl Fn(&FaultyDisk, &mut Store<FaultyDisk>, &States) -> bool) {
     for (path, before, step, states) in write_paths() {
         let begin = || {
@@ -250,7 +250,7 @@ fn an_invalid_log_with_a_valid_checksum_is_refused() {
     }
 }
 
-/// The format is on disks: a change of these bytes needs a new version.
+/// The format is released: changing these bytes needs a new version.
 #[test]
 fn the_head_is_pinned() {
     let head = Head::empty(9, 1 << 17).extended(b"1234").extended(b"56789").encode();
@@ -341,7 +341,7 @@ fn starting_over_never_overwrites_the_file_of_another_disk() {
     }
 }
 
-/// Random lives of two groups with files of their own, and many without.
+/// Random faults and restarts, with two groups in their own files and many in the shared one.
 #[test]
 fn acknowledged_states_survive_random_faults() {
     for seed in 0..100 {
@@ -366,7 +366,7 @@ fn acknowledged_states_survive_random_faults() {
     }
 }
 
-/// `possible` has the term that was acknowledged to each group, and those tried since.
+/// `possible` holds each group's acknowledged term, and the terms of its failed saves since.
 fn run_process(disk: &FaultyDisk, rng: &mut Rng, possible: &mut [Vec<u64>], from: u64) {
     let mut store = store(disk);
     match rng.below(4) {
