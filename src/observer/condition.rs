@@ -104,7 +104,7 @@ impl ConditionKind {
     }
 }
 
-/// `[the text](of a link)` becomes its text.
+/// Replaces each Markdown link with its text.
 fn without_links(markdown: &str) -> String {
     let mut plain = String::new();
     let mut rest = markdown;
@@ -224,13 +224,13 @@ pub struct TimingSeen {
     pub own_heartbeat: Duration,
 }
 
-/// The longest heartbeat interval, in milliseconds, that is looked for behind a fingerprint.
-const HEARTBEAT_SOUGHT_MAX_MS: u64 = 2_000;
+/// The longest heartbeat interval that is tried when matching a fingerprint.
+const HEARTBEAT_SEARCH_MAX_MS: u64 = 2_000;
 
 impl TimingSeen {
     pub(crate) fn of(theirs: u32, own: &Timing) -> TimingSeen {
         let fits = |heartbeat: &Duration| Timing::of(*heartbeat).fingerprint() == theirs;
-        let heartbeat = (1..=HEARTBEAT_SOUGHT_MAX_MS).map(Duration::from_millis).find(fits);
+        let heartbeat = (1..=HEARTBEAT_SEARCH_MAX_MS).map(Duration::from_millis).find(fits);
         TimingSeen { theirs, heartbeat, own_heartbeat: own.heartbeat }
     }
 }
@@ -255,34 +255,39 @@ impl fmt::Display for TimingSeen {
 pub(crate) const NO_SUCH_GROUP: &str = "it does not run this group";
 
 impl PeerCause {
-    /// What a failed call says.
+    /// Classifies a failed call.
     pub(crate) fn of(error: &CallError) -> PeerCause {
-        let says = |text: &str, words: &[&str]| words.iter().any(|word| text.contains(word));
+        let mentions = |text: &str, words: &[&str]| words.iter().any(|word| text.contains(word));
         match error {
             CallError::Timeout => PeerCause::Silent,
             CallError::Refused => PeerCause::Refused,
             CallError::Closed => PeerCause::Closed,
             CallError::Tls(text) => PeerCause::Tls(text.clone()),
             CallError::Malformed(text) => PeerCause::Malformed(text.clone()),
-            CallError::Unreachable(text) if says(text, &["no connection yet"]) => {
+            CallError::Unreachable(text) if mentions(text, &["no connection yet"]) => {
                 PeerCause::Untried
             }
-            CallError::Unreachable(text) if says(text, &["does not resolve", "lookup address"]) => {
+            CallError::Unreachable(text)
+                if mentions(text, &["does not resolve", "lookup address"]) =>
+            {
                 PeerCause::Unresolved
             }
             CallError::Unreachable(text) if text == NO_SUCH_GROUP => PeerCause::NoSuchGroup,
-            CallError::Unreachable(text) if says(text, &["no address of"]) => PeerCause::NoAddress,
+            CallError::Unreachable(text) if mentions(text, &["no address of"]) => {
+                PeerCause::NoAddress
+            }
             CallError::Unreachable(text)
-                if says(text, &["no route", "No route", "etwork is unreachable"]) =>
+                if mentions(text, &["no route", "No route", "etwork is unreachable"]) =>
             {
                 PeerCause::NoRoute
             }
-            CallError::Unreachable(text) if says(text, &["no answer"]) => PeerCause::Silent,
+            CallError::Unreachable(text) if mentions(text, &["no answer"]) => PeerCause::Silent,
             CallError::Unreachable(text) => PeerCause::Unreachable(text.clone()),
         }
     }
 
-    /// What is wrong with who answers for `asked`; `None` if it is that node, of this cluster.
+    /// Checks the identity `who` that replied to a call for `asked`; `None` if it is the right
+    /// node.
     pub(crate) fn of_stranger(me: &Identity, asked: &NodeId, who: &Identity) -> Option<PeerCause> {
         if who.cluster != me.cluster {
             return Some(PeerCause::OtherCluster {
@@ -328,7 +333,7 @@ impl PeerCause {
     }
 }
 
-/// Whether two nodes can be of one cluster. A node without a record fits every cluster of its name.
+/// Whether two nodes may stem from the same bootstrap. A node without a record matches any.
 pub(crate) fn same_founding(a: &Identity, b: &Identity) -> bool {
     a.cluster_hash == b.cluster_hash || a.cluster_hash.0 == 0 || b.cluster_hash.0 == 0
 }
@@ -402,7 +407,7 @@ impl fmt::Display for Condition {
     }
 }
 
-/// What is wrong with the certificates of this node: the details of their conditions.
+/// The details of this node's certificate conditions; `None` where a condition does not hold.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct CertificateReport {
     pub(crate) rejected: Option<String>,

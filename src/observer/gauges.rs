@@ -13,19 +13,19 @@ use crate::message::{CallError, Identity};
 use crate::status::TelemetryStatus;
 use crate::types::{Term, Time, nanos};
 
-/// The roles, in the order of [`Gauges`]' numbers.
+/// The roles, indexed by the value of `Gauges::role`.
 const ROLES: [Role; 5] =
     [Role::Follower, Role::PreCandidate, Role::Candidate, Role::Leader, Role::Stopped];
 
-/// Why heartbeats failed, by [`CallError::code`].
-const FAILURES: [&str; 6] =
+/// Every [`CallError::code`], in the order of the `failed` counters.
+const FAILURE_CODES: [&str; 6] =
     ["timeout", "connection_refused", "connection_closed", "unreachable", "tls", "malformed_reply"];
 
-/// How long the largest lag is remembered, at least; at most twice as long.
+/// The largest lag is remembered for one to two of these windows.
 const LAG_WINDOW: Duration = Duration::from_secs(60);
 
-/// The gauges of one group on one node. The driver updates them on the heartbeat path, without locks
-/// or allocations; anyone may read them at any time.
+/// The gauges of one group on one node. The driver updates them on the heartbeat path, without
+/// locks or allocations; any thread may read them at any time.
 #[derive(Debug)]
 pub struct Gauges {
     who: Arc<Identity>,
@@ -34,7 +34,7 @@ pub struct Gauges {
     term: AtomicU64,
     sent: AtomicU64,
     received: AtomicU64,
-    failed: [AtomicU64; FAILURES.len()],
+    failed: [AtomicU64; FAILURE_CODES.len()],
     leader_contact: AtomicU64,
     /// Zero while this node does not lead.
     quorum_contact: AtomicU64,
@@ -60,7 +60,7 @@ pub struct DriverGauges {
     telemetry: Mutex<Option<Arc<dyn TelemetryProbe>>>,
 }
 
-/// Tells whether a member's elections are exported.
+/// Reports whether a member's elections are exported.
 pub(crate) trait TelemetryProbe:
     std::fmt::Debug + Send + Sync + std::panic::RefUnwindSafe
 {
@@ -86,13 +86,12 @@ pub struct Traffic {
     received: AtomicU64,
 }
 
-/// How late the driver served its deadlines.
+/// The delay with which the driver served its deadlines.
 #[derive(Debug, Default)]
 pub struct Lag {
     newest: AtomicU64,
     largest: AtomicU64,
-    /// When the present window began.
-    began: AtomicU64,
+    window_start: AtomicU64,
     current: AtomicU64,
     previous: AtomicU64,
 }
@@ -106,7 +105,7 @@ impl Gauges {
             term: AtomicU64::new(0),
             sent: AtomicU64::new(0),
             received: AtomicU64::new(0),
-            failed: [const { AtomicU64::new(0) }; FAILURES.len()],
+            failed: [const { AtomicU64::new(0) }; FAILURE_CODES.len()],
             leader_contact: AtomicU64::new(0),
             quorum_contact: AtomicU64::new(0),
             lease_end: AtomicU64::new(0),
@@ -140,7 +139,7 @@ impl Gauges {
         Term(self.term.load(Ordering::Relaxed))
     }
 
-    /// How many heartbeats this node sent to its followers.
+    /// The number of heartbeats that this node sent to its followers.
     #[must_use]
     pub fn heartbeats_sent(&self) -> u64 {
         self.sent.load(Ordering::Relaxed)
@@ -154,7 +153,7 @@ impl Gauges {
 
     /// The number of sent heartbeats that got no reply, by [`CallError::code`].
     pub fn heartbeats_failed(&self) -> impl Iterator<Item = (&'static str, u64)> + '_ {
-        FAILURES
+        FAILURE_CODES
             .iter()
             .zip(&self.failed)
             .map(|(code, count)| (*code, count.load(Ordering::Relaxed)))
@@ -167,26 +166,26 @@ impl Gauges {
         if self.lease_end().is_some_and(|end| end > now) {
             return Some(Duration::ZERO);
         }
-        point(&self.leader_contact).map(|contact| now.since(contact))
+        load_time(&self.leader_contact).map(|contact| now.since(contact))
     }
 
     /// As leader: the newest moment at which a quorum was in contact.
     #[must_use]
     pub fn quorum_contact(&self) -> Option<Time> {
-        point(&self.quorum_contact)
+        load_time(&self.quorum_contact)
     }
 
     /// As leader: when the lease ends unless it is renewed.
     #[must_use]
     pub fn lease_end(&self) -> Option<Time> {
-        point(&self.lease_end)
+        load_time(&self.lease_end)
     }
 
-    /// As leader: since when no work has run under it, and no node in contact is willing to lead
-    /// (`LeaderIdled`).
+    /// As leader: the time since which it has run no work while no node in contact is willing to
+    /// lead (the event `LeaderIdled`).
     #[must_use]
     pub fn idle_since(&self) -> Option<Time> {
-        point(&self.idle_since)
+        load_time(&self.idle_since)
     }
 
     /// The work that runs under this node's leadership.
@@ -222,7 +221,7 @@ impl Gauges {
         self.leader_contact.store(at.0, Ordering::Relaxed);
     }
 
-    /// `None` unless this node leads.
+    /// Both times are `None` unless this node leads.
     pub(crate) fn set_leadership(&self, quorum_contact: Option<Time>, lease_end: Option<Time>) {
         self.quorum_contact.store(quorum_contact.unwrap_or_default().0, Ordering::Relaxed);
         self.lease_end.store(lease_end.unwrap_or_default().0, Ordering::Relaxed);
@@ -241,14 +240,14 @@ impl Gauges {
     }
 
     pub(crate) fn count_failed(&self, error: &CallError) {
-        let at = FAILURES.iter().position(|code| *code == error.code());
+        let at = FAILURE_CODES.iter().position(|code| *code == error.code());
         if let Some(count) = at.and_then(|at| self.failed.get(at)) {
             count.fetch_add(1, Ordering::Relaxed);
         }
     }
 }
 
-fn point(at: &AtomicU64) -> Option<Time> {
+fn load_time(at: &AtomicU64) -> Option<Time> {
     Some(Time(at.load(Ordering::Relaxed))).filter(|at| *at != Time::ZERO)
 }
 
@@ -268,7 +267,7 @@ impl DriverGauges {
         probe.map(|probe| probe.status())
     }
 
-    /// The bytes of the transport.
+    /// The byte counters of the transport.
     #[must_use]
     pub fn traffic(&self) -> &Traffic {
         &self.traffic
@@ -280,22 +279,22 @@ impl DriverGauges {
         Duration::from_nanos(self.busy_ns.load(Ordering::Relaxed))
     }
 
-    /// How late the driver served its deadlines.
+    /// The delay with which the driver served its deadlines.
     #[must_use]
     pub fn lag(&self) -> &Lag {
         &self.lag
     }
 
-    /// How far the observers are behind.
+    /// The backlog of the observers.
     #[must_use]
     pub fn observers(&self) -> &ObserverBacklog {
         &self.observers
     }
 
-    /// How long the whole certificate chain of this node is still valid; `None` without TLS.
+    /// The remaining validity of this node's whole certificate chain; `None` without TLS.
     #[must_use]
     pub fn certificate_remaining(&self, now: Time) -> Option<Duration> {
-        point(&self.certificate_end).map(|end| end.since(now))
+        load_time(&self.certificate_end).map(|end| end.since(now))
     }
 
     /// Sets the expiry time of the certificate chain, for a transport that uses one.
@@ -303,8 +302,8 @@ impl DriverGauges {
         self.certificate_end.store(end.0, Ordering::Relaxed);
     }
 
-    /// The condition `certificate_expiring` lasts while less than this
-    /// [remains](DriverGauges::certificate_remaining); `None` without the built-in TLS.
+    /// The [remaining validity](DriverGauges::certificate_remaining) below which the condition
+    /// `certificate_expiring` holds; `None` without the built-in TLS.
     #[must_use]
     pub fn certificate_threshold(&self) -> Option<Duration> {
         let threshold = self.certificate_threshold_ns.load(Ordering::Relaxed);
@@ -332,8 +331,8 @@ impl DriverGauges {
             .then(|| self.certificate_report.lock().unwrap_or_else(PoisonError::into_inner).clone())
     }
 
-    /// How many requests were refused before they reached a node: they came from another cluster, or
-    /// too many were waiting.
+    /// The number of requests rejected before they reached a node, because they came from another
+    /// cluster or too many were queued.
     #[must_use]
     pub fn turned_away(&self) -> u64 {
         self.turned_away.load(Ordering::Relaxed)
@@ -377,14 +376,15 @@ impl ObserverBacklog {
         self.contexts.load(Ordering::Relaxed)
     }
 
-    /// Whether a message has waited for them in vain, and they have not caught up since.
+    /// Whether a request timed out waiting for the observers, and they have not caught up since.
     pub(crate) fn is_late(&self) -> bool {
         self.late.load(Ordering::Relaxed)
     }
 
+    /// Records that a request was sent without its trace context.
     pub(crate) fn miss(&self) {
         self.contexts.fetch_add(1, Ordering::Relaxed);
-        // Whoever has caught up meanwhile was late for this one only.
+        // If the queue has emptied meanwhile, later requests may wait for a context again.
         self.late.store(self.waiting() > 0, Ordering::Relaxed);
     }
 
@@ -396,11 +396,12 @@ impl ObserverBacklog {
         self.events.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Records that `items` more were queued for the observers.
     pub(crate) fn hand_over(&self, items: usize) {
         self.waiting.fetch_add(items, Ordering::Relaxed);
     }
 
-    /// One more was shown.
+    /// Records that one queued item was delivered to the observers.
     pub(crate) fn note_shown(&self) {
         let before = self
             .waiting
@@ -451,21 +452,21 @@ impl Lag {
     /// The largest lag in the last one to two minutes.
     #[must_use]
     pub fn largest_lately(&self, now: Time) -> Duration {
-        let age = now.since(Time(self.began.load(Ordering::Relaxed)));
+        let age = now.since(Time(self.window_start.load(Ordering::Relaxed)));
         let current = if age < LAG_WINDOW * 2 { self.current.load(Ordering::Relaxed) } else { 0 };
         let previous = if age < LAG_WINDOW { self.previous.load(Ordering::Relaxed) } else { 0 };
         Duration::from_nanos(current.max(previous))
     }
 
-    /// Only the driver writes, so that the window may move without a lock.
+    /// Records a lag. Only the driver calls this, so the window can advance without a lock.
     fn record(&self, now: Time, late: Duration) {
-        let age = now.since(Time(self.began.load(Ordering::Relaxed)));
+        let age = now.since(Time(self.window_start.load(Ordering::Relaxed)));
         if age >= LAG_WINDOW {
             let before =
                 if age < LAG_WINDOW * 2 { self.current.load(Ordering::Relaxed) } else { 0 };
             self.previous.store(before, Ordering::Relaxed);
             self.current.store(0, Ordering::Relaxed);
-            self.began.store(now.0, Ordering::Relaxed);
+            self.window_start.store(now.0, Ordering::Relaxed);
         }
         let late = nanos(late);
         self.newest.store(late, Ordering::Relaxed);
@@ -498,12 +499,12 @@ mod tests {
     }
 
     #[test]
-    fn every_failure_has_a_number() {
+    fn every_call_error_has_a_counter() {
         use crate::message::CallError::{Closed, Malformed, Refused, Timeout, Tls, Unreachable};
         let text = String::new;
         for error in [Timeout, Refused, Closed, Unreachable(text()), Tls(text()), Malformed(text())]
         {
-            assert!(FAILURES.contains(&error.code()), "{error}");
+            assert!(FAILURE_CODES.contains(&error.code()), "{error}");
         }
     }
 }

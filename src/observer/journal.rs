@@ -69,25 +69,25 @@
 //! A member serves its journal at `GET /journal`: see [the guide](crate::guide::http).
 
 use std::collections::VecDeque;
-use std::fs::{File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::path::{Path, PathBuf};
+use std::io::{self, Write};
+use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use self::sink::{RotatingFile, Sink, WriterSink};
 use crate::event::Event;
 use crate::observer::{MemberReport, Notice, Observer};
-use crate::storage::file::leads_to;
 
 pub use crate::observer::repeats::Repeated;
 
-mod former;
 mod in_data_dir;
 mod reader;
 mod report;
+mod sink;
 mod snapshot;
 mod space;
+mod version_1;
 mod writer;
 
 pub use reader::{Line, Reader, Run, read, read_from};
@@ -107,7 +107,7 @@ pub const QUEUE_MAX: usize = 16 * 1024;
 pub const BYTES_MAX: u64 = 128 * 1024 * 1024;
 /// [`BYTES_MAX`] for the default journal of `hustings run`.
 pub(crate) const IN_DATA_DIR_BYTES_MAX: u64 = 16 * 1024 * 1024;
-/// How long the end of a journal waits for its disk.
+/// The longest that dropping a journal waits for its disk.
 const FINISH_MAX: Duration = Duration::from_secs(2);
 
 /// An error from writing or reading a journal.
@@ -220,7 +220,7 @@ impl Journal {
     pub fn create_within(path: impl AsRef<Path>, bytes_max: u64) -> Result<Journal, JournalError> {
         let path = path.as_ref();
         let file = path.display().to_string();
-        match Named::open(path, bytes_max / 2) {
+        match RotatingFile::open(path, bytes_max / 2) {
             Ok((opened, torn)) => Journal::start(file, opened, QUEUE_MAX, torn),
             Err(source) => Err(JournalError::Open { file, source }),
         }
@@ -232,7 +232,7 @@ impl Journal {
         Journal::start(file, in_data_dir::InDataDir::new(space, bytes_max), QUEUE_MAX, false)
     }
 
-    /// A handle for downloads, which does not keep the journal open.
+    /// Returns a handle for downloads, which does not keep the journal open.
     pub(crate) fn source(&self) -> Source {
         Source(Arc::clone(&self.handle.shared))
     }
@@ -245,7 +245,7 @@ impl Journal {
         sink: impl Write + Send + 'static,
         queue_max: usize,
     ) -> Result<Journal, JournalError> {
-        Journal::start("(a writer)".to_owned(), Unsynced(sink), queue_max, false)
+        Journal::start("(a writer)".to_owned(), WriterSink(sink), queue_max, false)
     }
 
     fn start(
@@ -280,10 +280,10 @@ impl Journal {
     pub fn flush(&self) -> Result<(), JournalError> {
         let shared = &self.handle.shared;
         let mut state = shared.lock();
-        state.flush_wanted += 1;
-        let wanted = state.flush_wanted;
+        state.flushes_requested += 1;
+        let wanted = state.flushes_requested;
         shared.wake_writer.notify_one();
-        while state.flush_done < wanted {
+        while state.flushes_done < wanted {
             state = shared.wake_flushers.wait(state).unwrap_or_else(PoisonError::into_inner);
         }
         match state.error.take() {
@@ -318,7 +318,7 @@ impl Observer for Journal {
     }
 }
 
-/// What the clones of a journal share; its end is the end of the thread.
+/// The state that clones of a journal share. Dropping it stops the writer thread.
 #[derive(Debug)]
 struct Handle {
     shared: Arc<Shared>,
@@ -342,8 +342,7 @@ impl Drop for Handle {
             return;
         }
         if let Some(thread) = self.thread.take() {
-            // The writer has no panic of its own; if the sink had one, there is nobody left to
-            // tell.
+            // Only the sink can panic, and no caller is left to report that to.
             let _ = thread.join();
         }
     }
@@ -353,7 +352,7 @@ impl Drop for Handle {
 struct Shared {
     file: String,
     queue_max: usize,
-    /// Held for a push or a swap only, never while the disk works: the driver takes it too.
+    /// Locked only for a push or a swap, never during I/O, because the driver locks it too.
     state: Mutex<State>,
     wake_writer: Condvar,
     wake_flushers: Condvar,
@@ -365,7 +364,7 @@ impl Shared {
     }
 }
 
-/// What waits for the disk.
+/// An item in the write queue.
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "events come in bursts, and need no allocation")]
 enum Entry {
@@ -376,123 +375,18 @@ enum Entry {
 #[derive(Debug, Default)]
 struct State {
     entries: VecDeque<Entry>,
-    /// Came after all of `entries`, since the queue is full until it is taken as a whole.
+    /// The entries dropped after `entries`: a full queue stays full until it is taken whole.
     dropped: u64,
-    flush_wanted: u64,
-    flush_done: u64,
-    snapshots_wanted: Vec<mpsc::Sender<io::Result<snapshot::Snapshot>>>,
+    flushes_requested: u64,
+    flushes_done: u64,
+    snapshot_requests: Vec<mpsc::Sender<io::Result<snapshot::Snapshot>>>,
     error: Option<io::Error>,
     closed: bool,
 }
 
 impl State {
-    /// Whether the thread has written its last.
+    /// Whether the writer thread has exited.
     fn has_ended(&self) -> bool {
-        self.flush_done == u64::MAX
+        self.flushes_done == u64::MAX
     }
-}
-
-/// What lines are written to.
-trait Sink: Write + Send + 'static {
-    fn sync(&mut self) -> io::Result<()>;
-
-    /// Goes over to another file if that has taken this one's place. Says then whether its last
-    /// line is torn.
-    fn renew(&mut self) -> io::Result<Option<bool>> {
-        Ok(None)
-    }
-
-    /// Everything that was written so far.
-    fn snapshot(&mut self) -> io::Result<snapshot::Snapshot> {
-        Err(snapshot::not_a_file())
-    }
-}
-
-/// A file, and the name under which people look for it.
-struct Named {
-    path: PathBuf,
-    file: File,
-    /// A file of that length is full.
-    len_max: u64,
-}
-
-impl Named {
-    /// Whether its last line is torn, too.
-    fn open(path: &Path, len_max: u64) -> io::Result<(Named, bool)> {
-        // The process may change its working directory before the file is opened again.
-        let path = std::path::absolute(path)?;
-        let mut file = OpenOptions::new().read(true).append(true).create(true).open(&path)?;
-        let torn = ends_torn(&mut file)?;
-        Ok((Named { path, file, len_max }, torn))
-    }
-
-    /// The name of the file before this one.
-    fn former(&self) -> PathBuf {
-        let mut name = self.path.clone().into_os_string();
-        name.push(".1");
-        PathBuf::from(name)
-    }
-}
-
-impl Write for Named {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.file.write(bytes)
-    }
-    fn flush(&mut self) -> io::Result<()> {
-        self.file.flush()
-    }
-}
-
-impl Sink for Named {
-    fn snapshot(&mut self) -> io::Result<snapshot::Snapshot> {
-        snapshot::Snapshot::of_files([&self.former(), &self.path])
-    }
-
-    fn sync(&mut self) -> io::Result<()> {
-        self.file.sync_data()
-    }
-
-    fn renew(&mut self) -> io::Result<Option<bool>> {
-        if leads_to(&self.path, &self.file)? {
-            let len = self.file.metadata()?.len();
-            if len > 0 && len < self.len_max {
-                return Ok(None);
-            }
-            if len > 0 {
-                std::fs::rename(&self.path, self.former())?;
-            }
-        }
-        let (renewed, torn) = Named::open(&self.path, self.len_max)?;
-        // Whoever flushes later asks for what is in the old one, too.
-        std::mem::replace(self, renewed).sync()?;
-        Ok(Some(torn))
-    }
-}
-
-struct Unsynced<W>(W);
-
-impl<W: Write> Write for Unsynced<W> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.write(bytes)
-    }
-    fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
-    }
-}
-
-impl<W: Write + Send + 'static> Sink for Unsynced<W> {
-    fn sync(&mut self) -> io::Result<()> {
-        self.0.flush()
-    }
-}
-
-/// Whether the last line has no end. Leaves the position at the end.
-fn ends_torn(file: &mut File) -> io::Result<bool> {
-    if file.seek(SeekFrom::End(0))? == 0 {
-        return Ok(false);
-    }
-    file.seek(SeekFrom::End(-1))?;
-    let mut last = [0];
-    file.read_exact(&mut last)?;
-    Ok(last != *b"\n")
 }

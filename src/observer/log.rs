@@ -1,8 +1,8 @@
-//! The log lines of an election: `tracing` events that name their span.
+//! Logs election events through `tracing`, with the ids of their spans.
 
 use std::fmt;
 
-use super::repeats::{Repeated, Repeats, Told};
+use super::repeats::{Output, RepeatFilter, Repeated, peer};
 use crate::event::{Alarm, Event, EventKind, Revocation, event_kinds};
 use crate::message::{Reason, RequestKind, Verdict};
 use crate::observer::{ConditionNews, ConditionStage, Notice, Observer};
@@ -26,7 +26,7 @@ use crate::types::{Millis, NodeId, TraceContext};
 /// for each node ([`condition`](super::condition)).
 pub const TARGET: &str = "hustings::election";
 
-/// Writes a line. Its name belongs to the call site, so that each kind of event needs one.
+/// Logs one event. `tracing` fixes the name per call site, so each kind of event needs its own.
 macro_rules! line {
     ($event:expr, $context:expr, $level:ident $name:literal) => {
         tracing::event!(
@@ -50,7 +50,7 @@ macro_rules! line {
     };
 }
 
-/// Writes the function `write`: it needs a call site for each kind of event.
+/// Generates `write`, with a call site for each kind of event.
 macro_rules! lines {
     ($_event:ident $(
         $kind:ident { $($_field:ident),* } $name:literal,
@@ -74,27 +74,27 @@ event_kinds!(lines);
 /// Logs events and conditions. An elector adds one unless its telemetry logs them with their spans.
 #[derive(Debug, Default)]
 pub struct Log {
-    repeats: Repeats<TraceContext>,
+    repeats: RepeatFilter<TraceContext>,
 }
 
 impl Log {
     /// Logs an event, with the ids of its span. An event that may be a repeat is held back until
     /// its election ends.
     pub fn write(&mut self, event: &Event, context: TraceContext) {
-        self.repeats.observe(event, context, &mut |told| match told {
-            Told::Event(event, context) => write(event, context, false),
-            Told::Repeat(event, context) => write(event, context, true),
-            Told::Count(repeated) => write_count(repeated),
+        self.repeats.observe(event, context, &mut |output| match output {
+            Output::Event(event, context) => write(event, context, false),
+            Output::Repeat(event, context) => write(event, context, true),
+            Output::Count(repeated) => write_count(repeated),
         });
     }
 
-    /// Writes the line of a condition.
+    /// Logs that a condition began, still lasts, or ended.
     pub fn write_condition(&self, news: &ConditionNews) {
         let condition = &news.condition;
         let lasted = Millis(std::time::Duration::from_millis(
             u64::try_from(news.lasted().as_millis()).unwrap_or(u64::MAX),
         ));
-        macro_rules! told {
+        macro_rules! log_stage {
             ($level:ident, $stage:literal, $($text:tt)+) => {
                 tracing::event!(
                     name: "raft.condition",
@@ -110,10 +110,10 @@ impl Log {
             };
         }
         match news.stage {
-            ConditionStage::Began => told!(WARN, "began", "{condition}"),
-            ConditionStage::Lasts => told!(WARN, "lasts", "{condition}, for {lasted} now"),
+            ConditionStage::Began => log_stage!(WARN, "began", "{condition}"),
+            ConditionStage::Lasts => log_stage!(WARN, "lasts", "{condition}, for {lasted} now"),
             ConditionStage::Ended => {
-                told!(INFO, "ended", "resolved after {lasted}: {}", condition.kind.words());
+                log_stage!(INFO, "ended", "resolved after {lasted}: {}", condition.kind.words());
             }
         }
     }
@@ -140,20 +140,6 @@ impl Observer for Log {
         if let Notice::Condition(news) = notice {
             self.write_condition(news);
         }
-    }
-}
-
-/// The node that asks, is asked, or answers.
-pub(super) fn peer(kind: &EventKind) -> Option<&NodeId> {
-    match kind {
-        EventKind::RequestSent { to, .. }
-        | EventKind::CallFailed { to, .. }
-        | EventKind::RequestAnswered { to, .. }
-        | EventKind::TransferStarted { to, .. }
-        | EventKind::TransferEnded { to, .. } => Some(to),
-        EventKind::ReplyReceived { from, .. } => Some(from),
-        EventKind::RequestReceived { from, .. } => Some(&from.node),
-        _ => None,
     }
 }
 

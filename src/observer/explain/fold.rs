@@ -1,5 +1,5 @@
-//! Folds events into summaries of elections. They are short, and kept for each of many groups: lists
-//! grow by no more than they need.
+//! Folds events into election summaries. Lists grow by `reserve_exact`, because they are short and
+//! are kept for each of many groups.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,33 +12,31 @@ use crate::event::{Ballot, CallId, Event, EventKind, PersistCause, WriteId};
 use crate::message::{RequestId, RequestKind};
 use crate::types::{NodeId, Term, Time};
 
-/// How many rounds of a campaign are kept: learning a record takes a round each, more is a cluster
-/// that cannot agree.
+/// The rounds kept per campaign. Each adopted record costs one; more means repeated failure.
 const ROUNDS_MAX: usize = 16;
-/// How many requests of a round are kept: each member twice.
+/// The requests kept per round: two per member.
 const REQUESTS_MAX: usize = 2 * crate::record::MEMBERS_MAX;
-/// How many answers to one candidate in one term are kept.
+/// The answers kept per candidate and term.
 const ANSWERS_MAX: usize = 16;
 
-/// What is known of one group's elections.
 #[derive(Debug, Default)]
-pub(super) struct Group {
+pub(super) struct GroupHistory {
     elections: VecDeque<(u64, ElectionSummary)>,
-    /// Numbers the summaries, so that the open campaign is found however many came after it.
+    /// The id of the next summary. `own` is the id of this node's newest campaign.
     next: u64,
     own: Option<u64>,
-    /// The write under way, and what waits for it.
+    /// The write in progress, and its causes.
     write: Option<(WriteId, Vec<PersistCause>)>,
-    /// How long the disk took for the votes that the newest write made durable.
-    written: Vec<(CallId, Duration)>,
+    /// The calls whose votes the newest write made durable, with the duration of that write.
+    vote_writes: Vec<(CallId, Duration)>,
 }
 
-impl Group {
+impl GroupHistory {
     pub(super) fn elections(&self) -> Vec<ElectionSummary> {
         self.elections.iter().map(|(_, election)| election.clone()).collect()
     }
 
-    pub(super) fn take(&mut self, event: &Event, capacity: usize) {
+    pub(super) fn apply(&mut self, event: &Event, capacity: usize) {
         match &event.kind {
             EventKind::ElectionStarted { .. } => self.campaign_started(event, capacity),
             EventKind::PersistStarted { write, causes } => {
@@ -51,7 +49,7 @@ impl Group {
             EventKind::LeaderChanged { leader, .. } => self.leader_known(event, leader),
             _ => {
                 if let Some((term, campaign)) = self.own_campaign() {
-                    advance(campaign, term, event);
+                    update_campaign(campaign, term, event);
                 }
             }
         }
@@ -90,12 +88,17 @@ impl Group {
             leadership_ended: None,
         };
         self.own = Some(self.push(
-            begun(event, &event.who.node, event.term, Perspective::Candidate(Box::new(campaign))),
+            new_summary(
+                event,
+                &event.who.node,
+                event.term,
+                Perspective::Candidate(Box::new(campaign)),
+            ),
             capacity,
         ));
     }
 
-    /// The newest campaign of this node, unless newer elections have taken its place.
+    /// Returns this node's newest campaign and its term, unless it was evicted.
     fn own_campaign(&mut self) -> Option<(&mut Term, &mut Campaign)> {
         let own = self.own?;
         let (_, election) = self.elections.iter_mut().rev().find(|(number, _)| *number == own)?;
@@ -109,11 +112,11 @@ impl Group {
         let Some((_, causes)) = self.write.take_if(|(started, _)| *started <= write) else {
             return;
         };
-        self.written.clear();
+        self.vote_writes.clear();
         for cause in causes {
             match cause {
-                PersistCause::Vote { call } => self.written.push((call, took)),
-                // The write may have started before its round: the round is there at its end.
+                PersistCause::Vote { call } => self.vote_writes.push((call, took)),
+                // The write may start before its round does, so look the round up at its end.
                 PersistCause::OwnVote => {
                     let rounds = self.own_campaign().map(|(_, campaign)| &mut campaign.rounds);
                     let mut newest_first = rounds.into_iter().flatten().rev();
@@ -147,7 +150,7 @@ impl Group {
         else {
             return;
         };
-        let disk = self.written.iter().find(|(written, _)| written == call);
+        let disk = self.vote_writes.iter().find(|(vote, _)| vote == call);
         let given = GivenAnswer {
             kind: *kind,
             verdict: verdict.clone(),
@@ -175,7 +178,7 @@ impl Group {
             return asked.answers.push(given);
         }
         let asked = Asked { answers: vec![given], answers_left_out: 0, leader: None };
-        let mut election = begun(event, to, *asked_term, Perspective::Voter(asked));
+        let mut election = new_summary(event, to, *asked_term, Perspective::Voter(asked));
         election.started = event.at.before(*processing_time);
         self.push(election, capacity);
     }
@@ -194,7 +197,7 @@ impl Group {
     }
 }
 
-fn begun(
+fn new_summary(
     event: &Event,
     candidate: &NodeId,
     term: Term,
@@ -210,7 +213,7 @@ fn begun(
     }
 }
 
-/// Notes how the newest round of that number and kind was decided.
+/// Records the outcome of the newest round with the event's number and ballot.
 fn round_ended(campaign: &mut Campaign, event: &Event) {
     let EventKind::RoundEnded { ballot, round, outcome, granted, denied, unanswered } = &event.kind
     else {
@@ -229,14 +232,13 @@ fn round_ended(campaign: &mut Campaign, event: &Event) {
     }
 }
 
-/// Takes an event into the own campaign.
-fn advance(campaign: &mut Campaign, term: &mut Term, event: &Event) {
+fn update_campaign(campaign: &mut Campaign, term: &mut Term, event: &Event) {
     let now = event.at;
     match &event.kind {
         EventKind::RoundStarted { .. } => round_started(campaign, term, event),
-        EventKind::RequestSent { id, to, kind, .. } => sent(campaign, *id, to, *kind, now),
+        EventKind::RequestSent { id, to, kind, .. } => request_sent(campaign, *id, to, *kind, now),
         EventKind::ReplyReceived { id, verdict, remainder, processing_time, counted, .. } => {
-            if let Some(question) = question(campaign, *id) {
+            if let Some(question) = find_request(campaign, *id) {
                 let (round_trip, verdict) = (now.since(question.sent), verdict.clone());
                 let (remainder, processing_time, counted) =
                     (*remainder, *processing_time, *counted);
@@ -245,7 +247,7 @@ fn advance(campaign: &mut Campaign, term: &mut Term, event: &Event) {
             }
         }
         EventKind::CallFailed { id, error, .. } => {
-            if let Some(question) = question(campaign, *id) {
+            if let Some(question) = find_request(campaign, *id) {
                 question.answer =
                     Answered::Failed { error: error.clone(), after: now.since(question.sent) };
             }
@@ -267,7 +269,7 @@ fn advance(campaign: &mut Campaign, term: &mut Term, event: &Event) {
             campaign.leadership_ended.get_or_insert((*cause, now));
         }
         EventKind::Elected { barrier } => {
-            // Nobody tells the leader who leads.
+            // The leader itself gets no `LeaderChanged` event.
             campaign.leader.get_or_insert_with(|| (event.who.node.clone(), event.term, now));
             campaign.establishing.get_or_insert(Establishing {
                 elected: now,
@@ -301,7 +303,7 @@ fn round_started(campaign: &mut Campaign, term: &mut Term, event: &Event) {
     };
     *term = *asked_term;
     if campaign.rounds.len() >= ROUNDS_MAX {
-        // The newest rounds tell how it ended; of the ones before, the first tell how it began.
+        // Drop a middle round, to keep both the start and the end of the campaign.
         campaign.rounds.remove(ROUNDS_MAX / 2);
         campaign.rounds_left_out += 1;
     }
@@ -321,7 +323,7 @@ fn round_started(campaign: &mut Campaign, term: &mut Term, event: &Event) {
     });
 }
 
-fn sent(campaign: &mut Campaign, id: RequestId, to: &NodeId, kind: RequestKind, now: Time) {
+fn request_sent(campaign: &mut Campaign, id: RequestId, to: &NodeId, kind: RequestKind, now: Time) {
     let requests = match kind {
         RequestKind::PreVote | RequestKind::RequestVote => {
             campaign.rounds.last_mut().map(|r| &mut r.requests)
@@ -338,7 +340,7 @@ fn sent(campaign: &mut Campaign, id: RequestId, to: &NodeId, kind: RequestKind, 
     }
 }
 
-fn question(campaign: &mut Campaign, id: RequestId) -> Option<&mut Question> {
+fn find_request(campaign: &mut Campaign, id: RequestId) -> Option<&mut Question> {
     let establishing = campaign.establishing.iter_mut().map(|e| &mut e.requests);
     let rounds = campaign.rounds.iter_mut().map(|r| &mut r.requests);
     establishing.chain(rounds).flatten().find(|question| question.id == id)

@@ -1,25 +1,25 @@
 //! The files of the default journal of `hustings run`, which share a disk with the member's vote.
 //!
 //! They never exceed their limit, leave a reserve free, and are never synced. No file stays open
-//! between batches, so that [`Space`] can free it at any time. Lines that the disk does not take wait
-//! in memory: a full disk is an incident that needs evidence.
+//! between batches, so that [`Space`] can free it at any time. Lines that cannot be written wait in
+//! memory, because they are needed to diagnose the full disk.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::Path;
 use std::sync::Arc;
 
+use super::sink::{Sink, ends_torn};
 use super::snapshot::Snapshot;
 use super::space::Space;
 use super::writer::{BUFFER_KEPT, dropped_line};
-use super::{Sink, ends_torn};
 
 /// The bytes that the journal leaves free: a new state file takes a quarter of them.
 const RESERVED_BYTES: u64 = 1024 * 1024;
 const RESERVED_INODES: u64 = 8;
-/// The journal takes at most one part in this many of its file system.
+/// The journal takes at most `1 / VOLUME_PARTS` of its file system.
 const VOLUME_PARTS: u64 = 4;
-/// How many bytes may wait in memory: three hours of an idle member.
+/// The bytes that may wait in memory: three hours of an idle member.
 const UNWRITTEN_MAX: usize = 1024 * 1024;
 /// The file that exists while a member holds the directory.
 const LOCK: &str = "lock";
@@ -29,7 +29,7 @@ pub(super) struct InDataDir {
     bytes_max: u64,
     /// Whole lines, oldest first.
     unwritten: Vec<u8>,
-    /// How many lines before `unwritten` were discarded.
+    /// The number of lines discarded before `unwritten`.
     dropped: u64,
     is_failing: bool,
 }
@@ -42,7 +42,7 @@ impl InDataDir {
     fn write_unwritten(&mut self) -> io::Result<()> {
         let space = Arc::clone(&self.space);
         let _writing = space.lock();
-        // Otherwise the directory is being deleted, or this is the mount point of a lost disk.
+        // Without the lock file, the directory is being deleted or its disk was unmounted.
         if !space.directory.join(LOCK).try_exists()? {
             return Err(io::Error::other("the data directory is gone"));
         }
@@ -50,7 +50,7 @@ impl InDataDir {
             let volume = Volume::of(&space.directory)?;
             let limit = self.bytes_max.min(volume.size / VOLUME_PARTS);
             let file_max = (limit / 2).min(volume.file_size_max);
-            let (len, mut bytes) = (len_of(&space.current())?, self.gap());
+            let (len, mut bytes) = (len_of(&space.current())?, self.gap_line());
             // One byte may be needed to end a torn line.
             let room = file_max.saturating_sub(len + bytes.len() as u64 + 1);
             let fitting = whole_lines(&self.unwritten, room);
@@ -74,7 +74,7 @@ impl InDataDir {
     fn append(&self, lines: &[u8], limit: u64, volume: &Volume) -> io::Result<()> {
         let (current, rotated) = (self.space.current(), self.space.rotated());
         let (len, added) = (len_of(&current)?, lines.len() as u64 + 1);
-        // It was written under a higher limit.
+        // The rotated file can be this large only if it was written under a higher limit.
         if len_of(&rotated)? + len + added > limit {
             fs::remove_file(rotated)?;
         }
@@ -90,7 +90,7 @@ impl InDataDir {
         })
     }
 
-    fn gap(&self) -> Vec<u8> {
+    fn gap_line(&self) -> Vec<u8> {
         if self.dropped > 0 { dropped_line(self.dropped) } else { Vec::new() }
     }
 
@@ -124,7 +124,7 @@ impl InDataDir {
     }
 }
 
-/// Takes whole lines, and never fails.
+/// Accepts only whole lines. Never fails: lines that cannot be written stay in memory.
 impl Write for InDataDir {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
         self.unwritten.extend_from_slice(lines);
@@ -152,7 +152,7 @@ impl Sink for InDataDir {
         let mut snapshot = Snapshot::of_files([&self.space.rotated(), &self.space.current()])?;
         downloads.retain(|file| file.strong_count() > 0);
         downloads.extend(snapshot.open_files());
-        snapshot.unwritten = [&self.gap()[..], &self.unwritten].concat();
+        snapshot.unwritten = [&self.gap_line()[..], &self.unwritten].concat();
         Ok(snapshot)
     }
 }
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_a_crash_has_torn_harms_no_other() {
+    fn a_torn_line_is_terminated_before_the_next() {
         let (_directory, mut journal) = journal(10_000);
         fs::write(journal.space.current(), "{\"v\":2,").expect("a file");
         write(&mut journal, &lines(0..1));

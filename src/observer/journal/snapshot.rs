@@ -1,4 +1,4 @@
-//! A journal as it was at one moment, for a download.
+//! Point-in-time snapshots of a journal, for downloads.
 //!
 //! The writer thread opens the files between two batches and notes their lengths. A later rotation
 //! only renames or unlinks them, so the download loses and repeats no line.
@@ -27,36 +27,36 @@ pub(crate) struct Snapshot {
     files: Vec<Part>,
     /// The newest lines, if the disk had no room for them.
     pub(super) unwritten: Vec<u8>,
-    /// Why the newest lines are missing, if they are.
+    /// The write error because of which the newest lines are missing, if any.
     pub(crate) write_error: Option<String>,
 }
 
 /// An open file that another thread can close, to free its space.
-pub(super) type Closable = Mutex<Option<File>>;
+pub(super) type ClosableFile = Mutex<Option<File>>;
 
 /// The unread bytes of one file.
 #[derive(Debug)]
 struct Part {
-    file: Arc<Closable>,
+    file: Arc<ClosableFile>,
     left: u64,
 }
 
 impl Source {
-    /// Includes everything that the journal has observed. Blocks while its disk does.
+    /// Returns a snapshot of everything observed so far. Blocks while the journal's disk does.
     ///
     /// # Errors
     /// [`ErrorKind::Unsupported`] if the journal is not written to a regular file.
     pub(crate) fn snapshot(&self) -> io::Result<Snapshot> {
-        let (wanted, taken) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel();
         let mut state = self.0.lock();
         if !state.has_ended() {
-            state.snapshots_wanted.push(wanted);
+            state.snapshot_requests.push(sender);
             self.0.wake_writer.notify_one();
         } else {
-            drop(wanted);
+            drop(sender);
         }
         drop(state);
-        taken.recv().unwrap_or_else(|_| Err(io::Error::other("the member is shutting down")))
+        receiver.recv().unwrap_or_else(|_| Err(io::Error::other("the member is shutting down")))
     }
 }
 
@@ -86,12 +86,12 @@ impl Snapshot {
         Snapshot { write_error, ..self }
     }
 
-    pub(super) fn open_files(&self) -> impl Iterator<Item = Weak<Closable>> {
+    pub(super) fn open_files(&self) -> impl Iterator<Item = Weak<ClosableFile>> {
         self.files.iter().map(|part| Arc::downgrade(&part.file))
     }
 
-    /// Reads the lines, and passes them on in chunks. It leaves out an unfinished last line of a
-    /// file, and the lines of other writers: a journal may share its file with the application's log.
+    /// Passes the lines to `send` in chunks. Skips a file's unfinished last line, and lines of
+    /// other writers: a journal may share its file with the application's log.
     ///
     /// # Errors
     /// Those of `send`, and of a file that cannot be read to its end.

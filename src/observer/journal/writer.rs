@@ -1,4 +1,4 @@
-//! The thread that writes.
+//! The journal's writer thread: serializes queued entries and writes them in batches.
 
 use std::collections::VecDeque;
 use std::io;
@@ -9,16 +9,17 @@ use serde::Serialize;
 
 use super::reader::Run;
 use super::report::ReportLine;
-use super::{Entry, JOURNAL_VERSION, Shared, Sink};
+use super::sink::Sink;
+use super::{Entry, JOURNAL_VERSION, Shared};
 use crate::clock::Anchor;
 use crate::event::Event;
 use crate::message::Identity;
 use crate::observer::MemberReport;
-use crate::observer::repeats::{Repeated, Repeats, Told};
+use crate::observer::repeats::{Output, RepeatFilter, Repeated};
 use crate::types::{Time, nanos};
 
 #[derive(Serialize)]
-struct Written<'a> {
+struct JournalLine<'a> {
     v: u64,
     #[serde(flatten)]
     body: Body<'a>,
@@ -36,25 +37,25 @@ enum Body<'a> {
     Dropped(u64),
 }
 
-/// The line that says how many entries are missing at its place.
+/// Returns a `dropped` line, which records that `lost` entries are missing at its position.
 pub(super) fn dropped_line(lost: u64) -> Vec<u8> {
-    let line = Written { v: JOURNAL_VERSION, body: Body::Dropped(lost), wall_unix_ns: None };
+    let line = JournalLine { v: JOURNAL_VERSION, body: Body::Dropped(lost), wall_unix_ns: None };
     let mut bytes = serde_json::to_vec(&line).unwrap_or_default();
     bytes.push(b'\n');
     bytes
 }
 
-/// The memory for lines that is kept between batches.
+/// The buffer capacity, in bytes, that is kept between batches.
 pub(super) const BUFFER_KEPT: usize = 64 * 1024;
 
-/// How long one reading of both clocks counts: they drift apart by some milliseconds an hour.
+/// The lifetime of an anchor: the wall and monotonic clocks drift by some milliseconds an hour.
 const ANCHOR_AGE_MAX: Duration = Duration::from_secs(3600);
-/// How far the wall clock may be set beside what the last reading foretells.
+/// The deviation of the wall clock from the anchor's prediction at which a new anchor is taken.
 const ANCHOR_ERROR_MAX: Duration = Duration::from_millis(100);
 
 /// Writes batches until the journal is closed and the queue is empty.
 pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
-    let finish = Finish(Arc::clone(shared));
+    let guard = ExitGuard(Arc::clone(shared));
     let mut writer = Writer::new(sink, torn);
     let mut batch = VecDeque::new();
     loop {
@@ -62,21 +63,21 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
             let mut state = shared.lock();
             while state.entries.is_empty()
                 && state.dropped == 0
-                && state.flush_wanted == state.flush_done
-                && state.snapshots_wanted.is_empty()
+                && state.flushes_requested == state.flushes_done
+                && state.snapshot_requests.is_empty()
                 && !state.closed
             {
                 state = shared.wake_writer.wait(state).unwrap_or_else(PoisonError::into_inner);
             }
             std::mem::swap(&mut batch, &mut state.entries);
-            let snapshots = std::mem::take(&mut state.snapshots_wanted);
-            (state.flush_wanted, state.closed, std::mem::take(&mut state.dropped), snapshots)
+            let snapshots = std::mem::take(&mut state.snapshot_requests);
+            (state.flushes_requested, state.closed, std::mem::take(&mut state.dropped), snapshots)
         };
-        let flushes = wanted > finish.done();
+        let flushes = wanted > guard.flushes_done();
         let written = writer.write(&mut batch, dropped, flushes || closed || !snapshots.is_empty());
         for wanted in snapshots {
             let snapshot = writer.sink.snapshot();
-            // A failed write is repeated with every batch, so this one has failed if any is missing.
+            // Every batch retries after a failure, so `written` is an error if lines are missing.
             let write_error = written.as_ref().err().map(ToString::to_string);
             let _ = wanted.send(snapshot.map(|snapshot| snapshot.with_write_error(write_error)));
         }
@@ -91,7 +92,7 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
             }
             state.error = Some(error);
         }
-        state.flush_done = wanted;
+        state.flushes_done = wanted;
         shared.wake_flushers.notify_all();
         if closed && state.entries.is_empty() {
             return;
@@ -99,16 +100,16 @@ pub(super) fn run(shared: &Arc<Shared>, sink: impl Sink, torn: bool) {
     }
 }
 
-/// Frees whoever waits in a flush, however the thread ends.
-struct Finish(Arc<Shared>);
+/// Releases callers that wait for a flush or a snapshot when the thread ends, even by a panic.
+struct ExitGuard(Arc<Shared>);
 
-impl Finish {
-    fn done(&self) -> u64 {
-        self.0.lock().flush_done
+impl ExitGuard {
+    fn flushes_done(&self) -> u64 {
+        self.0.lock().flushes_done
     }
 }
 
-impl Drop for Finish {
+impl Drop for ExitGuard {
     fn drop(&mut self) {
         let mut state = self.0.lock();
         if std::thread::panicking() {
@@ -116,8 +117,8 @@ impl Drop for Finish {
                 .error
                 .get_or_insert_with(|| io::Error::other("the writer of the journal panicked"));
         }
-        state.flush_done = u64::MAX;
-        state.snapshots_wanted.clear();
+        state.flushes_done = u64::MAX;
+        state.snapshot_requests.clear();
         self.0.wake_flushers.notify_all();
     }
 }
@@ -126,19 +127,19 @@ struct Writer<S> {
     sink: S,
     /// Whether the file may end within a line.
     torn: bool,
-    /// How many events are lost and not yet told.
+    /// The number of lost entries that no `dropped` line has recorded yet.
     missing: u64,
     clocks: fn() -> Anchor,
-    /// The reading of both clocks that the newest `run` lines tell.
+    /// The reading of both clocks that the newest `run` lines record.
     anchor: Option<Anchor>,
-    /// The lives that have their `run` line.
+    /// The node starts whose `run` line has been written.
     runs: Vec<Arc<Identity>>,
     last: Option<Arc<Identity>>,
     buffer: Vec<u8>,
-    repeats: Repeats<()>,
-    /// How many events the buffer tells of.
-    told: u64,
-    /// Whether the file for the buffer could be had, once there is something to write.
+    repeats: RepeatFilter<()>,
+    /// The number of entries that `buffer` covers, including counted repeats.
+    buffered: u64,
+    /// The result of preparing the sink for this batch; `None` until the batch has a line.
     opened: Option<io::Result<()>>,
 }
 
@@ -153,31 +154,31 @@ impl<S: Sink> Writer<S> {
             runs: Vec::new(),
             last: None,
             buffer: Vec::new(),
-            repeats: Repeats::default(),
-            told: 0,
+            repeats: RepeatFilter::default(),
+            buffered: 0,
             opened: None,
         }
     }
 
-    /// Writes what was lost before the batch, the batch, and that `dropped` more came after it.
-    /// `all` leaves nothing held back that may only repeat what was written.
-    fn write(&mut self, batch: &mut VecDeque<Entry>, dropped: u64, all: bool) -> io::Result<()> {
+    /// Writes the batch, with `dropped` lines for entries lost before and after it. `flush` also
+    /// writes the events that are held back as possible repeats.
+    fn write(&mut self, batch: &mut VecDeque<Entry>, dropped: u64, flush: bool) -> io::Result<()> {
         self.buffer.clear();
-        self.told = 0;
-        self.gap(self.missing);
+        self.buffered = 0;
+        self.push_dropped(self.missing);
         let mut repeats = std::mem::take(&mut self.repeats);
         for entry in batch.drain(..) {
             match entry {
-                Entry::Event(event) => repeats.observe(&event, (), &mut |told| self.tell(&told)),
-                // Past the events that are held back, so that it ends no count.
-                Entry::Report(report) => self.report(&report),
+                Entry::Event(event) => repeats.observe(&event, (), &mut |item| self.emit(&item)),
+                // Reports bypass the repeat filter, so that they do not end a count.
+                Entry::Report(report) => self.push_report(&report),
             }
         }
-        if all || dropped > 0 {
-            repeats.release(&mut |told| self.tell(&told));
+        if flush || dropped > 0 {
+            repeats.flush(&mut |item| self.emit(&item));
         }
         self.repeats = repeats;
-        self.gap(dropped);
+        self.push_dropped(dropped);
         let Some(opened) = self.opened.take() else { return Ok(()) };
         let written = opened.and_then(|()| self.sink.write_all(&self.buffer));
         self.buffer.shrink_to(BUFFER_KEPT);
@@ -186,70 +187,67 @@ impl<S: Sink> Writer<S> {
                 self.torn = false;
                 self.missing = 0;
             }
-            // How much of the batch arrived is unknown: all of it counts as lost, and the lives
-            // introduce themselves again.
+            // The write may be partial: count the whole batch as lost, and repeat the `run` lines.
             Err(_) => {
                 self.torn = true;
-                self.missing += self.told + dropped;
+                self.missing += self.buffered + dropped;
                 self.forget_runs();
             }
         }
         written
     }
 
-    /// Before the first line of a batch, and only then: a full file makes room for something, and
-    /// never for an empty one.
-    fn open(&mut self) {
+    /// Rotates or reopens the sink before a batch's first line, so an empty batch never rotates it.
+    fn prepare_sink(&mut self) {
         if self.opened.is_some() {
             return;
         }
-        self.opened = Some(self.sink.renew().map(|renewed| {
-            if let Some(torn) = renewed {
+        self.opened = Some(self.sink.reopen_if_needed().map(|reopened| {
+            if let Some(torn) = reopened {
                 self.torn = torn;
                 self.forget_runs();
             }
         }));
-        self.look_at_the_clocks();
+        self.refresh_anchor();
         if self.torn {
             self.buffer.push(b'\n');
         }
     }
 
-    fn tell(&mut self, told: &Told<'_, ()>) {
-        match told {
-            Told::Event(event, ()) => {
-                self.told += 1;
-                self.open();
-                self.introduce(&event.who);
-                self.body(Body::Event(event), Some(event.at));
+    fn emit(&mut self, output: &Output<'_, ()>) {
+        match output {
+            Output::Event(event, ()) => {
+                self.buffered += 1;
+                self.prepare_sink();
+                self.push_run_once(&event.who);
+                self.push_body(Body::Event(event), Some(event.at));
             }
-            Told::Repeat(..) => {}
-            Told::Count(repeated) => {
-                self.told += repeated.events;
-                self.open();
-                self.introduce(&repeated.who);
-                self.body(Body::Repeated(repeated), Some(repeated.until));
+            Output::Repeat(..) => {}
+            Output::Count(repeated) => {
+                self.buffered += repeated.events;
+                self.prepare_sink();
+                self.push_run_once(&repeated.who);
+                self.push_body(Body::Repeated(repeated), Some(repeated.until));
             }
         }
     }
 
-    fn report(&mut self, report: &MemberReport) {
-        self.told += 1;
-        self.open();
+    fn push_report(&mut self, report: &MemberReport) {
+        self.buffered += 1;
+        self.prepare_sink();
         let line = ReportLine::of(report, self.anchor());
-        self.line(&line);
+        self.push_line(&line);
     }
 
-    fn gap(&mut self, lost: u64) {
+    fn push_dropped(&mut self, lost: u64) {
         if lost > 0 {
-            self.open();
-            self.body(Body::Dropped(lost), None);
+            self.prepare_sink();
+            self.push_body(Body::Dropped(lost), None);
         }
     }
 
-    /// Where the last reading of the clocks counts no more, every life introduces itself again with
-    /// a new one.
-    fn look_at_the_clocks(&mut self) {
+    /// Replaces an outdated anchor, after which every node gets a new `run` line.
+    fn refresh_anchor(&mut self) {
         let now = (self.clocks)();
         if self.anchor.is_none_or(|anchor| is_outdated(anchor, now)) {
             self.anchor = Some(now);
@@ -257,13 +255,12 @@ impl<S: Sink> Writer<S> {
         }
     }
 
-    /// Every life introduces itself again.
     fn forget_runs(&mut self) {
         self.runs.clear();
         self.last = None;
     }
 
-    fn introduce(&mut self, who: &Arc<Identity>) {
+    fn push_run_once(&mut self, who: &Arc<Identity>) {
         if self.last.as_ref().is_some_and(|last| Arc::ptr_eq(last, who)) {
             return;
         }
@@ -274,8 +271,8 @@ impl<S: Sink> Writer<S> {
         };
         if !self.runs.iter().any(same) {
             self.runs.push(Arc::clone(who));
-            let run = Run::opened(who, self.anchor());
-            self.body(Body::Run(run), None);
+            let run = Run::new(who, self.anchor());
+            self.push_body(Body::Run(run), None);
         }
     }
 
@@ -283,15 +280,14 @@ impl<S: Sink> Writer<S> {
         *self.anchor.get_or_insert_with(self.clocks)
     }
 
-    fn body(&mut self, body: Body<'_>, at: Option<Time>) {
+    fn push_body(&mut self, body: Body<'_>, at: Option<Time>) {
         let wall = at.and_then(|at| self.anchor().wall(at).duration_since(UNIX_EPOCH).ok());
-        self.line(&Written { v: JOURNAL_VERSION, body, wall_unix_ns: wall.map(nanos) });
+        self.push_line(&JournalLine { v: JOURNAL_VERSION, body, wall_unix_ns: wall.map(nanos) });
     }
 
-    fn line(&mut self, line: &impl Serialize) {
+    fn push_line(&mut self, line: &impl Serialize) {
         let start = self.buffer.len();
-        // Only a map with keys that are no strings, or a failing sink, could fail; a vector and
-        // events are neither.
+        // Cannot fail: lines have no maps with non-string keys, and writing to a `Vec` succeeds.
         if serde_json::to_writer(&mut self.buffer, line).is_err() {
             self.buffer.truncate(start);
             return;
@@ -301,9 +297,9 @@ impl<S: Sink> Writer<S> {
 }
 
 fn is_outdated(anchor: Anchor, now: Anchor) -> bool {
-    let foretold = anchor.wall(now.at);
+    let predicted = anchor.wall(now.at);
     let error = |a: SystemTime, b: SystemTime| a.duration_since(b).unwrap_or_default();
-    let moved = error(now.wall, foretold).max(error(foretold, now.wall));
+    let moved = error(now.wall, predicted).max(error(predicted, now.wall));
     now.at.since(anchor.at) >= ANCHOR_AGE_MAX || moved >= ANCHOR_ERROR_MAX
 }
 
@@ -319,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reading_of_the_clocks_counts_for_an_hour_unless_the_wall_clock_is_set() {
+    fn an_anchor_expires_after_an_hour_or_when_the_wall_clock_is_set() {
         let read = anchor(1_000_000, 5_000);
         assert!(!is_outdated(read, anchor(1_060_000, 65_000)), "a minute later");
         assert!(!is_outdated(read, anchor(1_060_099, 65_000)), "slewed");
@@ -332,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn every_life_introduces_itself_again_with_the_new_reading() {
+    fn a_new_anchor_repeats_the_run_line() {
         use crate::config::Config;
         use crate::record::HardState;
         use crate::types::{ClusterId, DiskId, NodeId, StartId};
@@ -344,20 +340,20 @@ mod tests {
             &HardState::new(DiskId(1), config.timing.promise_max),
             StartId(1),
         ));
-        let sink = super::super::Unsynced(Vec::new());
+        let sink = super::super::sink::WriterSink(Vec::new());
         let mut writer = Writer::new(sink, false);
         writer.clocks = || anchor(1_000_000, 5_000);
-        let told = |writer: &mut Writer<_>| {
+        let run_line = |writer: &mut Writer<_>| {
             writer.buffer.clear();
-            writer.look_at_the_clocks();
-            writer.introduce(&who);
+            writer.refresh_anchor();
+            writer.push_run_once(&who);
             String::from_utf8(writer.buffer.clone()).expect("JSON")
         };
-        assert!(told(&mut writer).contains("\"wall_unix_ns\":1000000000000"));
-        assert_eq!(told(&mut writer), "", "the same clocks: it is known");
+        assert!(run_line(&mut writer).contains("\"wall_unix_ns\":1000000000000"));
+        assert_eq!(run_line(&mut writer), "", "the same clocks: it is known");
         writer.clocks = || anchor(2_000_000, 6_000);
         assert!(
-            told(&mut writer).contains("\"wall_unix_ns\":2000000000000"),
+            run_line(&mut writer).contains("\"wall_unix_ns\":2000000000000"),
             "somebody set the clock"
         );
     }

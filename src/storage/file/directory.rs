@@ -1,5 +1,4 @@
-//! What the store needs from a file system: a seam, so that tests can put a faulty one in its
-//! place.
+//! The file system operations of the store, as traits so that tests can inject faults.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -8,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use super::errors::io_error;
 use crate::storage::StorageError;
 
 /// A file of fixed size.
@@ -15,17 +15,17 @@ pub(super) trait BlockFile {
     /// Reads some bytes; 0 at the end of the file.
     fn read_at(&mut self, offset: u64, into: &mut [u8]) -> io::Result<usize>;
 
-    /// Writes some of the bytes, and says how many.
+    /// Writes some of the bytes, and returns how many.
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<usize>;
 
-    /// Makes what was written durable.
+    /// Makes earlier writes durable.
     fn sync(&mut self) -> io::Result<()>;
 
-    /// Lets later reads see the disk rather than a cache, where the system can.
+    /// Evicts the file from the page cache, where the OS supports it.
     fn drop_cache(&mut self) {}
 
-    /// Gives the file today's date, if nobody has changed it for a day: cleaners take what is old.
-    fn stay_young(&mut self) {}
+    /// Updates a modification time older than a day, so that temp-file cleaners keep the file.
+    fn refresh_mtime(&mut self) {}
 
     fn write_all_at(&mut self, mut offset: u64, mut bytes: &[u8]) -> io::Result<()> {
         while !bytes.is_empty() {
@@ -58,21 +58,17 @@ pub(super) trait BlockFile {
     }
 }
 
-/// A directory of files.
 pub(super) trait Directory {
-    /// Its files.
     type File: BlockFile;
 
-    /// For errors.
     fn path(&self) -> &Path;
 
-    /// Opens a file, `None` if there is none.
+    /// Opens a file; `None` if it does not exist.
     fn open(&mut self, name: &str) -> io::Result<Option<Self::File>>;
 
-    /// Creates an empty file in the place of any other.
+    /// Creates an empty file, replacing any file of that name.
     fn create(&mut self, name: &str) -> io::Result<Self::File>;
 
-    /// Renames a file.
     fn rename(&mut self, from: &str, to: &str) -> io::Result<()>;
 
     /// Deletes a file, if there is one.
@@ -81,50 +77,49 @@ pub(super) trait Directory {
     /// Makes creations and renames durable.
     fn sync(&mut self) -> io::Result<()>;
 
-    /// Whether a restart would find that file by this name, as far as the system can tell.
-    fn leads_to(&self, name: &str, file: &Self::File) -> io::Result<bool>;
+    /// Whether `name` still refers to the open `file`, as far as the OS can tell.
+    fn resolves_to(&self, name: &str, file: &Self::File) -> io::Result<bool>;
 
-    /// Whether it is still the directory that this value locked, as far as the system can tell: a
-    /// deleted one may have been created again, and locked by another process.
-    fn is_ours(&self) -> io::Result<bool> {
+    /// Whether this value still holds the directory's lock, as far as the OS can tell. A deleted
+    /// directory may have been recreated and locked by another process.
+    fn holds_lock(&self) -> io::Result<bool> {
         Ok(true)
     }
 
-    /// Creates and locks it again where it is not ours any more.
-    fn reclaim(&mut self) -> Result<(), StorageError> {
+    /// Recreates and locks the directory if its lock was lost.
+    fn relock(&mut self) -> Result<(), StorageError> {
         Ok(())
     }
 
-    /// As [`BlockFile::stay_young`], for what belongs to the directory itself.
-    fn stay_young(&mut self) {}
+    /// Like [`BlockFile::refresh_mtime`], for the lock file.
+    fn refresh_mtime(&mut self) {}
 }
 
-/// An open file, or directory, that is locked where the system can: cleaners of old files spare
-/// what is locked, and a second process notices under whatever name it comes.
+/// An open file or directory, locked where the OS supports it. Temp-file cleaners skip locked
+/// files, and a second process sees the lock through any path.
 #[derive(Debug)]
-pub(super) struct Held(File);
+pub(super) struct LockedFile(File);
 
-/// A process that another thread is just starting shares the open file until it runs its own
-/// program, so that closing alone would unlock it a moment later.
+/// Unlocks explicitly: a forked child shares the open file until `exec`, and would keep the lock.
 #[cfg(unix)]
-impl Drop for Held {
+impl Drop for LockedFile {
     fn drop(&mut self) {
         let _ = rustix::fs::flock(&self.0, rustix::fs::FlockOperation::Unlock);
     }
 }
 
-impl Held {
-    /// Locks it, unless another process does. A file system without locks is no reason to fail:
-    /// what decides is the lock file, and that one was locked.
-    fn new(file: File) -> io::Result<Held> {
+impl LockedFile {
+    /// Locks `file`, and fails only if it is locked already. Other errors are ignored, because the
+    /// directory's lock file already excludes other processes.
+    fn new(file: File) -> io::Result<LockedFile> {
         match try_lock(&file) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => Err(error),
-            _ => Ok(Held(file)),
+            _ => Ok(LockedFile(file)),
         }
     }
 }
 
-impl BlockFile for Held {
+impl BlockFile for LockedFile {
     fn read_at(&mut self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
         self.0.seek(SeekFrom::Start(offset))?;
         self.0.read(into)
@@ -141,15 +136,14 @@ impl BlockFile for Held {
 
     #[cfg(target_os = "linux")]
     fn drop_cache(&mut self) {
-        // Advice only: a system that ignores it reads its cache, as every other system does.
+        // Only advice: if the kernel ignores it, reads come from the cache, as on other systems.
         let _ = rustix::fs::fadvise(&self.0, 0, None, rustix::fs::Advice::DontNeed);
     }
 
-    fn stay_young(&mut self) {
+    fn refresh_mtime(&mut self) {
         let changed = self.0.metadata().and_then(|metadata| metadata.modified());
         if changed.is_ok_and(|at| at.elapsed().is_ok_and(|age| age >= DAY)) {
-            // Not permitted to whoever may write the file and does not own it. Should it be
-            // deleted, that is noticed.
+            // Fails unless this user owns the file. If a cleaner then deletes it, `verify` notices.
             let _ = self.0.set_modified(SystemTime::now());
         }
     }
@@ -162,48 +156,47 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 pub(super) struct OsDirectory {
     path: PathBuf,
     #[cfg(unix)]
-    itself: Held,
-    lock: Held,
-    /// Struck off when the lock is free.
-    _here: Here,
+    handle: LockedFile,
+    lock: LockedFile,
+    /// Declared after `lock`, so that the claim ends only once the lock is released.
+    _claim: Claim,
 }
 
-/// The directories that members of this process have or want, so that whoever is refused learns
-/// whether it waits for itself.
-static HERE: Mutex<BTreeMap<PathBuf, usize>> = Mutex::new(BTreeMap::new());
+/// The number of members in this process that hold or want each directory. It lets
+/// [`StorageError::Locked`] report whether this process holds the lock.
+static CLAIMS: Mutex<BTreeMap<PathBuf, usize>> = Mutex::new(BTreeMap::new());
 
-/// One of those.
+/// A registration in [`CLAIMS`], removed on drop.
 #[derive(Debug)]
-struct Here(PathBuf);
+struct Claim(PathBuf);
 
-impl Here {
-    fn enter(path: &Path) -> Here {
+impl Claim {
+    fn register(path: &Path) -> Claim {
         let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-        *Here::list().entry(path.clone()).or_default() += 1;
-        Here(path)
+        *Claim::registry().entry(path.clone()).or_default() += 1;
+        Claim(path)
     }
 
-    /// Whether it is on the list for another member.
+    /// Whether another member in this process claims the same directory.
     fn is_shared(&self) -> bool {
-        Here::list().get(&self.0).is_some_and(|count| *count > 1)
+        Claim::registry().get(&self.0).is_some_and(|count| *count > 1)
     }
 
-    fn list() -> MutexGuard<'static, BTreeMap<PathBuf, usize>> {
-        HERE.lock().unwrap_or_else(PoisonError::into_inner)
+    fn registry() -> MutexGuard<'static, BTreeMap<PathBuf, usize>> {
+        CLAIMS.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Drop for Here {
+impl Drop for Claim {
     fn drop(&mut self) {
-        let mut list = Here::list();
-        match list.get_mut(&self.0) {
+        let mut registry = Claim::registry();
+        match registry.get_mut(&self.0) {
             Some(count) if *count > 1 => *count -= 1,
-            _ => drop(list.remove(&self.0)),
+            _ => drop(registry.remove(&self.0)),
         }
     }
 }
 
-/// The name of the lock file.
 const LOCK: &str = "lock";
 
 impl OsDirectory {
@@ -222,43 +215,43 @@ impl OsDirectory {
         // A relative path would lead elsewhere once the process changes its working directory.
         let path = std::path::absolute(&path).unwrap_or(path);
         create_durably(&path)?;
-        let here = Here::enter(&path);
+        let claim = Claim::register(&path);
         let lock = lock(&path.join(LOCK)).map_err(|error| match error {
             StorageError::Locked { path, .. } => {
-                StorageError::Locked { path, by_this_process: here.is_shared() }
+                StorageError::Locked { path, by_this_process: claim.is_shared() }
             }
             error => error,
         })?;
         Ok(OsDirectory {
             #[cfg(unix)]
-            itself: hold_directory(&path)?,
+            handle: lock_directory_shared(&path)?,
             lock,
-            _here: here,
+            _claim: claim,
             path,
         })
     }
 }
 
 impl Directory for OsDirectory {
-    type File = Held;
+    type File = LockedFile;
 
     fn path(&self) -> &Path {
         &self.path
     }
 
-    fn open(&mut self, name: &str) -> io::Result<Option<Held>> {
+    fn open(&mut self, name: &str) -> io::Result<Option<LockedFile>> {
         match OpenOptions::new().read(true).write(true).open(self.path.join(name)) {
-            Ok(file) => Held::new(file).map(Some),
+            Ok(file) => LockedFile::new(file).map(Some),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    fn create(&mut self, name: &str) -> io::Result<Held> {
-        // A new file, and not the old one emptied: that one's last sync may have failed.
+    fn create(&mut self, name: &str) -> io::Result<LockedFile> {
+        // Use a new inode instead of truncating: the old file's last sync may have failed.
         self.remove(name)?;
         let path = self.path.join(name);
-        Held::new(OpenOptions::new().read(true).write(true).create_new(true).open(path)?)
+        LockedFile::new(OpenOptions::new().read(true).write(true).create_new(true).open(path)?)
     }
 
     fn remove(&mut self, name: &str) -> io::Result<()> {
@@ -276,59 +269,57 @@ impl Directory for OsDirectory {
         sync_directory(&self.path)
     }
 
-    fn leads_to(&self, name: &str, file: &Held) -> io::Result<bool> {
-        leads_to(&self.path.join(name), &file.0)
+    fn resolves_to(&self, name: &str, file: &LockedFile) -> io::Result<bool> {
+        resolves_to(&self.path.join(name), &file.0)
     }
 
-    fn is_ours(&self) -> io::Result<bool> {
-        leads_to(&self.path.join(LOCK), &self.lock.0)
+    fn holds_lock(&self) -> io::Result<bool> {
+        resolves_to(&self.path.join(LOCK), &self.lock.0)
     }
 
     #[cfg(unix)]
-    fn reclaim(&mut self) -> Result<(), StorageError> {
+    fn relock(&mut self) -> Result<(), StorageError> {
         use std::os::unix::fs::MetadataExt;
 
         let failed = |source| io_error("find", &self.path, source);
-        if self.is_ours().map_err(failed)? {
+        if self.holds_lock().map_err(failed)? {
             return Ok(());
         }
-        // Where a disk was unmounted, its mount point is left: what is written there hides when the
-        // disk comes back.
-        let device = self.itself.0.metadata().map(|metadata| metadata.dev());
+        // Do not write to a bare mount point: the files would be hidden when the disk is remounted.
+        let device = self.handle.0.metadata().map(|metadata| metadata.dev());
         if device_at(&self.path).map_err(failed)? != device.map_err(failed)? {
             return Err(failed(io::Error::other("its file system is not mounted there any more")));
         }
         create_durably(&self.path)?;
-        if !leads_to(&self.path, &self.itself.0).map_err(failed)? {
-            self.itself = hold_directory(&self.path)?;
+        if !resolves_to(&self.path, &self.handle.0).map_err(failed)? {
+            self.handle = lock_directory_shared(&self.path)?;
         }
         self.lock = lock(&self.path.join(LOCK))?;
         Ok(())
     }
 
-    fn stay_young(&mut self) {
-        self.lock.stay_young();
+    fn refresh_mtime(&mut self) {
+        self.lock.refresh_mtime();
     }
 }
 
-/// Cleaners spare a directory that is locked, even if it is shared. Should somebody else have
-/// locked it for itself, such as a script around this process, nothing is lost: what decides are
-/// the lock file and the state files.
+/// Takes a shared lock, so that temp-file cleaners skip the directory. A failure, as when a wrapper
+/// script has locked it, is harmless: the lock file and state files exclude other processes.
 #[cfg(unix)]
-fn hold_directory(path: &Path) -> Result<Held, StorageError> {
+fn lock_directory_shared(path: &Path) -> Result<LockedFile, StorageError> {
     let directory = File::open(path).map_err(|source| io_error("open", path, source))?;
     let _ = rustix::fs::flock(&directory, rustix::fs::FlockOperation::NonBlockingLockShared);
-    Ok(Held(directory))
+    Ok(LockedFile(directory))
 }
 
-/// Whether that path leads to this open file: not if it was deleted, renamed or replaced.
+/// Whether `path` refers to the open file; `false` if that was deleted, renamed or replaced.
 #[cfg(unix)]
-pub(crate) fn leads_to(path: &Path, held: &File) -> io::Result<bool> {
+pub(crate) fn resolves_to(path: &Path, open: &File) -> io::Result<bool> {
     use std::os::unix::fs::MetadataExt;
 
-    let held = held.metadata()?;
+    let open = open.metadata()?;
     match std::fs::metadata(path) {
-        Ok(there) => Ok((there.dev(), there.ino()) == (held.dev(), held.ino())),
+        Ok(found) => Ok((found.dev(), found.ino()) == (open.dev(), open.ino())),
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
             Ok(false)
         }
@@ -336,26 +327,25 @@ pub(crate) fn leads_to(path: &Path, held: &File) -> io::Result<bool> {
     }
 }
 
-/// Elsewhere files have no number that the standard library tells.
+/// Checks only that the path exists: the standard library exposes no inode numbers here.
 #[cfg(not(unix))]
-pub(crate) fn leads_to(path: &Path, _: &File) -> io::Result<bool> {
+pub(crate) fn resolves_to(path: &Path, _: &File) -> io::Result<bool> {
     path.try_exists()
 }
 
-/// The device on which that path is, or would be created.
+/// Returns the device that holds `path`, or would if it were created.
 #[cfg(unix)]
 fn device_at(path: &Path) -> io::Result<u64> {
     use std::os::unix::fs::MetadataExt;
 
-    let there = path.ancestors().find(|above| above.exists()).unwrap_or(path);
-    std::fs::metadata(there).map(|metadata| metadata.dev())
+    let found = path.ancestors().find(|above| above.exists()).unwrap_or(path);
+    std::fs::metadata(found).map(|metadata| metadata.dev())
 }
 
-/// Whether a process has one of these files of a directory. To find out each is locked for a
-/// moment.
-pub(super) fn is_held(directory: &Path, files: &[PathBuf]) -> io::Result<bool> {
+/// Whether a process has locked the directory or one of `files`. Briefly locks each to find out.
+pub(super) fn is_in_use(directory: &Path, files: &[PathBuf]) -> io::Result<bool> {
     for file in files.iter().chain([&directory.join(LOCK)]) {
-        match File::open(file).and_then(Held::new) {
+        match File::open(file).and_then(LockedFile::new) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(true),
             Err(error) if cfg!(windows) && error.raw_os_error() == Some(SHARING_VIOLATION) => {
                 return Ok(true);
@@ -367,83 +357,17 @@ pub(super) fn is_held(directory: &Path, files: &[PathBuf]) -> io::Result<bool> {
     Ok(false)
 }
 
-/// What Windows says of a file that another process does not share.
+/// The Windows error code for a file that another process has opened without sharing.
 const SHARING_VIOLATION: i32 = 32;
 
-/// Whether it lies where systems delete what is old.
-pub(super) fn is_cleaned(path: &Path) -> bool {
+/// Whether `path` is in temporary storage, where the system may delete old files.
+pub(super) fn is_temporary(path: &Path) -> bool {
     let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    let cleaned = [PathBuf::from("/tmp"), PathBuf::from("/var/tmp"), std::env::temp_dir()];
-    cleaned.iter().any(|cleaned| real(path).starts_with(real(cleaned)))
+    let temporary = [PathBuf::from("/tmp"), PathBuf::from("/var/tmp"), std::env::temp_dir()];
+    temporary.iter().any(|temporary| real(path).starts_with(real(temporary)))
 }
 
-/// An [`StorageError::Io`] with advice for what the system said, or [`StorageError::Locked`].
-pub(super) fn io_error(action: &'static str, path: &Path, source: io::Error) -> StorageError {
-    if source.kind() == ErrorKind::WouldBlock {
-        return StorageError::Locked { path: path.to_owned(), by_this_process: false };
-    }
-    let advice = match (source.kind(), action) {
-        (ErrorKind::PermissionDenied, _) => "let the user that runs this node read and write it",
-        (ErrorKind::StorageFull | ErrorKind::QuotaExceeded, _) => "free some space on that disk",
-        (ErrorKind::ReadOnlyFilesystem, _) => {
-            "mount its file system writable, or choose another directory"
-        }
-        (ErrorKind::NotADirectory | ErrorKind::AlreadyExists | ErrorKind::IsADirectory, _) => {
-            "the path has a file where a directory is expected, or the reverse: choose another directory"
-        }
-        (ErrorKind::StaleNetworkFileHandle, _) => {
-            "the network file handle is stale: choose a directory on a local disk, not on a network file system"
-        }
-        _ if is(&source, Lack::OpenFiles) => {
-            "raise the limit of open files: each state file is kept open"
-        }
-        (_, "lock") if is(&source, Lack::Support) => {
-            "its file system has no locks, so two processes could vote as this node: choose a directory on a \
-             local disk, such as ext4, XFS, ZFS or APFS"
-        }
-        (_, "sync") if is(&source, Lack::Support) => {
-            "its file system does not support fsync, so a power failure could lose a vote: choose a directory on \
-             a local disk, such as ext4, XFS, ZFS or APFS"
-        }
-        _ => "check that disk and the system's log",
-    };
-    StorageError::Io { action, path: path.to_owned(), source, advice }
-}
-
-/// What the standard library has no word for on every system.
-#[derive(Debug, Clone, Copy)]
-enum Lack {
-    OpenFiles,
-    Support,
-}
-
-#[cfg(unix)]
-fn is(error: &io::Error, lack: Lack) -> bool {
-    use rustix::io::Errno;
-
-    let lacks: &[Errno] = match lack {
-        Lack::OpenFiles => &[Errno::MFILE, Errno::NFILE],
-        // What file systems answer that have no such call: shared folders of virtual machines, some
-        // of FUSE and of networks.
-        Lack::Support => &[
-            Errno::INVAL,
-            Errno::NOTSUP,
-            Errno::OPNOTSUPP,
-            Errno::NOSYS,
-            Errno::NOLCK,
-            Errno::BADF,
-        ],
-    };
-    Errno::from_io_error(error).is_some_and(|errno| lacks.contains(&errno))
-}
-
-#[cfg(not(unix))]
-fn is(error: &io::Error, lack: Lack) -> bool {
-    matches!(lack, Lack::Support) && error.kind() == ErrorKind::Unsupported
-}
-
-/// Creates the directory and those above it, and makes them durable: a state saved in a directory
-/// that vanishes with the power would be forgotten.
+/// Durably creates the directory and its parents, so that a power loss cannot remove them.
 fn create_durably(path: &Path) -> Result<(), StorageError> {
     let missing: Vec<&Path> =
         path.ancestors().take_while(|p| !p.as_os_str().is_empty() && !p.exists()).collect();
@@ -463,21 +387,20 @@ pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-/// Elsewhere a directory cannot be synced through the standard library; renames are durable when
-/// the system says so.
+/// Does nothing: the standard library cannot sync a directory here, so durability is up to the OS.
 #[cfg(not(unix))]
 pub(super) fn sync_directory(_path: &Path) -> io::Result<()> {
     Ok(())
 }
 
 #[cfg(unix)]
-fn lock(path: &Path) -> Result<Held, StorageError> {
+fn lock(path: &Path) -> Result<LockedFile, StorageError> {
     let file = open_lock(OpenOptions::new().read(true), path)?;
     try_lock(&file).map_err(|source| io_error("lock", path, source))?;
-    Ok(Held(file))
+    Ok(LockedFile(file))
 }
 
-/// [`ErrorKind::WouldBlock`] if somebody else holds it.
+/// Takes an exclusive lock, or fails with [`ErrorKind::WouldBlock`] if it is held.
 #[cfg(unix)]
 fn try_lock(file: &File) -> io::Result<()> {
     use rustix::fs::{FlockOperation, flock};
@@ -486,7 +409,7 @@ fn try_lock(file: &File) -> io::Result<()> {
     loop {
         match flock(file, FlockOperation::NonBlockingLockExclusive) {
             Err(Errno::INTR) => {}
-            // Where the lock is carried over a network.
+            // Network file systems report a held lock this way.
             Err(Errno::ACCESS) => return Err(ErrorKind::WouldBlock.into()),
             locked => return Ok(locked?),
         }
@@ -500,7 +423,7 @@ fn try_lock(_: &File) -> io::Result<()> {
 
 /// A file that is opened without sharing cannot be opened a second time.
 #[cfg(windows)]
-fn lock(path: &Path) -> Result<Held, StorageError> {
+fn lock(path: &Path) -> Result<LockedFile, StorageError> {
     use std::os::windows::fs::OpenOptionsExt;
 
     match open_lock(OpenOptions::new().read(true).share_mode(0), path) {
@@ -509,14 +432,14 @@ fn lock(path: &Path) -> Result<Held, StorageError> {
         {
             Err(StorageError::Locked { path: path.to_owned(), by_this_process: false })
         }
-        opened => opened.map(Held),
+        opened => opened.map(LockedFile),
     }
 }
 
-/// Nothing is locked here: it is up to the user that no two processes share a directory.
+/// Locks nothing: the user must ensure that no two processes share a directory.
 #[cfg(not(any(unix, windows)))]
-fn lock(path: &Path) -> Result<Held, StorageError> {
-    open_lock(OpenOptions::new().read(true), path).map(Held)
+fn lock(path: &Path) -> Result<LockedFile, StorageError> {
+    open_lock(OpenOptions::new().read(true), path).map(LockedFile)
 }
 
 fn open_lock(options: &mut OpenOptions, path: &Path) -> Result<File, StorageError> {
@@ -526,36 +449,4 @@ fn open_lock(options: &mut OpenOptions, path: &Path) -> Result<File, StorageErro
         .truncate(false)
         .open(path)
         .map_err(|source| io_error("open", path, source))
-}
-
-#[cfg(all(test, unix))]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_a_file_system_lacks_is_told_by_name() {
-        use rustix::io::Errno;
-
-        assert!(
-            is_cleaned(Path::new("/tmp/hustings/a")) && !is_cleaned(Path::new("/var/lib/hustings"))
-        );
-        for (action, errno, advice) in [
-            ("sync", Errno::INVAL, "does not support fsync"),
-            ("sync", Errno::NOTSUP, "does not support fsync"),
-            ("lock", Errno::NOLCK, "has no locks"),
-            ("lock", Errno::NOTSUP, "has no locks"),
-            ("lock", Errno::NOSYS, "on a local disk"),
-            ("open", Errno::ROFS, "mount its file system writable"),
-            ("write", Errno::NOSPC, "free some space"),
-            ("write", Errno::DQUOT, "free some space"),
-            ("open", Errno::ACCESS, "let the user"),
-            ("sync", Errno::STALE, "not on a network file system"),
-            ("open", Errno::MFILE, "open files"),
-            ("sync", Errno::IO, "check that disk"),
-            ("write", Errno::INVAL, "check that disk"),
-        ] {
-            let text = io_error(action, Path::new("/data"), errno.into()).to_string();
-            assert!(text.contains(advice) && text.contains("/data"), "{action}, {errno:?}: {text}");
-        }
-    }
 }

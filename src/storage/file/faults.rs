@@ -1,7 +1,7 @@
-//! A disk in memory that loses power, tears writes, fails syncs, fills up and rots.
+//! An in-memory disk that loses power, tears writes, fails syncs, fills up and flips bits.
 //!
-//! It keeps what the system's cache shows apart from what the disk holds. A write goes to the
-//! cache, a sync moves it to the disk; what power loss makes of the rest is drawn.
+//! The page cache and the disk are modelled separately. A write goes to the cache, and a sync moves
+//! it to the disk. [`Unsynced`] decides what a power loss does to the rest.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,9 +13,9 @@ use super::directory::{BlockFile, Directory};
 
 /// SplitMix64.
 #[derive(Debug, Clone)]
-pub(super) struct Chance(pub(super) u64);
+pub(super) struct Rng(pub(super) u64);
 
-impl Chance {
+impl Rng {
     pub(super) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -32,13 +32,13 @@ impl Chance {
     }
 }
 
-/// What becomes of writes that were not synced when the power goes.
+/// The effect of a power loss on unsynced writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum Unsynced {
     Lost,
     Kept,
-    /// Each write is lost, kept, cut somewhere, or keeps any of its sectors.
-    Drawn,
+    /// Each write is lost, kept, truncated, or kept in a random subset of its sectors.
+    Random,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -53,7 +53,7 @@ struct State {
     inodes: Vec<Inode>,
     names: BTreeMap<String, usize>,
     durable_names: BTreeMap<String, usize>,
-    /// Each change of names since the last sync of the directory, as the whole map after it.
+    /// A snapshot of `names` after each change since the last sync of the directory.
     name_changes: Vec<BTreeMap<String, usize>>,
     crash_after: Option<usize>,
     space: Option<usize>,
@@ -61,16 +61,16 @@ struct State {
     fail_syncs: bool,
     fail_read_from: Option<u64>,
     short_writes: bool,
-    /// What each operation took, or would have, from what is left until a crash.
+    /// The cost of each attempted operation, in the units of `crash_after`.
     costs: Vec<usize>,
     syncs: usize,
 }
 
-/// A handle; clones are the same disk.
+/// A handle to a simulated disk. Clones share the disk.
 #[derive(Debug, Clone)]
 pub(super) struct FaultyDisk {
     state: Rc<RefCell<State>>,
-    chance: Rc<RefCell<Chance>>,
+    rng: Rc<RefCell<Rng>>,
 }
 
 #[derive(Debug)]
@@ -81,23 +81,22 @@ pub(super) struct FaultyFile {
 
 impl FaultyDisk {
     pub(super) fn new(seed: u64) -> FaultyDisk {
-        FaultyDisk { state: Rc::default(), chance: Rc::new(RefCell::new(Chance(seed))) }
+        FaultyDisk { state: Rc::default(), rng: Rc::new(RefCell::new(Rng(seed))) }
     }
 
-    /// Another disk with the same content and the same future.
+    /// Returns an independent copy, including the pending faults and the random state.
     pub(super) fn fork(&self) -> FaultyDisk {
         FaultyDisk {
             state: Rc::new(RefCell::new(self.state.borrow().clone())),
-            chance: Rc::new(RefCell::new(self.chance.borrow().clone())),
+            rng: Rc::new(RefCell::new(self.rng.borrow().clone())),
         }
     }
 
-    /// Draws from another seed from now on.
-    pub(super) fn chance(&self, seed: u64) {
-        *self.chance.borrow_mut() = Chance(seed);
+    pub(super) fn reseed(&self, seed: u64) {
+        *self.rng.borrow_mut() = Rng(seed);
     }
 
-    /// Everything fails after that many written bytes and other operations.
+    /// Fails every operation once `cost` is spent: one per written byte or other operation.
     pub(super) fn crash_after(&self, cost: usize) {
         self.state.borrow_mut().crash_after = Some(cost);
     }
@@ -107,17 +106,17 @@ impl FaultyDisk {
         self.state.borrow_mut().space = Some(bytes);
     }
 
-    /// The next sync fails, what was dirty is lost or not, and the cache goes on showing it.
+    /// Fails the next sync. Dirty data may be lost, but the cache still shows it.
     pub(super) fn fail_next_sync(&self) {
         self.state.borrow_mut().fail_sync = true;
     }
 
-    /// Every sync of a file fails.
+    /// Fails every sync of a file.
     pub(super) fn fail_syncs(&self) {
         self.state.borrow_mut().fail_syncs = true;
     }
 
-    /// Reads at this offset and behind it fail with `EIO`.
+    /// Fails reads at or after `offset` with `EIO`.
     pub(super) fn fail_reads_from(&self, offset: Option<u64>) {
         self.state.borrow_mut().fail_read_from = offset;
     }
@@ -126,18 +125,18 @@ impl FaultyDisk {
         self.state.borrow_mut().short_writes = short;
     }
 
-    /// How many operations reached the disk.
+    /// The number of operations attempted.
     pub(super) fn ops(&self) -> usize {
         self.state.borrow().costs.len()
     }
 
-    /// How many of them were syncs, of a file or of the directory.
+    /// The number of syncs, of a file or of the directory.
     pub(super) fn syncs(&self) -> usize {
         self.state.borrow().syncs
     }
 
-    /// What [`FaultyDisk::crash_after`] takes to stop before, within and after each operation that
-    /// followed the first `ops`.
+    /// Returns the [`FaultyDisk::crash_after`] values that stop before, within and after each
+    /// operation since the first `ops`.
     pub(super) fn crash_points_since(&self, ops: usize) -> BTreeSet<usize> {
         let (mut points, mut spent) = (BTreeSet::new(), 0);
         for cost in &self.state.borrow().costs[ops..] {
@@ -147,26 +146,26 @@ impl FaultyDisk {
         points
     }
 
-    /// The process dies: the cache stays, with all that is dirty.
+    /// Simulates a process crash: injected faults end, and the cache keeps its dirty data.
     pub(super) fn kill(&self) {
         self.repair();
     }
 
-    /// The power fails: the cache is gone.
-    pub(super) fn lose_power(&self, fate: Fate) {
+    /// Simulates a power loss: injected faults end, and the cache is dropped.
+    pub(super) fn lose_power(&self, unsynced: Unsynced) {
         self.repair();
         let mut state = self.state.borrow_mut();
-        let chance = &mut *self.chance.borrow_mut();
+        let rng = &mut *self.rng.borrow_mut();
         for inode in &mut state.inodes {
             for (offset, bytes) in std::mem::take(&mut inode.dirty) {
-                tear(&mut inode.durable, offset, &bytes, fate, chance);
+                tear(&mut inode.durable, offset, &bytes, unsynced, rng);
             }
             inode.cached.clone_from(&inode.durable);
         }
-        let survived = match fate {
-            Fate::Lost => 0,
-            Fate::Kept => state.name_changes.len(),
-            Fate::Drawn => chance.below(state.name_changes.len() + 1),
+        let survived = match unsynced {
+            Unsynced::Lost => 0,
+            Unsynced::Kept => state.name_changes.len(),
+            Unsynced::Random => rng.below(state.name_changes.len() + 1),
         };
         if let Some(names) = survived.checked_sub(1).map(|at| state.name_changes[at].clone()) {
             state.durable_names = names;
@@ -176,7 +175,7 @@ impl FaultyDisk {
     }
 
     /// Flips bits of one byte, on the disk and in the cache.
-    pub(super) fn rot(&self, name: &str, at: usize, flip: u8) {
+    pub(super) fn flip_bits(&self, name: &str, at: usize, flip: u8) {
         let mut state = self.state.borrow_mut();
         let inode = state.names[name];
         let inode = &mut state.inodes[inode];
@@ -202,7 +201,7 @@ impl FaultyDisk {
         state.fail_syncs = false;
     }
 
-    /// Takes `cost` from what is left until the crash; says how much of it is granted.
+    /// Deducts `cost` from the budget until the crash, and returns the amount that was available.
     fn spend(&self, cost: usize) -> io::Result<usize> {
         let mut state = self.state.borrow_mut();
         state.costs.push(cost);
@@ -218,7 +217,7 @@ impl FaultyDisk {
     }
 }
 
-fn tear(durable: &mut Vec<u8>, offset: usize, bytes: &[u8], fate: Fate, chance: &mut Chance) {
+fn tear(durable: &mut Vec<u8>, offset: usize, bytes: &[u8], unsynced: Unsynced, rng: &mut Rng) {
     const SECTOR: usize = 512;
     let mut keep = |from: usize, to: usize| {
         if durable.len() < offset + to {
@@ -226,12 +225,12 @@ fn tear(durable: &mut Vec<u8>, offset: usize, bytes: &[u8], fate: Fate, chance: 
         }
         durable[offset + from..offset + to].copy_from_slice(&bytes[from..to]);
     };
-    match (fate, chance.below(4)) {
-        (Fate::Lost, _) | (Fate::Drawn, 0) => {}
-        (Fate::Kept, _) | (Fate::Drawn, 1) => keep(0, bytes.len()),
-        (Fate::Drawn, 2) => keep(0, chance.below(bytes.len() + 1)),
-        (Fate::Drawn, _) => {
-            for from in (0..bytes.len()).step_by(SECTOR).filter(|_| chance.one_in(2)) {
+    match (unsynced, rng.below(4)) {
+        (Unsynced::Lost, _) | (Unsynced::Random, 0) => {}
+        (Unsynced::Kept, _) | (Unsynced::Random, 1) => keep(0, bytes.len()),
+        (Unsynced::Random, 2) => keep(0, rng.below(bytes.len() + 1)),
+        (Unsynced::Random, _) => {
+            for from in (0..bytes.len()).step_by(SECTOR).filter(|_| rng.one_in(2)) {
                 keep(from, (from + SECTOR).min(bytes.len()));
             }
         }
@@ -281,7 +280,7 @@ impl Directory for FaultyDisk {
         Ok(())
     }
 
-    fn leads_to(&self, name: &str, file: &FaultyFile) -> io::Result<bool> {
+    fn resolves_to(&self, name: &str, file: &FaultyFile) -> io::Result<bool> {
         Ok(self.state.borrow().names.get(name) == Some(&file.inode))
     }
 
@@ -320,7 +319,7 @@ impl BlockFile for FaultyFile {
             *space -= len;
         }
         if state.short_writes {
-            len = len.min(1 + self.disk.chance.borrow_mut().below(100));
+            len = len.min(1 + self.disk.rng.borrow_mut().below(100));
         }
         let inode = &mut state.inodes[self.inode];
         let (start, end) = (offset as usize, offset as usize + len);
@@ -337,10 +336,10 @@ impl BlockFile for FaultyFile {
         let mut state = self.disk.state.borrow_mut();
         state.syncs += 1;
         let failed = std::mem::take(&mut state.fail_sync) || state.fail_syncs;
-        let fate = if failed { Fate::Drawn } else { Fate::Kept };
+        let unsynced = if failed { Unsynced::Random } else { Unsynced::Kept };
         let inode = &mut state.inodes[self.inode];
         for (offset, bytes) in std::mem::take(&mut inode.dirty) {
-            tear(&mut inode.durable, offset, &bytes, fate, &mut self.disk.chance.borrow_mut());
+            tear(&mut inode.durable, offset, &bytes, unsynced, &mut self.disk.rng.borrow_mut());
         }
         if failed { Err(io::Error::from_raw_os_error(5)) } else { Ok(()) }
     }
