@@ -450,3 +450,10 @@ fn open_lock(options: &mut OpenOptions, path: &Path) -> Result<File, StorageErro
         .open(path)
         .map_err(|source| io_error("open", path, source))
 }
+
+#[cfg(all(test, unix))]
+#[test]
+fn a_path_below_tmp_is_temporary() {
+    assert!(is_temporary(Path::new("/tmp/hustings/a")));
+    assert!(!is_temporary(Path::new("/var/lib/hustings")));
+}

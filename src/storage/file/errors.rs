@@ -92,17 +92,12 @@ fn has_class(error: &io::Error, class: ErrorClass) -> bool {
 
 #[cfg(all(test, unix))]
 mod tests {
-    use super::super::directory::is_temporary;
     use super::*;
 
     #[test]
     fn each_errno_gets_its_advice() {
         use rustix::io::Errno;
 
-        assert!(
-            is_temporary(Path::new("/tmp/hustings/a"))
-                && !is_temporary(Path::new("/var/lib/hustings"))
-        );
         for (action, errno, advice) in [
             ("sync", Errno::INVAL, "does not support fsync"),
             ("sync", Errno::NOTSUP, "does not support fsync"),
