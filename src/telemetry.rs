@@ -53,11 +53,13 @@
 mod automatic;
 mod bridge;
 mod checkup;
+mod context;
 mod downtime;
 mod ids;
 #[cfg(all(feature = "otel-sdk", feature = "trace"))]
 mod json;
 mod keys;
+mod last_event;
 mod metrics;
 #[cfg(feature = "otlp")]
 pub(crate) mod otlp;
@@ -98,6 +100,11 @@ pub const SCHEMA_URL: &str = "https://opentelemetry.io/schemas/1.39.0";
 #[deprecated(note = "use `Exporter`")]
 #[cfg(feature = "otlp")]
 pub type Guard = Exporter;
+
+fn scope() -> opentelemetry::InstrumentationScope {
+    let scope = opentelemetry::InstrumentationScope::builder(SCOPE);
+    scope.with_version(env!("CARGO_PKG_VERSION")).with_schema_url(SCHEMA_URL).build()
+}
 
 #[cfg(test)]
 mod tests {

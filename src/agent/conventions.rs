@@ -4,11 +4,13 @@
 //!
 #![doc = include_str!("conventions.md")]
 
+pub(super) mod metrics;
+
 use std::fmt::Write as _;
 
 use crate::telemetry::registry::Instrument;
 
-pub use super::metrics::METRICS;
+pub use metrics::METRICS;
 
 /// The release of OpenTelemetry's conventions for generative AI whose names are used here. They are in
 /// development: a later release may rename them, and then this module does, in a release of its own.

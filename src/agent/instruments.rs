@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use opentelemetry::metrics::{Counter, Histogram, Meter, MeterProvider, UpDownCounter};
 use opentelemetry::{InstrumentationScope, global};
 
-use super::conventions::Metric;
-use super::{TARGET, metrics};
+use super::TARGET;
+use super::conventions::{Metric, metrics};
 
 /// The instruments of one provider.
 #[derive(Debug)]

@@ -120,7 +120,7 @@ impl Sender {
             return LinkOutcome::NoElection;
         };
         let election = carrier::election(cluster, group, &self.baggage).unwrap_or_default();
-        telemetry::authorize(span, election, (&cluster_id, &group_id), fence.term())
+        telemetry::authorize(span, election, &cluster_id, &group_id, fence.term())
     }
 
     fn members(&self) -> Vec<KeyValueMetadata> {

@@ -1,21 +1,14 @@
 //! Retries of a step that fails, with a count that is stored with the task.
 
-use std::collections::BTreeMap;
-use std::error::Error;
 use std::future::Future;
-use std::iter::successors;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
-use super::{Step, StepError, TARGET, Task};
+use super::step::interruption;
+use super::{Step, TARGET, Task};
 use crate::clock;
-use crate::elector::{BoxError, Leadership, LossCause, OutdatedFence, catch_panic};
+use crate::elector::{BoxError, Leadership, catch_panic};
 use crate::observer::WorkFailure;
 use crate::types::Millis;
-
-/// In a stored task's context, this prefix and a step's name are the key of its failures. A new
-/// field would break formats without field names, such as bincode.
-const STORED_PREFIX: &str = "failed/";
 
 /// The retry policy of a step, for [`Task::attempt`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,10 +48,6 @@ pub enum Attempt<T> {
     },
 }
 
-/// For each step that has failed: how often, and when last. Clones share it.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Failures(Arc<Mutex<BTreeMap<String, (u32, SystemTime)>>>);
-
 impl Retry {
     /// Allows `retries` retries after the first attempt. The backoff doubles from 1 s to 60 s.
     #[must_use]
@@ -89,9 +78,11 @@ impl Task {
     /// [The guide](crate::guide::agents) has a whole loop.
     ///
     /// # Errors
-    /// The leadership is over, so return the error from the work. It is a [`StepError`], an
-    /// [`OutdatedFence`] or a [`LossCause`], or an error of the step that has one as its source.
-    /// Have the step return [`StepError::FenceRefused`] if your store refuses its fence.
+    /// The leadership is over, so return the error from the work. It is a [`StepError`](super::StepError), an
+    /// [`OutdatedFence`](crate::elector::OutdatedFence) or a
+    /// [`LossCause`](crate::elector::LossCause), or an error of the step that has one as its source.
+    /// Have the step return [`StepError::FenceRefused`](super::StepError::FenceRefused) if your
+    /// store refuses its fence.
     pub async fn attempt<T, F>(
         &self,
         lead: &Leadership,
@@ -154,49 +145,5 @@ impl Task {
             Some(wait) => Attempt::Failed { error, wait },
             None => Attempt::GaveUp { error },
         })
-    }
-}
-
-/// Returns the `error.type` of an error that ends the leadership, and `None` for a step's own.
-pub(super) fn interruption(
-    lead: &Leadership,
-    error: &(dyn Error + 'static),
-) -> Option<&'static str> {
-    successors(Some(error), |error| (*error).source()).find_map(|error| {
-        let is_refused = error.downcast_ref() == Some(&StepError::FenceRefused)
-            || error.downcast_ref().is_some_and(|fence: &OutdatedFence| !fence.is_retryable());
-        let is_stopped = (error.is::<StepError>() || error.is::<LossCause>()) && !lead.is_valid();
-        is_refused.then_some("fence_refused").or(is_stopped.then_some("stopped"))
-    })
-}
-
-impl Failures {
-    pub(super) fn load(context: &BTreeMap<String, String>) -> Result<Failures, String> {
-        let mut failures = BTreeMap::new();
-        for (key, value) in context {
-            let Some(step) = key.strip_prefix(STORED_PREFIX) else { continue };
-            let failure = value.split_once(' ').and_then(|(count, at)| {
-                let at = UNIX_EPOCH.checked_add(Duration::from_micros(at.parse().ok()?))?;
-                Some((count.parse().ok()?, at))
-            });
-            let invalid = || format!("{key:?} is {value:?}, and not a count and a time: remove it");
-            failures.insert(step.to_owned(), failure.ok_or_else(invalid)?);
-        }
-        Ok(Failures(Arc::new(Mutex::new(failures))))
-    }
-
-    pub(super) fn store(&self, context: &mut BTreeMap<String, String>) {
-        for (step, (count, at)) in &*self.lock() {
-            let at = at.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros();
-            context.insert(format!("{STORED_PREFIX}{step}"), format!("{count} {at}"));
-        }
-    }
-
-    pub(super) fn latest(&self) -> Option<SystemTime> {
-        self.lock().values().map(|(_, at)| *at).max()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, (u32, SystemTime)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

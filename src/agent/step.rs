@@ -1,15 +1,16 @@
 //! One step of a task, run under a leadership.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::future::{Future, poll_fn};
+use std::iter::successors;
 use std::pin::pin;
 use std::task::Poll;
 
 use tracing::{Instrument, Span};
 
-use super::retry::interruption;
 use super::{AgentSpan, TARGET, Task, set};
-use crate::elector::{BoxError, Carrier, Fence, Leadership, LossCause};
+use crate::elector::{BoxError, Carrier, Fence, Leadership, LossCause, OutdatedFence};
 
 /// The fence, idempotency key and outgoing headers of a step. [`Task::run`] passes it to the step.
 #[derive(Debug, Clone)]
@@ -142,6 +143,19 @@ impl Task {
         lead.inject(&mut headers);
         Step { fence: lead.fence(), key, headers }
     }
+}
+
+/// Returns the `error.type` of an error that ends the leadership, and `None` for a step's own.
+pub(super) fn interruption(
+    lead: &Leadership,
+    error: &(dyn Error + 'static),
+) -> Option<&'static str> {
+    successors(Some(error), |error| (*error).source()).find_map(|error| {
+        let is_refused = error.downcast_ref() == Some(&StepError::FenceRefused)
+            || error.downcast_ref().is_some_and(|fence: &OutdatedFence| !fence.is_retryable());
+        let is_stopped = (error.is::<StepError>() || error.is::<LossCause>()) && !lead.is_valid();
+        is_refused.then_some("fence_refused").or(is_stopped.then_some("stopped"))
+    })
 }
 
 /// Polls `work` only while the lease is held.

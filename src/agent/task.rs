@@ -8,9 +8,9 @@ use opentelemetry::{KeyValue, global};
 use serde::{Deserialize, Serialize};
 use tracing::Span;
 
+use super::failures::Failures;
 use super::instruments::instruments;
 use super::progress::Progress;
-use super::retry::Failures;
 use super::{Sender, TARGET, set, setup};
 use crate::elector::{Carrier, carrier};
 use crate::{clock, telemetry};

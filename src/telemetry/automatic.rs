@@ -1,10 +1,10 @@
 //! The telemetry of an elector that was given none: [`Spans`] for the global providers, unless one of
 //! the application's own observers already feeds a `Spans` or a `Metrics`.
 
-use std::cell::RefCell;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::spans::{Spans, SpansBuilder, WeakSpans};
+use super::last_event;
+use super::spans::{Spans, SpansBuilder};
 use crate::event::Event;
 use crate::message::{Identity, RequestId};
 use crate::observer::{Notice, Observer, Propagator, Reservation};
@@ -27,17 +27,6 @@ struct State {
     is_adopted: bool,
     passes_notices: bool,
 }
-
-/// Who has recorded the newest event on this thread.
-#[derive(Default)]
-struct Recorders {
-    /// The address of the event's identity, and its sequence number.
-    event: (usize, u64),
-    spans: Option<WeakSpans>,
-    metrics: bool,
-}
-
-thread_local!(static RECORDERS: RefCell<Recorders> = RefCell::default());
 
 impl Automatic {
     pub(crate) fn new(
@@ -84,9 +73,8 @@ impl Observer for Automatic {
         if state.is_adopted {
             return;
         }
-        let (spans, is_measured) =
-            recorders_of(event, |found| (found.spans.take(), found.metrics)).unwrap_or_default();
-        if let Some(spans) = spans.as_ref().and_then(WeakSpans::upgrade) {
+        let (spans, is_measured) = last_event::take_recorders(event);
+        if let Some(spans) = spans.as_ref().and_then(Spans::upgrade) {
             return state.adopt(spans);
         }
         state.start(&event.who, is_measured);
@@ -129,27 +117,4 @@ fn default_builder(_who: &Identity) -> SpansBuilder {
         return builder;
     }
     Spans::builder()
-}
-
-/// Notes that the application's `Spans` has recorded this event.
-pub(super) fn note_spans(event: &Event, spans: WeakSpans) {
-    recorders_of(event, |found| found.spans = Some(spans));
-}
-
-/// Notes that a `Metrics` has recorded this event.
-pub(super) fn note_metrics(event: &Event) {
-    recorders_of(event, |found| found.metrics = true);
-}
-
-/// `None` while the thread ends.
-fn recorders_of<T>(event: &Event, access: impl FnOnce(&mut Recorders) -> T) -> Option<T> {
-    let event = (Arc::as_ptr(&event.who).addr(), event.sequence);
-    let accessed = RECORDERS.try_with(|recorders| {
-        let mut recorders = recorders.borrow_mut();
-        if recorders.event != event {
-            *recorders = Recorders { event, ..Recorders::default() };
-        }
-        access(&mut recorders)
-    });
-    accessed.ok()
 }

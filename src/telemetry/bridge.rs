@@ -13,7 +13,7 @@ use opentelemetry::trace::{SpanContext, Status, TraceContextExt};
 use opentelemetry::{Context, KeyValue, StringValue};
 use tracing_opentelemetry::{OpenTelemetrySpanExt, get_otel_context};
 
-use super::spans::{span_context, trace_context};
+use super::context::{span_context, trace_context};
 use super::{OPENTELEMETRY_VERSION, TARGET, keys};
 use crate::message::Identity;
 use crate::types::{ClusterId, GroupId, Term, TraceContext};
@@ -77,7 +77,7 @@ pub(crate) fn link(
 ) -> LinkOutcome {
     let node = keys::node("raft.node.id", &who.node);
     span.set_attribute(node.key, node.value);
-    authorize(span, election, (&who.cluster, &who.group), term)
+    authorize(span, election, &who.cluster, &who.group, term)
 }
 
 /// Gives an open span the error status of work that is dropped.
@@ -94,7 +94,8 @@ pub(crate) fn mark_dropped(id: &tracing::span::Id, dispatch: &tracing::Dispatch,
 pub(crate) fn authorize(
     span: &tracing::Span,
     election: TraceContext,
-    (cluster, group): (&ClusterId, &GroupId),
+    cluster: &ClusterId,
+    group: &GroupId,
     term: Term,
 ) -> LinkOutcome {
     let election_id = keys::election_id(cluster, group, term);

@@ -3,7 +3,7 @@
 
 use std::mem::ManuallyDrop;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use opentelemetry::Context;
 use tracing_opentelemetry::{OpenTelemetrySpanExt, SetParentError};
@@ -12,6 +12,10 @@ use super::{OPENTELEMETRY_VERSION, TARGET};
 use crate::observer::TelemetryProbe;
 use crate::status::TelemetryStatus;
 use crate::types::TraceContext;
+
+/// Asks the built-in exporter why spans do not arrive. Set by the first `telemetry::init`.
+pub(super) static EXPORT_PROBLEM: OnceLock<fn(are_recorded: bool) -> Option<String>> =
+    OnceLock::new();
 
 /// What became of the spans of one node.
 #[derive(Debug)]
@@ -113,12 +117,9 @@ impl TelemetryProbe for Checkup {
 }
 
 /// What keeps the exporter of `telemetry::init` from delivering, if the spans go there.
-fn exporter_problem(_origin: Origin, _found: Found) -> Option<String> {
-    #[cfg(feature = "otlp")]
-    if _origin != Origin::Given {
-        return super::otlp::export_problem(_origin != Origin::Init && _found != Found::NoProvider);
-    }
-    None
+fn exporter_problem(origin: Origin, found: Found) -> Option<String> {
+    let export_problem = EXPORT_PROBLEM.get().filter(|_| origin != Origin::Given)?;
+    export_problem(origin != Origin::Init && found != Found::NoProvider)
 }
 
 fn no_provider() -> String {

@@ -71,7 +71,7 @@ impl Metrics {
 
     /// Records an event: [`Observer::observe`] for a shared handle.
     pub fn record(&self, event: &Event) {
-        super::automatic::note_metrics(event);
+        super::last_event::note_metrics(event);
         let provider = self.provider();
         let mut groups = self.groups();
         let group = groups.entry(event.who.group.clone()).or_insert_with(Measured::new);

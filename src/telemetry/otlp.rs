@@ -1,6 +1,7 @@
 //! The exporter: one call, [`init`], for programs without a telemetry set-up of their own. It knows
 //! OpenTelemetry and its settings, and nothing of Raft.
 
+mod error;
 mod export;
 mod init;
 mod live;
@@ -8,8 +9,9 @@ mod outage;
 mod providers;
 mod settings;
 
-pub use init::{Exporter, Init, InitError, init};
-pub(crate) use live::{default_spans, export_problem};
+pub use error::InitError;
+pub use init::{Exporter, Init, init};
+pub(crate) use live::default_spans;
 pub use settings::Resolved;
 
 /// Fuzz target: any settings resolve to something usable, or are refused with a reason.

@@ -163,3 +163,11 @@ pub struct Metric {
 /// The former name of `GROUP_ATTRIBUTES`.
 #[deprecated(note = "use `GROUP_ATTRIBUTES`")]
 pub const METRIC_ATTRIBUTES: &[&str] = GROUP_ATTRIBUTES;
+
+/// What the table says of a metric.
+pub(super) fn entry(name: &str) -> &'static Metric {
+    METRICS
+        .iter()
+        .find(|metric| metric.name == name)
+        .expect("every metric that is made stands in the table")
+}

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use opentelemetry::trace::{Span, Tracer, TracerProvider};
@@ -13,8 +13,9 @@ use crate::event::{Event, EventKind};
 use crate::message::RequestId;
 use crate::observer::log::Log;
 use crate::observer::{Notice, Observer, Propagator, Reservation};
+use crate::telemetry::Metrics;
 use crate::telemetry::checkup::{Checkup, Origin};
-use crate::telemetry::{Metrics, automatic};
+use crate::telemetry::last_event::{self, WeakSpans};
 use crate::types::{GroupId, NodeId, TraceContext};
 
 mod application;
@@ -29,15 +30,16 @@ mod recorder;
 mod records;
 mod reports;
 mod requests;
+mod source;
 mod trace;
 mod tree;
 mod writes;
 
 use group::Group;
 #[cfg(feature = "otlp")]
-pub(super) use tree::Provider;
-use tree::{Clocks, Source, Tree};
-pub(super) use tree::{span_context, trace_context};
+pub(super) use source::Provider;
+use source::Source;
+use tree::{Clocks, Tree};
 
 /// Turns the events of one node into spans, log lines and [`Metrics`], and gives its requests their
 /// trace context.
@@ -69,9 +71,6 @@ pub(super) use tree::{span_context, trace_context};
 pub struct Spans {
     shared: Arc<Shared>,
 }
-
-/// Refers to [`Spans`] without keeping its spans open.
-pub(super) struct WeakSpans(Weak<Shared>);
 
 /// Makes [`Spans`].
 #[must_use]
@@ -191,7 +190,7 @@ impl Spans {
             checkup.warn(|| metrics.as_ref().is_some_and(Metrics::lacks_provider));
         }
         if !is_implicit {
-            automatic::note_spans(event, WeakSpans(Arc::downgrade(&self.shared)));
+            last_event::note_spans(event, Arc::<Shared>::downgrade(&self.shared));
         }
         if *writes_log {
             self.log().write(event, context);
@@ -231,11 +230,9 @@ impl Spans {
     pub(super) fn gets_notices(&self) -> bool {
         self.shared.gets_notices.load(Ordering::Relaxed)
     }
-}
 
-impl WeakSpans {
-    pub(super) fn upgrade(&self) -> Option<Spans> {
-        self.0.upgrade().map(|shared| Spans { shared })
+    pub(super) fn upgrade(weak: &WeakSpans) -> Option<Spans> {
+        Some(Spans { shared: weak.upgrade()?.downcast().ok()? })
     }
 }
 

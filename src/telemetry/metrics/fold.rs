@@ -102,19 +102,21 @@ impl Fold {
             }
             EventKind::RoundEnded { ballot, unanswered, .. } if !unanswered.is_empty() => {
                 let count = u64::try_from(unanswered.len()).unwrap_or(u64::MAX);
-                let verdict = (false, "unanswered");
-                to.votes.add(count, &self.vote("candidate", *ballot, verdict, Counted::Yes));
+                to.votes.add(
+                    count,
+                    &self.vote("candidate", *ballot, false, "unanswered", Counted::Yes),
+                );
             }
             EventKind::RequestAnswered { kind, verdict, .. } => {
                 if let Some(ballot) = Ballot::of(*kind) {
-                    let verdict = (verdict.is_granted(), verdict.code());
-                    to.votes.add(1, &self.vote("voter", ballot, verdict, Counted::Yes));
+                    let (granted, reason) = (verdict.is_granted(), verdict.code());
+                    to.votes.add(1, &self.vote("voter", ballot, granted, reason, Counted::Yes));
                 }
             }
             EventKind::ReplyReceived { kind, verdict, counted, .. } => {
                 if let Some(ballot) = Ballot::of(*kind) {
-                    let verdict = (verdict.is_granted(), verdict.code());
-                    to.votes.add(1, &self.vote("candidate", ballot, verdict, *counted));
+                    let (granted, reason) = (verdict.is_granted(), verdict.code());
+                    to.votes.add(1, &self.vote("candidate", ballot, granted, reason, *counted));
                 }
             }
             EventKind::LeaderChanged { leaderless_since, .. } => {
@@ -190,7 +192,8 @@ impl Fold {
         &self,
         role: &'static str,
         ballot: Ballot,
-        (granted, reason): (bool, &'static str),
+        granted: bool,
+        reason: &'static str,
         counted: Counted,
     ) -> Vec<KeyValue> {
         self.with([

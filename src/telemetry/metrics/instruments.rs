@@ -2,12 +2,11 @@
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use opentelemetry::InstrumentationScope;
 use opentelemetry::metrics::{Counter, Histogram, Meter, MeterProvider};
 
 use super::observed::{self, Nodes};
-use crate::telemetry::registry::{METRICS, Metric};
-use crate::telemetry::{SCHEMA_URL, SCOPE};
+use crate::telemetry::registry::entry;
+use crate::telemetry::scope;
 
 /// A meter provider of whatever make.
 pub(super) type Provider = Arc<dyn MeterProvider + Send + Sync>;
@@ -74,11 +73,7 @@ impl Instruments {
     }
 
     fn new(provider: &Provider) -> Instruments {
-        let scope = InstrumentationScope::builder(SCOPE)
-            .with_version(env!("CARGO_PKG_VERSION"))
-            .with_schema_url(SCHEMA_URL)
-            .build();
-        let meter = provider.meter_with_scope(scope);
+        let meter = provider.meter_with_scope(scope());
         let nodes = Nodes::default();
         observed::observe(&meter, &nodes);
         let seconds = |name, bounds| histogram(&meter, name, bounds);
@@ -120,12 +115,4 @@ fn histogram(meter: &Meter, name: &str, bounds: &[f64]) -> Histogram<f64> {
     let histogram =
         meter.f64_histogram(entry.name).with_unit(entry.unit).with_description(entry.meaning);
     histogram.with_boundaries(bounds.to_vec()).build()
-}
-
-/// What the table says of a metric.
-pub(super) fn entry(name: &str) -> &'static Metric {
-    METRICS
-        .iter()
-        .find(|metric| metric.name == name)
-        .expect("every metric that is made stands in the table")
 }

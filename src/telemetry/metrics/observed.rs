@@ -8,13 +8,13 @@ use std::time::Duration;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{AsyncInstrument, Meter};
 
-use super::instruments::entry;
 use super::stopwatch::Stopwatch;
 use crate::clock;
 use crate::event::Role;
 use crate::message::Identity;
 use crate::observer::{DriverGauges, Gauges, WorkState};
 use crate::telemetry::keys;
+use crate::telemetry::registry::entry;
 use crate::types::Time;
 
 /// What was left out of the trace of one group.

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use super::providers::Providers;
 use super::settings::Off;
 use crate::telemetry::SpansBuilder;
+use crate::telemetry::checkup::EXPORT_PROBLEM;
 
 /// Oldest first. The last one that exports spans has installed the global provider.
 static STARTED: Mutex<Vec<Weak<Live>>> = Mutex::new(Vec::new());
@@ -17,6 +18,7 @@ pub(super) struct Live {
 
 impl Live {
     pub(super) fn register(providers: Option<Arc<Providers>>, off: Option<Off>) -> Arc<Live> {
+        EXPORT_PROBLEM.get_or_init(|| export_problem);
         let live = Arc::new(Live { providers, off });
         let mut started = started();
         started.retain(|earlier| earlier.strong_count() > 0);
@@ -38,7 +40,7 @@ impl Live {
 /// Why spans do not arrive at present, in one line without credentials. `None` if they do, or if
 /// `init` was never called. If spans are recorded although every exporter is gone, they are another
 /// provider's.
-pub(crate) fn export_problem(are_recorded: bool) -> Option<String> {
+fn export_problem(are_recorded: bool) -> Option<String> {
     let started = started().clone();
     let live: Vec<_> = started.iter().filter_map(Weak::upgrade).collect();
     if live.is_empty() && !started.is_empty() && !are_recorded {

@@ -10,12 +10,14 @@ mod environment;
 mod proxy;
 mod route;
 mod service;
+mod signal;
 mod tracing;
 
 pub(super) use credentials::Secret;
 pub(super) use environment::{Environment, Unusable};
-pub(super) use route::{Protocol, Route, Signal};
+pub(super) use route::Route;
 pub(super) use service::{Attributes, Service};
+pub(super) use signal::{Protocol, Signal};
 pub(super) use tracing::Tracing;
 
 /// Milliseconds between two exports of metrics, unless the environment says otherwise. Not the

@@ -37,7 +37,7 @@ impl Heartbeats {
                 let mut plan = plan(trace, sample, span::HEARTBEAT_REQUEST, SpanKind::Client);
                 trace.address(&mut plan, to, APPEND);
                 let key = trace.tree.child(round, plan);
-                requests.remember(trace, *id, (to, APPEND), key);
+                requests.remember(trace, *id, to, APPEND, key);
             }
             SampleKind::Answered { id, verdict, processing_time, clock_offset, .. } => {
                 let took = keys::seconds("raft.rpc.peer_duration", *processing_time);

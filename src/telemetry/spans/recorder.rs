@@ -7,7 +7,7 @@ use opentelemetry::global::{BoxedSpan, BoxedTracer};
 use opentelemetry::trace::{Event, Link, Span, SpanBuilder, Status, TraceContextExt, Tracer};
 use opentelemetry::{Context, KeyValue};
 
-use super::tree::{span_context, trace_context};
+use crate::telemetry::context::{span_context, trace_context};
 use crate::types::TraceContext;
 
 /// Who records a span.

@@ -88,7 +88,7 @@ impl Requests {
         {
             trace.tree.cut(before, event.at);
         }
-        self.remember(trace, id, (to, kind), key);
+        self.remember(trace, id, to, kind, key);
         trace.tree.logged(key)
     }
 
@@ -105,7 +105,8 @@ impl Requests {
         &mut self,
         trace: &Trace,
         id: RequestId,
-        (to, kind): (&NodeId, RequestKind),
+        to: &NodeId,
+        kind: RequestKind,
         key: Key,
     ) {
         let (context, to) = (trace.tree.context(key), to.clone());

@@ -5,18 +5,18 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use opentelemetry::global::{BoxedTracer, ObjectSafeTracerProvider};
+use opentelemetry::KeyValue;
+use opentelemetry::global::BoxedTracer;
 use opentelemetry::trace::noop::NoopTracer;
-use opentelemetry::trace::{
-    Link, SpanBuilder, SpanContext, SpanId, SpanKind, TraceFlags, TraceId, TraceState,
-};
-use opentelemetry::{InstrumentationScope, KeyValue, global};
+use opentelemetry::trace::{Link, SpanBuilder, SpanKind};
 
 use super::recorder::{self, Draft, Recorder};
+use super::source::Source;
 use crate::clock::Anchor;
 use crate::message::Identity;
+use crate::telemetry::context::span_context;
+use crate::telemetry::keys;
 use crate::telemetry::metrics::Drops;
-use crate::telemetry::{SCHEMA_URL, SCOPE, keys};
 use crate::types::{Time, TraceContext};
 
 /// More events than these on one span are counted, not kept: an SDK keeps 128 and loses the rest in
@@ -29,54 +29,6 @@ const STALE: Duration = Duration::from_secs(600);
 /// How many traces keep their anchor, so that all spans of one trace are placed by one reading of
 /// the clocks.
 const ANCHORS_MAX: usize = 16;
-
-/// A tracer provider of whatever make.
-pub(in crate::telemetry) type Provider = Arc<dyn ObjectSafeTracerProvider + Send + Sync>;
-
-/// Finds the provider of a start of a node; `None` exports nothing.
-pub(super) type Finder = Arc<dyn Fn(&Identity) -> Option<Provider> + Send + Sync>;
-
-/// Where tracers come from.
-#[derive(Clone)]
-pub(super) enum Source {
-    /// The global provider.
-    Global,
-    /// One that was given.
-    Given(Provider),
-    /// One for each start of a node, so that its resource can name it.
-    #[cfg_attr(not(feature = "otlp"), allow(dead_code))]
-    ByIdentity(Finder),
-    /// None.
-    Nowhere,
-}
-
-impl Source {
-    /// A tracer, taken anew: one that was taken before the SDK was installed stays dead for ever.
-    fn tracer(&self) -> Arc<BoxedTracer> {
-        let scope = InstrumentationScope::builder(SCOPE)
-            .with_version(env!("CARGO_PKG_VERSION"))
-            .with_schema_url(SCHEMA_URL)
-            .build();
-        Arc::new(match self {
-            Source::Given(provider) => BoxedTracer::new(provider.boxed_tracer(scope)),
-            Source::Global => global::tracer_with_scope(scope),
-            Source::ByIdentity(_) | Source::Nowhere => {
-                BoxedTracer::new(Box::new(NoopTracer::new()))
-            }
-        })
-    }
-}
-
-impl fmt::Debug for Source {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Source::Global => "Global",
-            Source::Given(_) => "Given",
-            Source::ByIdentity(_) => "ByIdentity",
-            Source::Nowhere => "Nowhere",
-        })
-    }
-}
 
 /// Where anchors come from.
 pub(super) type Clocks = Arc<dyn Fn() -> Anchor + Send + Sync>;
@@ -602,24 +554,6 @@ fn builder(plan: Plan, anchor: Anchor) -> SpanBuilder {
 /// A link once more, as an attribute.
 fn mirror(relation: &'static str, to: TraceContext) -> KeyValue {
     KeyValue::new(keys::mirror(relation), format!("{:032x}", to.trace_id))
-}
-
-pub(in crate::telemetry) fn span_context(context: TraceContext, remote: bool) -> SpanContext {
-    SpanContext::new(
-        TraceId::from(context.trace_id),
-        SpanId::from(context.span_id),
-        TraceFlags::new(context.flags),
-        remote,
-        TraceState::default(),
-    )
-}
-
-pub(in crate::telemetry) fn trace_context(context: &SpanContext) -> TraceContext {
-    TraceContext {
-        trace_id: u128::from_be_bytes(context.trace_id().to_bytes()),
-        span_id: u64::from_be_bytes(context.span_id().to_bytes()),
-        flags: context.trace_flags().to_u8(),
-    }
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::percent_decode_str;
 
 use super::environment::Environment;
-use super::route::Signal;
+use super::signal::Signal;
 
 /// A value that `Debug` does not show.
 #[derive(Clone, PartialEq, Eq)]

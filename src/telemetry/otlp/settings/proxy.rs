@@ -7,7 +7,7 @@ use hyper_util::client::proxy::matcher::Matcher;
 
 use super::credentials::{Secret, redacted};
 use super::environment::{Environment, Unusable};
-use super::route::Protocol;
+use super::signal::Protocol;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in super::super) struct Proxy {

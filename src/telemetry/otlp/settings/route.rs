@@ -9,44 +9,10 @@ use http::{HeaderMap, HeaderName, Uri};
 use super::credentials::{self, Secret, redacted};
 use super::environment::{Environment, Unusable};
 use super::proxy::{Proxy, proxy};
+use super::signal::{Protocol, Signal};
 
 /// How long one attempt to export may take.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
-
-/// What is exported.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in super::super) enum Signal {
-    Traces,
-    Metrics,
-}
-
-impl Signal {
-    /// As it stands in the names of variables.
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Signal::Traces => "TRACES",
-            Signal::Metrics => "METRICS",
-        }
-    }
-
-    /// What HTTP appends to an endpoint for all signals.
-    fn path(self) -> &'static str {
-        match self {
-            Signal::Traces => "v1/traces",
-            Signal::Metrics => "v1/metrics",
-        }
-    }
-}
-
-/// The protocols that are built in.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in super::super) enum Protocol {
-    Grpc,
-    /// Protobuf by HTTP/1.1.
-    Http,
-    /// JSON by HTTP/1.1.
-    HttpJson,
-}
 
 /// How one signal leaves.
 #[derive(Debug, Clone, PartialEq, Eq)]

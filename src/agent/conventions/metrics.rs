@@ -1,6 +1,6 @@
 //! The table of metrics.
 
-use super::conventions::{Metric, Origin};
+use super::{Metric, Origin};
 use crate::telemetry::registry::Instrument;
 
 /// Every metric.
@@ -47,7 +47,7 @@ const TOKENS: &[&str] = &[
     "gen_ai.token.modality",
 ];
 
-pub(super) const INFERENCE: Metric = Metric {
+pub(crate) const INFERENCE: Metric = Metric {
     name: "gen_ai.client.inference.duration",
     origin: Origin::GenAi,
     instrument: Instrument::Histogram,
@@ -56,7 +56,7 @@ pub(super) const INFERENCE: Metric = Metric {
     attributes: MODEL,
     says: "duration of a model call",
 };
-pub(super) const INPUT_TOKENS: Metric = Metric {
+pub(crate) const INPUT_TOKENS: Metric = Metric {
     name: "gen_ai.client.inference.usage.input_tokens",
     origin: Origin::GenAi,
     instrument: Instrument::Counter,
@@ -65,47 +65,47 @@ pub(super) const INPUT_TOKENS: Metric = Metric {
     attributes: TOKENS,
     says: "input tokens",
 };
-pub(super) const OUTPUT_TOKENS: Metric = Metric {
+pub(crate) const OUTPUT_TOKENS: Metric = Metric {
     name: "gen_ai.client.inference.usage.output_tokens",
     says: "output tokens",
     ..INPUT_TOKENS
 };
-pub(super) const CACHE_READ_TOKENS: Metric = Metric {
+pub(crate) const CACHE_READ_TOKENS: Metric = Metric {
     name: "gen_ai.client.inference.usage.cache_read.input_tokens",
     says: "input tokens read from a cache",
     ..INPUT_TOKENS
 };
-pub(super) const CACHE_WRITE_TOKENS: Metric = Metric {
+pub(crate) const CACHE_WRITE_TOKENS: Metric = Metric {
     name: "gen_ai.client.inference.usage.cache_write.input_tokens",
     says: "input tokens written to a cache",
     ..INPUT_TOKENS
 };
-pub(super) const REASONING_TOKENS: Metric = Metric {
+pub(crate) const REASONING_TOKENS: Metric = Metric {
     name: "gen_ai.client.inference.usage.reasoning.output_tokens",
     attributes: &["gen_ai.operation.name", "gen_ai.provider.name", "gen_ai.request.model"],
     says: "output tokens used for reasoning",
     ..INPUT_TOKENS
 };
-pub(super) const TOOL: Metric = Metric {
+pub(crate) const TOOL: Metric = Metric {
     name: "gen_ai.execute_tool.duration",
     attributes: &["gen_ai.tool.name", "gen_ai.agent.name", "error.type"],
     says: "duration of a tool call",
     ..INFERENCE
 };
-pub(super) const CALL: Metric = Metric {
+pub(crate) const CALL: Metric = Metric {
     name: "gen_ai.client.invoke_agent.duration",
     attributes: &["gen_ai.operation.name", "gen_ai.agent.name", "error.type"],
     says: "duration of a call to another agent, measured by the caller",
     ..INFERENCE
 };
-pub(super) const INVOCATION: Metric = Metric {
+pub(crate) const INVOCATION: Metric = Metric {
     name: "gen_ai.invoke_agent.duration",
     buckets: WORK,
     attributes: &["gen_ai.operation.name", "gen_ai.agent.name", "error.type"],
     says: "duration of an agent's work on a request, or of a workflow",
     ..INFERENCE
 };
-pub(super) const SELF_TIME: Metric = Metric {
+pub(crate) const SELF_TIME: Metric = Metric {
     name: "agent.self_time",
     origin: Origin::Own,
     buckets: WAITS,
@@ -113,7 +113,7 @@ pub(super) const SELF_TIME: Metric = Metric {
     says: "an agent's time per request, excluding calls to other agents and `wait` spans",
     ..INFERENCE
 };
-pub(super) const ORIGINATED: Metric = Metric {
+pub(crate) const ORIGINATED: Metric = Metric {
     name: "agent.errors.originated",
     instrument: Instrument::Counter,
     unit: "{error}",
@@ -121,7 +121,7 @@ pub(super) const ORIGINATED: Metric = Metric {
     says: "requests that an agent failed although none of its calls to other agents had failed",
     ..OPEN
 };
-pub(super) const OPEN: Metric = Metric {
+pub(crate) const OPEN: Metric = Metric {
     name: "agent.tasks.open",
     origin: Origin::Own,
     instrument: Instrument::UpDownCounter,
@@ -130,13 +130,13 @@ pub(super) const OPEN: Metric = Metric {
     attributes: &[],
     says: "unfinished tasks, as reported by the leader",
 };
-pub(super) const SCHEDULING: Metric = Metric {
+pub(crate) const SCHEDULING: Metric = Metric {
     name: "agent.task.scheduling.duration",
     attributes: &[],
     says: "time until a leader assigns a step, from the task's announcement or the previous leader's last action",
     ..SELF_TIME
 };
-pub(super) const ASSIGNMENTS: Metric = Metric {
+pub(crate) const ASSIGNMENTS: Metric = Metric {
     name: "agent.task.assignments",
     instrument: Instrument::Counter,
     unit: "{assignment}",
@@ -144,13 +144,13 @@ pub(super) const ASSIGNMENTS: Metric = Metric {
     says: "steps assigned to workers, including repeats",
     ..OPEN
 };
-pub(super) const RESUMPTIONS: Metric = Metric {
+pub(crate) const RESUMPTIONS: Metric = Metric {
     name: "agent.task.resumptions",
     instrument: Instrument::Counter,
     says: "tasks resumed by another leader",
     ..OPEN
 };
-pub(super) const TASK_TIME: Metric = Metric {
+pub(crate) const TASK_TIME: Metric = Metric {
     name: "agent.task.time",
     instrument: Instrument::Counter,
     unit: "s",
@@ -158,7 +158,7 @@ pub(super) const TASK_TIME: Metric = Metric {
     says: "total time of all tasks, by phase",
     ..OPEN
 };
-pub(super) const TASK: Metric = Metric {
+pub(crate) const TASK: Metric = Metric {
     name: "agent.task.duration",
     attributes: &["agent.task.outcome"],
     says: "duration of a task, from its announcement to its report",

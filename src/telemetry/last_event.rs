@@ -1,0 +1,50 @@
+//! Notes, per thread, which of the application's observers recorded the current event, so that an
+//! elector's default telemetry does not record it twice.
+
+use std::any::Any;
+use std::cell::RefCell;
+use std::sync::{Arc, Weak};
+
+use crate::event::Event;
+
+/// The state of a `Spans`, without keeping its spans open.
+pub(super) type WeakSpans = Weak<dyn Any + Send + Sync>;
+
+/// Who has recorded the newest event on this thread.
+#[derive(Default)]
+struct Recorders {
+    /// The address of the event's identity, and its sequence number.
+    event: (usize, u64),
+    spans: Option<WeakSpans>,
+    metrics: bool,
+}
+
+thread_local!(static RECORDERS: RefCell<Recorders> = RefCell::default());
+
+/// Returns the `Spans` that recorded this event, and whether a `Metrics` did.
+pub(super) fn take_recorders(event: &Event) -> (Option<WeakSpans>, bool) {
+    recorders_of(event, |found| (found.spans.take(), found.metrics)).unwrap_or_default()
+}
+
+/// Notes that the application's `Spans` has recorded this event.
+pub(super) fn note_spans(event: &Event, spans: WeakSpans) {
+    recorders_of(event, |found| found.spans = Some(spans));
+}
+
+/// Notes that a `Metrics` has recorded this event.
+pub(super) fn note_metrics(event: &Event) {
+    recorders_of(event, |found| found.metrics = true);
+}
+
+/// `None` while the thread ends.
+fn recorders_of<T>(event: &Event, access: impl FnOnce(&mut Recorders) -> T) -> Option<T> {
+    let event = (Arc::as_ptr(&event.who).addr(), event.sequence);
+    let accessed = RECORDERS.try_with(|recorders| {
+        let mut recorders = recorders.borrow_mut();
+        if recorders.event != event {
+            *recorders = Recorders { event, ..Recorders::default() };
+        }
+        access(&mut recorders)
+    });
+    accessed.ok()
+}
