@@ -49,7 +49,7 @@ mod costs;
 mod failures;
 mod http;
 mod instruments;
-mod measuring;
+mod measurement;
 mod message;
 mod progress;
 mod publisher;
@@ -68,7 +68,7 @@ use opentelemetry::{Array, Value};
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
-use measuring::{Covers, Measuring};
+use measurement::{Measurement, Operation};
 
 pub use backlog::Backlog;
 pub use costs::{Cost, Price, PriceError, Prices, Usage};
@@ -92,7 +92,7 @@ pub struct Agent {
     version: Option<Arc<str>>,
     role: Option<Arc<str>>,
     conversation: Option<Arc<str>>,
-    rule: Option<Rule>,
+    rule: Option<RedactionRule>,
 }
 
 /// The kind of content that is exchanged with a model or a tool.
@@ -113,11 +113,11 @@ pub enum Content {
 
 /// What may be recorded of a content.
 #[derive(Clone)]
-struct Rule(Arc<Redaction>);
+struct RedactionRule(Arc<Redaction>);
 
 type Redaction = dyn Fn(Content, &str) -> Option<String> + Send + Sync;
 
-impl fmt::Debug for Rule {
+impl fmt::Debug for RedactionRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Rule")
     }
@@ -168,7 +168,7 @@ impl Agent {
         self,
         rule: impl Fn(Content, &str) -> Option<String> + Send + Sync + 'static,
     ) -> Agent {
-        Agent { rule: Some(Rule(Arc::new(rule))), ..self }
+        Agent { rule: Some(RedactionRule(Arc::new(rule))), ..self }
     }
 
     /// Returns the agent's name.
@@ -194,19 +194,21 @@ impl Agent {
     /// Returns a span for this agent's handling of a request: `invoke_agent writer`.
     pub fn invoke(&self) -> Span {
         let span = self.operation("invoke_agent", &self.name, "internal");
-        self.sign(&span);
-        let about = [("gen_ai.operation.name", "invoke_agent"), ("gen_ai.agent.name", &*self.name)];
-        Measuring::begin(&span, Covers::Invocation, &about);
+        self.set_identity(&span);
+        let attributes =
+            [("gen_ai.operation.name", "invoke_agent"), ("gen_ai.agent.name", &*self.name)];
+        Measurement::begin(&span, Operation::Invocation, &attributes);
         span
     }
 
     /// Returns a client span for a remote call to this agent: `invoke_agent writer`.
     pub fn call(&self) -> Span {
         let span = self.operation("invoke_agent", &self.name, "client");
-        self.sign(&span);
+        self.set_identity(&span);
         set(&span, "gen_ai.agent.id", self.id.as_deref());
-        let about = [("gen_ai.operation.name", "invoke_agent"), ("gen_ai.agent.name", &*self.name)];
-        Measuring::begin(&span, Covers::Call, &about);
+        let attributes =
+            [("gen_ai.operation.name", "invoke_agent"), ("gen_ai.agent.name", &*self.name)];
+        Measurement::begin(&span, Operation::Call, &attributes);
         span
     }
 
@@ -214,15 +216,16 @@ impl Agent {
     pub fn workflow(&self, name: &str) -> Span {
         let span = self.operation("invoke_workflow", name, "internal");
         set(&span, "gen_ai.agent.name", Some(name));
-        let about = [("gen_ai.operation.name", "invoke_workflow"), ("gen_ai.agent.name", name)];
-        Measuring::begin(&span, Covers::Workflow, &about);
+        let attributes =
+            [("gen_ai.operation.name", "invoke_workflow"), ("gen_ai.agent.name", name)];
+        Measurement::begin(&span, Operation::Workflow, &attributes);
         span
     }
 
     /// Returns a span for this agent's planning: `plan writer`.
     pub fn plan(&self) -> Span {
         let span = self.operation("plan", &self.name, "internal");
-        self.sign(&span);
+        self.set_identity(&span);
         span
     }
 
@@ -233,8 +236,8 @@ impl Agent {
         set(&span, "gen_ai.tool.name", Some(tool));
         set(&span, "gen_ai.tool.call.id", Some(call));
         set(&span, "gen_ai.agent.name", Some(&self.name));
-        let about = [("gen_ai.tool.name", tool), ("gen_ai.agent.name", &self.name)];
-        Measuring::begin(&span, Covers::Tool, &about);
+        let attributes = [("gen_ai.tool.name", tool), ("gen_ai.agent.name", &self.name)];
+        Measurement::begin(&span, Operation::Tool, &attributes);
         span
     }
 
@@ -245,12 +248,12 @@ impl Agent {
         set(&span, "gen_ai.provider.name", Some(provider));
         set(&span, "gen_ai.request.model", Some(model));
         set(&span, "gen_ai.agent.name", Some(&self.name));
-        let about = [
+        let attributes = [
             ("gen_ai.operation.name", "chat"),
             ("gen_ai.provider.name", provider),
             ("gen_ai.request.model", model),
         ];
-        Measuring::begin(&span, Covers::Inference, &about);
+        Measurement::begin(&span, Operation::Inference, &attributes);
         span
     }
 
@@ -260,7 +263,7 @@ impl Agent {
         let span = self.operation("wait", what, "internal");
         set(&span, "agent.wait.for", Some(what));
         set(&span, "gen_ai.agent.name", Some(&self.name));
-        Measuring::begin(&span, Covers::Wait, &[]);
+        Measurement::begin(&span, Operation::Wait, &[]);
         span
     }
 
@@ -292,7 +295,7 @@ impl Agent {
     /// Records how many of the [input tokens](Usage::input_tokens) of a [`chat`](Agent::chat) the
     /// provider wrote to its cache. [`Prices::cost_with_cache_write`] prices them.
     pub fn wrote_cache(&self, span: &Span, tokens: u64) {
-        Measuring::wrote_cache(span, tokens);
+        Measurement::wrote_cache(span, tokens);
         if tokens > 0 {
             let tokens = i64::try_from(tokens).unwrap_or(i64::MAX);
             span.set_attribute("gen_ai.usage.cache_write.input_tokens", tokens);
@@ -301,25 +304,27 @@ impl Agent {
     }
 
     fn record(&self, span: &Span, content: Content, text: &str, finish_reason: &str) {
-        let Some(Rule(rule)) = self.rule.as_ref().filter(|_| !span.is_disabled()) else { return };
+        let Some(RedactionRule(rule)) = self.rule.as_ref().filter(|_| !span.is_disabled()) else {
+            return;
+        };
         if let Some(json) = rule(content, text).and_then(|text| content.json(&text, finish_reason))
         {
             span.set_attribute(content.attribute(), json);
         }
     }
 
-    fn sign(&self, span: &Span) {
+    fn set_identity(&self, span: &Span) {
         set(span, "gen_ai.agent.name", Some(&self.name));
         set(span, "gen_ai.agent.version", self.version.as_deref());
         set(span, "agent.role", self.role.as_deref());
     }
 
     /// A span of the conventions: named by the operation and what it is about.
-    fn operation(&self, operation: &'static str, about: &str, kind: &'static str) -> Span {
+    fn operation(&self, operation: &'static str, subject: &str, kind: &'static str) -> Span {
         let span = tracing::info_span!(
             target: TARGET,
             "agent",
-            otel.name = %format_args!("{operation} {about}"),
+            otel.name = %format_args!("{operation} {subject}"),
             otel.kind = kind,
         );
         setup::set_first(&span, "gen_ai.operation.name", operation);

@@ -52,7 +52,6 @@
 
 mod automatic;
 mod bridge;
-mod checkup;
 mod context;
 mod downtime;
 mod ids;
@@ -67,6 +66,7 @@ pub(crate) mod propagation;
 pub mod registry;
 #[cfg(feature = "otel-sdk")]
 mod sampler;
+mod setup_check;
 mod spans;
 
 pub use crate::observer::log::TARGET;
@@ -75,8 +75,6 @@ pub use bridge::{LinkOutcome, TRACING_OPENTELEMETRY_VERSION};
 #[cfg(feature = "agent")]
 pub(crate) use bridge::{Relation, authorize, end, join, outgoing, relate, remote};
 pub(crate) use bridge::{caller, caller_baggage, link, mark_dropped};
-#[cfg(feature = "agent")]
-pub(crate) use checkup::has_batch_processor;
 #[cfg(all(feature = "otel-sdk", feature = "trace"))]
 pub use json::to_json;
 pub use metrics::Metrics;
@@ -84,6 +82,8 @@ pub use metrics::Metrics;
 pub use otlp::{Exporter, Init, InitError, Resolved, init};
 #[cfg(feature = "otel-sdk")]
 pub use sampler::ElectionSampler;
+#[cfg(feature = "agent")]
+pub(crate) use setup_check::has_batch_processor;
 pub use spans::{ELECTIONS_PER_MINUTE, Spans, SpansBuilder};
 
 /// The release of the `opentelemetry` crate whose API and global this crate uses. Another release
@@ -109,7 +109,7 @@ fn scope() -> opentelemetry::InstrumentationScope {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_version_is_the_one_of_the_manifest() {
+    fn the_version_constant_matches_the_manifest() {
         let manifest = include_str!("../Cargo.toml");
         let line = manifest
             .lines()

@@ -16,7 +16,7 @@ use super::instruments::{Instruments, instruments};
 #[derive(Debug, Default)]
 pub struct Backlog {
     /// The number, and whom it was told.
-    told: Option<(i64, Arc<Instruments>)>,
+    reported: Option<(i64, Arc<Instruments>)>,
 }
 
 impl Backlog {
@@ -24,15 +24,15 @@ impl Backlog {
     pub fn set(&mut self, open: usize) {
         let (open, to) = (i64::try_from(open).unwrap_or(i64::MAX), instruments());
         // Who installs another provider begins anew.
-        let before = self.told.take().filter(|(_, told)| Arc::ptr_eq(told, &to));
+        let before = self.reported.take().filter(|(_, reported)| Arc::ptr_eq(reported, &to));
         to.open.add(open - before.map_or(0, |(before, _)| before), &[]);
-        self.told = Some((open, to));
+        self.reported = Some((open, to));
     }
 }
 
 impl Drop for Backlog {
     fn drop(&mut self) {
-        if let Some((open, to)) = self.told.take() {
+        if let Some((open, to)) = self.reported.take() {
             to.open.add(-open, &[]);
         }
     }

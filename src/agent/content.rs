@@ -36,9 +36,9 @@ impl Content {
                 // As written: parsing reorders keys and rounds long numbers.
                 return Some(text.to_owned());
             }
-            fitted(&value, limit)
+            fit_to_limit(&value, limit)
         });
-        given.or_else(|| fitted(&self.wrap(text, finish_reason), limit))
+        given.or_else(|| fit_to_limit(&self.wrap(text, finish_reason), limit))
     }
 
     fn has_shape(self, value: &Value) -> bool {
@@ -95,7 +95,7 @@ fn length_limit() -> usize {
 }
 
 /// The JSON in at most `limit` bytes, with its longest texts shortened as little as possible.
-fn fitted(value: &Value, limit: usize) -> Option<String> {
+fn fit_to_limit(value: &Value, limit: usize) -> Option<String> {
     let fitting = |value: &Value| Some(value.to_string()).filter(|json| json.len() <= limit);
     fitting(value).or_else(|| {
         let (mut best, mut low, mut high) = (None, 0, limit);

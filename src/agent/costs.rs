@@ -198,7 +198,7 @@ mod tests {
     const SMALL: Price = Price { input: 1.0, output: 10.0, cached_input: Some(0.1) };
 
     #[test]
-    fn tokens_of_a_cache_have_their_own_price() {
+    fn cached_tokens_have_their_own_price() {
         let prices = Prices::new("USD", [("small", SMALL)]).expect("prices");
         let usage = |input_tokens, cached_input_tokens| Usage {
             input_tokens,
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn an_amount_that_is_none_is_named() {
+    fn an_invalid_price_or_currency_is_refused() {
         for amount in [f64::NAN, f64::INFINITY, -0.5] {
             let price = Price { output: amount, ..SMALL };
             let error = Prices::new("USD", [("small", price)]).expect_err("no amount").to_string();

@@ -32,21 +32,21 @@ pub(super) struct Instruments {
 
 type Provider = dyn MeterProvider + Send + Sync;
 
-static FOUND: Mutex<Option<(Weak<Provider>, Arc<Instruments>)>> = Mutex::new(None);
+static CACHE: Mutex<Option<(Weak<Provider>, Arc<Instruments>)>> = Mutex::new(None);
 
 /// Those of the global provider. They are made anew when it changes: an instrument made before the SDK
 /// was installed stays dead for ever.
 pub(super) fn instruments() -> Arc<Instruments> {
     let provider = global::meter_provider();
-    let found = || FOUND.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some((known, instruments)) = &*found()
+    let cache = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((known, instruments)) = &*cache()
         && std::ptr::addr_eq(known.as_ptr(), Arc::as_ptr(&provider))
     {
         return Arc::clone(instruments);
     }
     let scope = InstrumentationScope::builder(TARGET).with_version(env!("CARGO_PKG_VERSION"));
     let instruments = Arc::new(Instruments::new(&provider.meter_with_scope(scope.build())));
-    *found() = Some((Arc::downgrade(&provider), Arc::clone(&instruments)));
+    *cache() = Some((Arc::downgrade(&provider), Arc::clone(&instruments)));
     instruments
 }
 

@@ -6,7 +6,7 @@ use opentelemetry::trace::{SpanContext, TraceContextExt, TraceState};
 use tracing::Span;
 use tracing_opentelemetry::{OpenTelemetrySpanExt, get_otel_context};
 
-use super::measuring::registered;
+use super::measurement::registered;
 use crate::elector::carrier::{self, baggage};
 use crate::elector::{Carrier, Fence, LinkOutcome};
 use crate::telemetry;

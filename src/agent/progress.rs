@@ -12,10 +12,10 @@ use crate::clock;
 ///
 /// Wall clocks, since a task is announced in one process and given away in another.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Progress(Arc<Mutex<Measured>>);
+pub(super) struct Progress(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
-struct Measured {
+struct State {
     announced: Option<SystemTime>,
     /// Until when its time is accounted for.
     until: Option<SystemTime>,
@@ -31,58 +31,58 @@ impl Progress {
     /// Of a task that was announced then.
     pub(super) fn since(announced: SystemTime) -> Progress {
         let (announced, until) = (Some(announced), Some(announced));
-        Progress(Arc::new(Mutex::new(Measured { announced, until, ..Measured::default() })))
+        Progress(Arc::new(Mutex::new(State { announced, until, ..State::default() })))
     }
 
     /// Another leader was at it until then, and has accounted for that.
-    pub(super) fn lay_since(&self, until: SystemTime) {
-        let mut measured = self.lock();
-        if !measured.is_scheduled {
-            measured.until = measured.until.filter(|_| measured.is_retry).max(Some(until));
+    pub(super) fn account_from(&self, until: SystemTime) {
+        let mut state = self.lock();
+        if !state.is_scheduled {
+            state.until = state.until.filter(|_| state.is_retry).max(Some(until));
         }
     }
 
     /// Starts the measurement at a stored failure, up to which an earlier copy has measured.
     pub(super) fn retry_since(&self, failed: SystemTime) {
-        let mut measured = self.lock();
-        (measured.until, measured.is_retry) = (Some(failed), true);
+        let mut state = self.lock();
+        (state.until, state.is_retry) = (Some(failed), true);
     }
 
     pub(super) fn award(&self, worker: &str) {
-        let (mut measured, to) = (self.lock(), instruments());
+        let (mut state, to) = (self.lock(), instruments());
         to.assignments.add(1, &[KeyValue::new("agent.task.worker", worker.to_owned())]);
-        if !std::mem::replace(&mut measured.is_scheduled, true)
-            && !measured.is_retry
-            && let Some(since) = measured.until
+        if !std::mem::replace(&mut state.is_scheduled, true)
+            && !state.is_retry
+            && let Some(since) = state.until
         {
             to.scheduling.record(elapsed(since), &[]);
         }
-        measured.account(&to);
-        measured.with_workers += 1;
+        state.account(&to);
+        state.with_workers += 1;
     }
 
     pub(super) fn answered(&self) {
-        let mut measured = self.lock();
-        measured.account(&instruments());
-        measured.with_workers = measured.with_workers.saturating_sub(1);
+        let mut state = self.lock();
+        state.account(&instruments());
+        state.with_workers = state.with_workers.saturating_sub(1);
     }
 
     pub(super) fn report(&self, outcome: &str) {
-        let (mut measured, to) = (self.lock(), instruments());
-        measured.account(&to);
-        measured.until = None;
-        if let Some(announced) = measured.announced.take() {
+        let (mut state, to) = (self.lock(), instruments());
+        state.account(&to);
+        state.until = None;
+        if let Some(announced) = state.announced.take() {
             let outcome = KeyValue::new("agent.task.outcome", outcome.to_owned());
             to.task.record(elapsed(announced), &[outcome]);
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Measured> {
+    fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Measured {
+impl State {
     /// Adds the time since it was accounted for last.
     fn account(&mut self, to: &Instruments) {
         if let Some(until) = &mut self.until {

@@ -5,7 +5,7 @@ use opentelemetry::trace::Status;
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 
-use super::measuring::Measuring;
+use super::measurement::Measurement;
 use super::{Cost, Usage};
 use crate::telemetry::{self, LinkOutcome};
 use crate::types::TraceContext;
@@ -133,12 +133,12 @@ pub trait AgentSpan {
 
 impl AgentSpan for Span {
     fn used(&self, usage: Usage) {
-        Measuring::used(self, usage);
+        Measurement::used(self, usage);
         let counts = [
             ("gen_ai.usage.input_tokens", Some(usage.input_tokens)),
             ("gen_ai.usage.output_tokens", Some(usage.output_tokens)),
-            ("gen_ai.usage.cache_read.input_tokens", some(usage.cached_input_tokens)),
-            ("gen_ai.usage.reasoning.output_tokens", some(usage.reasoning_tokens)),
+            ("gen_ai.usage.cache_read.input_tokens", nonzero(usage.cached_input_tokens)),
+            ("gen_ai.usage.reasoning.output_tokens", nonzero(usage.reasoning_tokens)),
         ];
         for (key, count) in counts {
             if let Some(count) = count {
@@ -153,7 +153,7 @@ impl AgentSpan for Span {
     }
 
     fn failed(&self, error: &str) {
-        Measuring::failed(self, error);
+        Measurement::failed(self, error);
         self.set_attribute("error.type", error.to_owned());
         self.set_status(Status::error(error.to_owned()));
     }
@@ -174,6 +174,6 @@ impl AgentSpan for Span {
 }
 
 /// The conventions ask for these only where there are any.
-fn some(count: u64) -> Option<u64> {
+fn nonzero(count: u64) -> Option<u64> {
     Some(count).filter(|count| *count > 0)
 }

@@ -40,7 +40,7 @@ pub(super) fn set_first(span: &Span, key: &'static str, value: &str) {
 }
 
 /// A span of a traced task went to a global tracer provider that does nothing.
-pub(super) fn miss_provider() {
+pub(super) fn warn_missing_provider() {
     static CHECKED: AtomicBool = AtomicBool::new(false);
     if is_first(&CHECKED) && has_layer(&Span::none()) {
         tracing::warn!(
@@ -53,7 +53,7 @@ pub(super) fn miss_provider() {
 }
 
 /// A task was taken over that does not know when it was announced.
-pub(super) fn miss_announcement() {
+pub(super) fn warn_unknown_announcement() {
     static CHECKED: AtomicBool = AtomicBool::new(false);
     if is_first(&CHECKED) {
         tracing::warn!(

@@ -182,7 +182,7 @@ impl<'a> Running<'a> {
         lead.link(&task.award(step, worker));
         let kind = if worker == lead.node().as_str() { "internal" } else { "client" };
         let span = tracing::info_span!(target: TARGET, parent: None, "task.step", otel.kind = kind);
-        let span = task.part(span);
+        let span = task.attach(span);
         set(&span, "agent.task.step", Some(step));
         set(&span, "agent.task.worker", Some(worker));
         lead.link(&span);

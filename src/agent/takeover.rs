@@ -37,14 +37,14 @@ impl Task {
         let is_newer = self.announcement().zip(lost_at).is_some_and(|(at, lost_at)| at > lost_at);
         if !is_newer {
             // Until then the former leader has measured the task. An unknown time is left out.
-            self.progress().lay_since(lost_at.unwrap_or(began_at));
+            self.progress().account_from(lost_at.unwrap_or(began_at));
         }
         if !takeover.is_first_for((self.id(), self.traceparent())) {
             return;
         }
         match (self.announcement(), lost_at) {
             (Some(at), Some(lost_at)) => self.record_wait("leader", at.max(lost_at), began_at),
-            (None, Some(_)) => setup::miss_announcement(),
+            (None, Some(_)) => setup::warn_unknown_announcement(),
             (_, None) => {}
         }
         if !is_newer {

@@ -156,7 +156,7 @@ impl Task {
     /// Returns a `task.award` span for assigning a step to a worker. Link it, and drop it before
     /// you await the reply, so that it is exported while the worker runs.
     pub fn award(&self, step: &str, worker: &str) -> Span {
-        let span = self.part(tracing::info_span!(target: TARGET, parent: None, "task.award"));
+        let span = self.attach(tracing::info_span!(target: TARGET, parent: None, "task.award"));
         set(&span, "agent.task.step", Some(step));
         set(&span, "agent.task.worker", Some(worker));
         set(&span, "agent.task.compensates", self.compensates.as_deref());
@@ -180,7 +180,7 @@ impl Task {
     /// Returns a `task.report` span, which ends the task. `outcome` is a low-cardinality label,
     /// such as `done` or `cancelled`.
     pub fn report(&self, outcome: &str) -> Span {
-        let span = self.part(tracing::info_span!(target: TARGET, parent: None, "task.report"));
+        let span = self.attach(tracing::info_span!(target: TARGET, parent: None, "task.report"));
         set(&span, "agent.task.outcome", Some(outcome));
         self.progress.report(outcome);
         span
@@ -191,7 +191,7 @@ impl Task {
     /// provider, because a `tracing` span cannot start in the past; if there is none, a warning
     /// says so once.
     pub fn waited(&self, what: &str, since: SystemTime) {
-        self.progress.lay_since(since);
+        self.progress.account_from(since);
         self.record_wait(what, since, SystemTime::now());
     }
 
@@ -204,7 +204,7 @@ impl Task {
     }
 
     pub(super) fn resumption(&self, from: Option<&str>) -> Span {
-        let span = self.part(tracing::info_span!(target: TARGET, parent: None, "task.resume"));
+        let span = self.attach(tracing::info_span!(target: TARGET, parent: None, "task.resume"));
         set(&span, "agent.task.resumed_from", from);
         instruments().resumptions.add(1, &[]);
         span
@@ -218,18 +218,18 @@ impl Task {
         let builder = SpanBuilder::from_name("task.wait")
             .with_start_time(since.min(until))
             .with_attributes(attributes);
-        let around = self.announced.remote();
+        let parent = self.announced.remote();
         let mut span =
-            global::tracer_provider().tracer(TARGET).build_with_context(builder, &around);
+            global::tracer_provider().tracer(TARGET).build_with_context(builder, &parent);
         // The provider that does nothing returns the parent's context.
-        if span.span_context().is_valid() && span.span_context() == around.span().span_context() {
-            setup::miss_provider();
+        if span.span_context().is_valid() && span.span_context() == parent.span().span_context() {
+            setup::warn_missing_provider();
         }
         span.end_with_timestamp(until);
     }
 
     /// A span of this task, whatever its caller is in the middle of.
-    pub(super) fn part(&self, span: Span) -> Span {
+    pub(super) fn attach(&self, span: Span) -> Span {
         setup::set_first(&span, "agent.task.id", &self.id);
         self.announced.parents(&span);
         span
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn no_two_steps_have_one_key() {
+    fn different_steps_have_different_keys() {
         let key = |task: &str, step: &str| Task::recall(task, "").key(step);
         assert_eq!(key("trip-44", "book"), "trip-44/book");
         assert_ne!(key("a/b", "c"), key("a", "b/c"));

@@ -21,11 +21,11 @@ type Configure = Box<dyn FnOnce(SpansBuilder) -> SpansBuilder + Send>;
 struct State {
     configure: Option<Configure>,
     /// The notices that came before the first event.
-    early: Vec<Notice>,
+    early_notices: Vec<Notice>,
     spans: Option<Spans>,
     /// Whether `spans` belongs to the application, whose observer feeds it.
     is_adopted: bool,
-    passes_notices: bool,
+    forwards_notices: bool,
 }
 
 impl Automatic {
@@ -35,10 +35,10 @@ impl Automatic {
         let configure: Option<Configure> = Some(Box::new(configure));
         let state = State {
             configure,
-            early: Vec::new(),
+            early_notices: Vec::new(),
             spans: None,
             is_adopted: false,
-            passes_notices: true,
+            forwards_notices: true,
         };
         Automatic(Arc::new(Mutex::new(state)))
     }
@@ -53,15 +53,15 @@ impl State {
         let Some(configure) = self.configure.take() else { return };
         let builder = configure(default_builder(who).implicit());
         let mut spans = if is_measured { builder.without_metrics() } else { builder }.build();
-        self.early.iter().for_each(|notice| spans.notice(notice));
+        self.early_notices.iter().for_each(|notice| spans.notice(notice));
         self.spans = Some(spans);
     }
 
     fn adopt(&mut self, mut spans: Spans) {
         // A closure passes on events only.
-        self.passes_notices = !spans.gets_notices();
-        if self.passes_notices {
-            self.early.iter().for_each(|notice| spans.notice(notice));
+        self.forwards_notices = !spans.gets_notices();
+        if self.forwards_notices {
+            self.early_notices.iter().for_each(|notice| spans.notice(notice));
         }
         (self.configure, self.spans, self.is_adopted) = (None, Some(spans), true);
     }
@@ -85,9 +85,9 @@ impl Observer for Automatic {
 
     fn notice(&mut self, notice: &Notice) {
         match &mut *self.state() {
-            State { passes_notices: false, .. } => {}
+            State { forwards_notices: false, .. } => {}
             State { spans: Some(spans), .. } => spans.notice(notice),
-            State { early, .. } => early.push(notice.clone()),
+            State { early_notices, .. } => early_notices.push(notice.clone()),
         }
     }
 }

@@ -143,27 +143,27 @@ pub(crate) fn relate(
         span.set_attribute(relation.mirror, format!("{:032x}", to.trace_id));
         return LinkOutcome::Linked;
     }
-    why_not(span)
+    diagnose_dropped_link(span)
 }
 
 /// Why a link was not kept. Asked only then, since the questions would change a span that waits to
 /// be started.
-fn why_not(span: &tracing::Span) -> LinkOutcome {
+fn diagnose_dropped_link(span: &tracing::Span) -> LinkOutcome {
     if span.context().has_active_span() {
         return LinkOutcome::NotRecorded;
     }
     match span.set_parent(Context::new()) {
         Err(tracing_opentelemetry::SetParentError::LayerNotFound) => {
-            miss_layer();
+            warn_missing_layer();
             LinkOutcome::NoLayer
         }
         _ => LinkOutcome::Filtered,
     }
 }
 
-fn miss_layer() {
-    static MISSED: AtomicBool = AtomicBool::new(false);
-    if !MISSED.swap(true, Ordering::Relaxed) {
+fn warn_missing_layer() {
+    static WARNED: AtomicBool = AtomicBool::new(false);
+    if !WARNED.swap(true, Ordering::Relaxed) {
         tracing::warn!(
             name: "raft.telemetry.layer_missing",
             target: TARGET,
@@ -181,11 +181,11 @@ fn miss_layer() {
 pub(crate) fn caller() -> TraceContext {
     // The current span has been entered, and so it has been started: asking changes nothing.
     let bridged = tracing::Span::current().context();
-    let context = of(bridged.span().span_context());
+    let context = valid_context(bridged.span().span_context());
     if context.is_valid() {
         return context;
     }
-    of(Context::current().span().span_context())
+    valid_context(Context::current().span().span_context())
 }
 
 /// The caller's baggage as the value of a header: that of OpenTelemetry's current context, and what
@@ -209,7 +209,7 @@ pub(crate) fn remote(context: TraceContext) -> SpanContext {
 pub(crate) fn outgoing(span: &tracing::Span) -> (TraceContext, String, String) {
     let context = span.context();
     let sent = context.span().span_context().clone();
-    (of(&sent), sent.trace_state().header(), context.baggage().to_string())
+    (valid_context(&sent), sent.trace_state().header(), context.baggage().to_string())
 }
 
 /// Ends a span at that time, although its handle lives on.
@@ -235,14 +235,14 @@ pub(crate) fn join(
     span.set_parent(context).is_ok()
 }
 
-fn of(context: &SpanContext) -> TraceContext {
+fn valid_context(context: &SpanContext) -> TraceContext {
     if context.is_valid() { trace_context(context) } else { TraceContext::NONE }
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_version_is_the_one_of_the_manifest() {
+    fn the_version_constant_matches_the_manifest() {
         let manifest = include_str!("../../Cargo.toml");
         let line = manifest
             .lines()

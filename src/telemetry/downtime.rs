@@ -21,7 +21,7 @@ impl Downtime {
     ///
     /// A node that restarted during an outage never heard the previous leader, so it counts from its
     /// own start. A new cluster had no work to interrupt, so it counts from the leadership.
-    pub(super) fn began(&mut self, at: Time, leaderless: Option<Duration>) -> Time {
+    pub(super) fn take_start(&mut self, at: Time, leaderless: Option<Duration>) -> Time {
         let restarted = self.restarted.take();
         leaderless.map(|gap| at.before(gap)).or(restarted).unwrap_or(at)
     }

@@ -83,7 +83,7 @@ pub(super) fn size(key: &'static str, value: usize) -> KeyValue {
 }
 
 /// The name of a span that says what became of it: a list of traces shows nothing else.
-pub(super) fn named(span: &'static str, verdict: &'static str) -> String {
+pub(super) fn outcome_name(span: &'static str, verdict: &'static str) -> String {
     format!("{span}.{verdict}")
 }
 
@@ -191,7 +191,12 @@ pub(super) fn verdict(kind: RequestKind, granted: bool) -> &'static str {
 
 /// The terms of a request. Nobody enters the one that a PreVote asks for: it may never be, and must
 /// not be found with its elections.
-pub(super) fn asked_in(who: &Identity, now: Term, kind: RequestKind, asked: Term) -> [KeyValue; 2] {
+pub(super) fn request_terms(
+    who: &Identity,
+    now: Term,
+    kind: RequestKind,
+    asked: Term,
+) -> [KeyValue; 2] {
     match kind {
         RequestKind::PreVote => [term(now), count("raft.term.asked", asked.0)],
         _ => in_term(who, asked),
@@ -199,11 +204,11 @@ pub(super) fn asked_in(who: &Identity, now: Term, kind: RequestKind, asked: Term
 }
 
 /// Whether a request asks for a vote, a real one or not.
-pub(super) fn asks_vote(kind: RequestKind) -> bool {
+pub(super) fn is_vote_request(kind: RequestKind) -> bool {
     matches!(kind, RequestKind::PreVote | RequestKind::RequestVote)
 }
 
 /// The attributes that say whether and why a request was granted: votes have their own.
 pub(super) fn verdict_keys(kind: RequestKind) -> (&'static str, &'static str) {
-    if asks_vote(kind) { (GRANTED, REASON) } else { ("raft.rpc.accepted", "raft.rpc.reason") }
+    if is_vote_request(kind) { (GRANTED, REASON) } else { ("raft.rpc.accepted", "raft.rpc.reason") }
 }

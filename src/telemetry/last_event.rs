@@ -23,17 +23,17 @@ thread_local!(static RECORDERS: RefCell<Recorders> = RefCell::default());
 
 /// Returns the `Spans` that recorded this event, and whether a `Metrics` did.
 pub(super) fn take_recorders(event: &Event) -> (Option<WeakSpans>, bool) {
-    recorders_of(event, |found| (found.spans.take(), found.metrics)).unwrap_or_default()
+    recorders_of(event, |recorders| (recorders.spans.take(), recorders.metrics)).unwrap_or_default()
 }
 
 /// Notes that the application's `Spans` has recorded this event.
 pub(super) fn note_spans(event: &Event, spans: WeakSpans) {
-    recorders_of(event, |found| found.spans = Some(spans));
+    recorders_of(event, |recorders| recorders.spans = Some(spans));
 }
 
 /// Notes that a `Metrics` has recorded this event.
 pub(super) fn note_metrics(event: &Event) {
-    recorders_of(event, |found| found.metrics = true);
+    recorders_of(event, |recorders| recorders.metrics = true);
 }
 
 /// `None` while the thread ends.

@@ -19,7 +19,7 @@ mod stopwatch;
 use fold::Fold;
 use instruments::{Instruments, Provider};
 pub(super) use observed::Drops;
-use observed::Watched;
+use observed::WatchedNode;
 
 /// The metrics of one node: elections, votes, leaderships, heartbeats, leases, disk, driver.
 ///
@@ -41,17 +41,17 @@ pub struct Metrics {
 #[derive(Default)]
 struct Shared {
     given: Option<Provider>,
-    groups: Mutex<BTreeMap<GroupId, Measured>>,
+    groups: Mutex<BTreeMap<GroupId, GroupMetrics>>,
 }
 
 /// One group, and the instruments that it was last measured with.
-struct Measured {
+struct GroupMetrics {
     fold: Fold,
     gauges: Option<Arc<Gauges>>,
     /// Whether a driver updates the gauges. Otherwise they follow the events.
     attached: bool,
     drops: Arc<Drops>,
-    found: Option<(Provider, Arc<Instruments>)>,
+    cached: Option<(Provider, Arc<Instruments>)>,
 }
 
 impl Metrics {
@@ -74,8 +74,8 @@ impl Metrics {
         super::last_event::note_metrics(event);
         let provider = self.provider();
         let mut groups = self.groups();
-        let group = groups.entry(event.who.group.clone()).or_insert_with(Measured::new);
-        group.know(event);
+        let group = groups.entry(event.who.group.clone()).or_insert_with(GroupMetrics::new);
+        group.ensure_gauges(event);
         if let Some(instruments) = group.instruments(provider) {
             group.fold.record(event, &instruments);
         }
@@ -99,11 +99,11 @@ impl Metrics {
     fn attach(&self, gauges: &Arc<Gauges>) {
         let provider = self.provider();
         let mut groups = self.groups();
-        let group = groups.entry(gauges.who().group.clone()).or_insert_with(Measured::new);
+        let group = groups.entry(gauges.who().group.clone()).or_insert_with(GroupMetrics::new);
         group.gauges = Some(Arc::clone(gauges));
         group.attached = true;
-        group.found = None;
-        group.fold.belong_to(gauges.who());
+        group.cached = None;
+        group.fold.set_identity(gauges.who());
         group.instruments(provider);
     }
 
@@ -118,7 +118,7 @@ impl Metrics {
 
     /// The counters of what the trace of that group leaves out.
     pub(super) fn drops(&self, group: &GroupId) -> Arc<Drops> {
-        Arc::clone(&self.groups().entry(group.clone()).or_insert_with(Measured::new).drops)
+        Arc::clone(&self.groups().entry(group.clone()).or_insert_with(GroupMetrics::new).drops)
     }
 
     /// Whether measurements go to the API's no-op provider. Its type is private; it has no fields.
@@ -130,24 +130,24 @@ impl Metrics {
         self.shared.given.clone().unwrap_or_else(global::meter_provider)
     }
 
-    fn groups(&self) -> MutexGuard<'_, BTreeMap<GroupId, Measured>> {
+    fn groups(&self) -> MutexGuard<'_, BTreeMap<GroupId, GroupMetrics>> {
         self.shared.groups.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Measured {
-    fn new() -> Measured {
-        Measured {
+impl GroupMetrics {
+    fn new() -> GroupMetrics {
+        GroupMetrics {
             fold: Fold::default(),
             gauges: None,
             attached: false,
             drops: Arc::default(),
-            found: None,
+            cached: None,
         }
     }
 
     /// Finds the gauges of the node. One that runs without the driver of this crate has none yet.
-    fn know(&mut self, event: &Event) {
+    fn ensure_gauges(&mut self, event: &Event) {
         let same = |gauges: &Arc<Gauges>| {
             gauges.who().node == event.who.node && gauges.who().cluster == event.who.cluster
         };
@@ -157,8 +157,8 @@ impl Measured {
                 Arc::new(DriverGauges::default()),
             )));
             self.attached = false;
-            self.found = None;
-            self.fold.belong_to(&event.who);
+            self.cached = None;
+            self.fold.set_identity(&event.who);
         }
         if let Some(gauges) = self.gauges.as_ref().filter(|_| !self.attached) {
             gauges.set_state(event.role, event.term);
@@ -168,20 +168,20 @@ impl Measured {
     /// The instruments of that provider. They are made anew when the provider changes: an instrument
     /// made before the SDK was installed stays dead for ever.
     fn instruments(&mut self, provider: Provider) -> Option<Arc<Instruments>> {
-        if let Some((known, instruments)) = &self.found
+        if let Some((known, instruments)) = &self.cached
             && std::ptr::addr_eq(Arc::as_ptr(known), Arc::as_ptr(&provider))
         {
             return Some(Arc::clone(instruments));
         }
         let gauges = self.gauges.as_ref()?;
         let instruments = Instruments::of(&provider);
-        instruments.nodes.watch(Watched {
+        instruments.nodes.watch(WatchedNode {
             gauges: Arc::clone(gauges),
             drops: Arc::clone(&self.drops),
             leaderless: Arc::clone(self.fold.leaderless()),
         });
-        self.fold.begin(&instruments);
-        self.found = Some((provider, Arc::clone(&instruments)));
+        self.fold.init_counters(&instruments);
+        self.cached = Some((provider, Arc::clone(&instruments)));
         Some(instruments)
     }
 }

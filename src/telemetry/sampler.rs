@@ -61,7 +61,7 @@ impl<S: ShouldSample + Clone + 'static> ShouldSample for ElectionSampler<S> {
             return self.others.should_sample(parent, trace, name, kind, attributes, links);
         }
         let parent = parent.filter(|parent| parent.has_active_span());
-        if name.starts_with(span::HEARTBEAT) && !is_of_gap(parent, attributes) {
+        if name.starts_with(span::HEARTBEAT) && !is_always_kept(parent, attributes) {
             // By the trace's id, so that leader and followers agree.
             return self.heartbeats.should_sample(parent, trace, name, kind, attributes, links);
         }
@@ -78,7 +78,7 @@ impl<S: ShouldSample + Clone + 'static> ShouldSample for ElectionSampler<S> {
 }
 
 /// Whether a heartbeat's span ends a gap, or is a request of a round that this member has kept.
-fn is_of_gap(parent: Option<&Context>, attributes: &[KeyValue]) -> bool {
+fn is_always_kept(parent: Option<&Context>, attributes: &[KeyValue]) -> bool {
     let is_kept_here = |parent: &Context| {
         let span = parent.span();
         span.span_context().is_sampled() && !span.span_context().is_remote()

@@ -14,8 +14,8 @@ use crate::message::RequestId;
 use crate::observer::log::Log;
 use crate::observer::{Notice, Observer, Propagator, Reservation};
 use crate::telemetry::Metrics;
-use crate::telemetry::checkup::{Checkup, Origin};
 use crate::telemetry::last_event::{self, WeakSpans};
+use crate::telemetry::setup_check::{Origin, SetupCheck};
 use crate::types::{GroupId, NodeId, TraceContext};
 
 mod application;
@@ -100,7 +100,7 @@ struct Shared {
     setup: Arc<Setup>,
     clocks: ClocksDebug,
     groups: Mutex<BTreeMap<GroupId, Group>>,
-    checkup: Arc<Checkup>,
+    setup_check: Arc<SetupCheck>,
     gets_notices: AtomicBool,
     /// Whether it is an elector's default, which the application did not ask for.
     is_implicit: bool,
@@ -183,11 +183,11 @@ impl Spans {
         let context = group.observe(event);
         let root = group.take_newest_root();
         drop(groups);
-        let Shared { checkup, metrics, is_implicit, writes_log, .. } = &*self.shared;
-        root.into_iter().for_each(|root| checkup.record_root(root));
+        let Shared { setup_check, metrics, is_implicit, writes_log, .. } = &*self.shared;
+        root.into_iter().for_each(|root| setup_check.record_root(root));
         if matches!(event.kind, EventKind::ElectionStarted { .. } | EventKind::LeaderChanged { .. })
         {
-            checkup.warn(|| metrics.as_ref().is_some_and(Metrics::lacks_provider));
+            setup_check.warn(|| metrics.as_ref().is_some_and(Metrics::lacks_provider));
         }
         if !is_implicit {
             last_event::note_spans(event, Arc::<Shared>::downgrade(&self.shared));
@@ -214,7 +214,10 @@ impl Spans {
     fn with_group(&self, id: &GroupId, action: impl FnOnce(&mut Group)) {
         if let Some(group) = self.groups().get_mut(id) {
             action(group);
-            group.take_newest_root().into_iter().for_each(|it| self.shared.checkup.record_root(it));
+            group
+                .take_newest_root()
+                .into_iter()
+                .for_each(|it| self.shared.setup_check.record_root(it));
         }
     }
 
@@ -276,11 +279,13 @@ impl Observer for Spans {
             Notice::Report(report) => {
                 self.with_group(&report.who.group, |group| group.record_report(report));
             }
-            Notice::Condition(news) if self.shared.writes_log => self.log().write_condition(news),
+            Notice::Condition(change) if self.shared.writes_log => {
+                self.log().write_condition(change);
+            }
             Notice::Condition(_) => {}
             Notice::Gauges(gauges) => {
                 self.shared.gets_notices.store(true, Ordering::Relaxed);
-                gauges.driver_gauges().set_telemetry(self.shared.checkup.clone());
+                gauges.driver_gauges().set_telemetry(self.shared.setup_check.clone());
             }
         }
     }
@@ -420,7 +425,7 @@ impl SpansBuilder {
                 setup: Arc::new(setup),
                 clocks: ClocksDebug(self.clocks),
                 groups: Mutex::default(),
-                checkup: Arc::new(Checkup::new(origin)),
+                setup_check: Arc::new(SetupCheck::new(origin)),
                 gets_notices: AtomicBool::new(false),
                 is_implicit: self.is_implicit,
                 writes_log: self.writes_log,
@@ -455,7 +460,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_taken_apart() {
+    fn an_address_is_split_into_host_and_port() {
         let parsed = |text| {
             let Address { host, port } = Address::parse(text);
             (host, port)

@@ -25,15 +25,15 @@ pub const METRICS: &[Metric] = &[
 ];
 
 /// The conventions' buckets for whatever is asked of others, in seconds.
-const REQUESTS: &[f64] =
+const REQUEST_BUCKETS: &[f64] =
     &[0.01, 0.02, 0.04, 0.08, 0.16, 0.32, 0.64, 1.28, 2.56, 5.12, 10.24, 20.48, 40.96, 81.92];
 /// For agents and workflows at work, in seconds: up to 24 hours, as the conventions ask.
-const WORK: &[f64] = &[
+const WORK_BUCKETS: &[f64] = &[
     0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 12.8, 25.6, 51.2, 102.4, 204.8, 409.6, 900.0, 1800.0,
     3600.0, 7200.0, 14400.0, 28800.0, 86400.0,
 ];
 /// From what only programs notice to what people wait for, in seconds.
-const WAITS: &[f64] = &[
+const WAIT_BUCKETS: &[f64] = &[
     0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0,
     300.0, 1800.0, 7200.0,
 ];
@@ -52,7 +52,7 @@ pub(crate) const INFERENCE: Metric = Metric {
     origin: Origin::GenAi,
     instrument: Instrument::Histogram,
     unit: "s",
-    buckets: REQUESTS,
+    buckets: REQUEST_BUCKETS,
     attributes: MODEL,
     says: "duration of a model call",
 };
@@ -100,7 +100,7 @@ pub(crate) const CALL: Metric = Metric {
 };
 pub(crate) const INVOCATION: Metric = Metric {
     name: "gen_ai.invoke_agent.duration",
-    buckets: WORK,
+    buckets: WORK_BUCKETS,
     attributes: &["gen_ai.operation.name", "gen_ai.agent.name", "error.type"],
     says: "duration of an agent's work on a request, or of a workflow",
     ..INFERENCE
@@ -108,7 +108,7 @@ pub(crate) const INVOCATION: Metric = Metric {
 pub(crate) const SELF_TIME: Metric = Metric {
     name: "agent.self_time",
     origin: Origin::Own,
-    buckets: WAITS,
+    buckets: WAIT_BUCKETS,
     attributes: &["gen_ai.agent.name"],
     says: "an agent's time per request, excluding calls to other agents and `wait` spans",
     ..INFERENCE

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use opentelemetry::KeyValue;
 
 use super::instruments::Instruments;
-use super::observed::of_group;
+use super::observed::group_attributes;
 use super::stopwatch::Stopwatch;
 use crate::event::{Alarm, Ballot, Counted, Event, EventKind, LeadershipEnd, Outcome, Trigger};
 use crate::message::Identity;
@@ -34,13 +34,13 @@ impl Fold {
         &self.leaderless
     }
 
-    pub(super) fn belong_to(&mut self, who: &Identity) {
-        self.attributes = of_group(who);
+    pub(super) fn set_identity(&mut self, who: &Identity) {
+        self.attributes = group_attributes(who);
     }
 
     /// Has every counter of a closed set begin at zero: what first appears with its first increase
     /// has none for a backend that compares.
-    pub(super) fn begin(&self, to: &Instruments) {
+    pub(super) fn init_counters(&self, to: &Instruments) {
         to.leader_changes.add(0, &self.attributes);
         for outcome in Outcome::ALL {
             for trigger in Trigger::ALL {
@@ -63,7 +63,7 @@ impl Fold {
     }
 
     /// Records the times that last: without a leader, and without work.
-    fn clock(&mut self, event: &Event, to: &Instruments) {
+    fn record_gaps(&mut self, event: &Event, to: &Instruments) {
         match &event.kind {
             EventKind::Started { record, .. } => {
                 self.leaderless.start(event.at);
@@ -75,7 +75,7 @@ impl Fold {
             }
             EventKind::Established { leaderless, .. } => {
                 self.leaderless.stop(event.at);
-                self.workless_since = Some(self.downtime.began(event.at, *leaderless));
+                self.workless_since = Some(self.downtime.take_start(event.at, *leaderless));
             }
             EventKind::BecameExclusive { after } => {
                 to.exclusive.record(after.as_secs_f64(), &self.attributes);
@@ -91,7 +91,7 @@ impl Fold {
     }
 
     pub(super) fn record(&mut self, event: &Event, to: &Instruments) {
-        self.clock(event, to);
+        self.record_gaps(event, to);
         match &event.kind {
             EventKind::Started { .. } => self.started = Some(event.at),
             EventKind::ElectionEnded { outcome, trigger, took, rounds, .. } => {

@@ -12,22 +12,23 @@ use crate::telemetry::scope;
 pub(super) type Provider = Arc<dyn MeterProvider + Send + Sync>;
 
 /// Buckets for short durations, in seconds.
-const QUICK: &[f64] =
+const RTT_BUCKETS: &[f64] =
     &[0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5];
 /// Buckets for durations that people notice, in seconds.
-const WAITS: &[f64] = &[
+const WAIT_BUCKETS: &[f64] = &[
     0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.2, 0.3, 0.4, 0.5, 0.75, 1.0, 2.5, 5.0, 10.0,
     30.0, 60.0, 120.0, 300.0, 600.0, 1800.0, 3600.0,
 ];
 /// Buckets for writes, in seconds: fine where a slow disk begins to cost elections.
-const WRITES: &[f64] = &[
+const WRITE_BUCKETS: &[f64] = &[
     0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.15, 0.2, 0.3, 0.4,
     0.5, 1.0, 2.5, 10.0,
 ];
 /// Buckets for leaderships, in seconds: a second to a month.
-const OFFICES: &[f64] = &[1.0, 10.0, 60.0, 600.0, 3600.0, 21600.0, 86400.0, 604_800.0, 2_592_000.0];
+const LEADERSHIP_BUCKETS: &[f64] =
+    &[1.0, 10.0, 60.0, 600.0, 3600.0, 21600.0, 86400.0, 604_800.0, 2_592_000.0];
 /// Buckets for the rounds of an election.
-const ROUNDS: &[f64] = &[1.0, 2.0, 3.0, 4.0, 5.0, 6.0, 8.0, 12.0, 16.0];
+const ROUND_BUCKETS: &[f64] = &[1.0, 2.0, 3.0, 4.0, 5.0, 6.0, 8.0, 12.0, 16.0];
 
 /// The instruments of one provider.
 #[derive(Debug)]
@@ -80,26 +81,26 @@ impl Instruments {
         let rounds = entry("raft.election.rounds");
         Instruments {
             elections: counter(&meter, "raft.elections"),
-            election_duration: seconds("raft.election.duration", WAITS),
+            election_duration: seconds("raft.election.duration", WAIT_BUCKETS),
             election_rounds: meter
                 .u64_histogram(rounds.name)
                 .with_unit(rounds.unit)
                 .with_description(rounds.meaning)
-                .with_boundaries(ROUNDS.to_vec())
+                .with_boundaries(ROUND_BUCKETS.to_vec())
                 .build(),
-            time_to_leadership: seconds("raft.time_to_leadership", WAITS),
-            leaderless: seconds("raft.leaderless.duration", WAITS),
-            workless: seconds("raft.workless.duration", WAITS),
-            exclusive: seconds("raft.exclusive.after", WAITS),
-            leadership: seconds("raft.leadership.duration", OFFICES),
+            time_to_leadership: seconds("raft.time_to_leadership", WAIT_BUCKETS),
+            leaderless: seconds("raft.leaderless.duration", WAIT_BUCKETS),
+            workless: seconds("raft.workless.duration", WAIT_BUCKETS),
+            exclusive: seconds("raft.exclusive.after", WAIT_BUCKETS),
+            leadership: seconds("raft.leadership.duration", LEADERSHIP_BUCKETS),
             leadership_ends: counter(&meter, "raft.leadership.ends"),
             leader_changes: counter(&meter, "raft.leader.changes"),
             votes: counter(&meter, "raft.votes"),
             alarms: counter(&meter, "raft.alarms"),
             handovers: counter(&meter, "raft.handovers"),
-            interval: seconds("raft.heartbeat.interval", WAITS),
-            round_trip: seconds("raft.heartbeat.rtt", QUICK),
-            persist: seconds("raft.hard_state.persist.duration", WRITES),
+            interval: seconds("raft.heartbeat.interval", WAIT_BUCKETS),
+            round_trip: seconds("raft.heartbeat.rtt", RTT_BUCKETS),
+            persist: seconds("raft.hard_state.persist.duration", WRITE_BUCKETS),
             nodes,
         }
     }

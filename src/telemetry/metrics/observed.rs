@@ -36,7 +36,7 @@ impl Drops {
 
 /// A node that is read, from its gauges and from what its events told.
 #[derive(Debug, Clone)]
-pub(super) struct Watched {
+pub(super) struct WatchedNode {
     pub(super) gauges: Arc<Gauges>,
     pub(super) drops: Arc<Drops>,
     pub(super) leaderless: Arc<Stopwatch>,
@@ -50,42 +50,42 @@ pub(super) struct Nodes {
 
 #[derive(Debug)]
 struct Entry {
-    node: Watched,
+    node: WatchedNode,
     attributes: Vec<KeyValue>,
     /// It is gone, and this was read.
-    told: bool,
+    is_retired: bool,
 }
 
 /// The attributes of every measurement of a group.
-pub(super) fn of_group(who: &Identity) -> Vec<KeyValue> {
+pub(super) fn group_attributes(who: &Identity) -> Vec<KeyValue> {
     let group = keys::text("raft.group.id", who.group.as_str());
-    [of_driver(who), vec![group]].concat()
+    [driver_attributes(who), vec![group]].concat()
 }
 
 /// The attributes of what all groups of a driver have in common.
-fn of_driver(who: &Identity) -> Vec<KeyValue> {
+fn driver_attributes(who: &Identity) -> Vec<KeyValue> {
     let cluster = keys::text("raft.cluster.id", who.cluster.as_str());
     vec![cluster, keys::node("raft.node.id", &who.node)]
 }
 
 impl Nodes {
     /// Reads that node from now on, in place of an earlier start of it.
-    pub(super) fn watch(&self, node: Watched) {
-        let attributes = of_group(node.gauges.who());
+    pub(super) fn watch(&self, node: WatchedNode) {
+        let attributes = group_attributes(node.gauges.who());
         let mut list = self.list();
         list.retain(|entry| entry.attributes != attributes);
-        list.push(Entry { node, attributes, told: false });
+        list.push(Entry { node, attributes, is_retired: false });
     }
 
     /// A node that is gone is read once more, as stopped: what was exported last is what a backend
     /// goes on showing.
-    fn let_go(&self) {
+    fn retire_dropped(&self) {
         let mut list = self.list();
-        list.retain(|entry| !entry.told);
+        list.retain(|entry| !entry.is_retired);
         for entry in list.iter_mut().filter(|entry| Arc::strong_count(&entry.node.gauges) == 1) {
             entry.node.gauges.set_state(Role::Stopped, entry.node.gauges.term());
             entry.node.gauges.set_leadership(None, None);
-            entry.told = true;
+            entry.is_retired = true;
         }
     }
 
@@ -96,7 +96,7 @@ impl Nodes {
     /// Reads every node.
     fn reader<T>(
         &self,
-        read: impl Fn(&Watched, &mut Report<'_, T>) + Send + Sync + 'static,
+        read: impl Fn(&WatchedNode, &mut Report<'_, T>) + Send + Sync + 'static,
     ) -> impl Fn(&dyn AsyncInstrument<T>) + Send + Sync + 'static {
         let nodes = self.clone();
         move |instrument| {
@@ -117,7 +117,7 @@ impl Nodes {
             for entry in nodes.list().iter() {
                 let driver = entry.node.gauges.driver_gauges();
                 if seen.insert(Arc::as_ptr(driver)) {
-                    let attributes = &of_driver(entry.node.gauges.who());
+                    let attributes = &driver_attributes(entry.node.gauges.who());
                     read(driver, &mut Report { instrument, attributes });
                 }
             }
@@ -180,7 +180,7 @@ fn observe_state(meter: &Meter, nodes: &Nodes) {
         .with_unit(status.unit)
         .with_description(status.meaning)
         .with_callback(move |instrument| {
-            gone.let_go();
+            gone.retire_dropped();
             read(instrument);
         })
         .build();
@@ -197,7 +197,7 @@ fn observe_heartbeats(meter: &Meter, nodes: &Nodes) {
     count(
         meter,
         "raft.heartbeats",
-        nodes.reader(|Watched { gauges, .. }, heartbeats| {
+        nodes.reader(|WatchedNode { gauges, .. }, heartbeats| {
             heartbeats.put_with(gauges.heartbeats_sent(), &[direction("transmit")]);
             heartbeats.put_with(gauges.heartbeats_received(), &[direction("receive")]);
             for (code, count) in gauges.heartbeats_failed() {
@@ -341,7 +341,7 @@ fn observe_losses(meter: &Meter, nodes: &Nodes) {
             let counts =
                 [("election", elections), ("span", spans), ("event", events), ("export", exports)];
             for (item, count) in counts {
-                dropped.put_with(count.load(Ordering::Relaxed), &[left_out(item)]);
+                dropped.put_with(count.load(Ordering::Relaxed), &[dropped_item(item)]);
             }
         }),
     );
@@ -400,10 +400,10 @@ fn observe_driver(meter: &Meter, nodes: &Nodes) {
         "raft.driver.observers.dropped",
         nodes.driver_reader(|driver, dropped| {
             let backlog = driver.observers();
-            dropped.put_with(backlog.events_left_out(), &[left_out("event")]);
-            dropped.put_with(backlog.samples_left_out(), &[left_out("sample")]);
-            dropped.put_with(backlog.contexts_missed(), &[left_out("context")]);
-            dropped.put_with(crate::logging::lines_dropped(), &[left_out("log_line")]);
+            dropped.put_with(backlog.events_left_out(), &[dropped_item("event")]);
+            dropped.put_with(backlog.samples_left_out(), &[dropped_item("sample")]);
+            dropped.put_with(backlog.contexts_missed(), &[dropped_item("context")]);
+            dropped.put_with(crate::logging::lines_dropped(), &[dropped_item("log_line")]);
         }),
     );
     count(
@@ -447,6 +447,6 @@ fn direction(direction: &'static str) -> KeyValue {
     keys::code("network.io.direction", direction)
 }
 
-fn left_out(item: &'static str) -> KeyValue {
+fn dropped_item(item: &'static str) -> KeyValue {
     keys::code("raft.telemetry.item", item)
 }

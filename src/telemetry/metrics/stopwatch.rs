@@ -34,9 +34,9 @@ impl Stopwatch {
     /// The sum so far.
     pub(super) fn read(&self, now: Time) -> Duration {
         let mut state = self.state();
-        let lasting = state.since.map_or(Duration::ZERO, |since| now.since(since));
+        let running = state.since.map_or(Duration::ZERO, |since| now.since(since));
         // What is told late would take back a part of what was read.
-        state.read = state.read.max(state.ended + lasting);
+        state.read = state.read.max(state.ended + running);
         state.read
     }
 
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_grows_while_it_lasts_and_never_falls() {
+    fn the_total_grows_while_running_and_never_decreases() {
         let (watch, at) = (Stopwatch::default(), |s: u64| Time::ZERO + Duration::from_secs(s));
         let reads = |now: u64| watch.read(at(now)).as_secs();
         watch.start(at(10));

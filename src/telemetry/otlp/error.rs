@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::settings::Unusable;
+use super::settings::InvalidSetting;
 
 /// Why exporting could not be set up. Nothing was installed.
 #[derive(thiserror::Error)]
@@ -52,8 +52,8 @@ impl InitError {
     }
 }
 
-impl From<Unusable> for InitError {
-    fn from(Unusable { name, value, reason }: Unusable) -> InitError {
+impl From<InvalidSetting> for InitError {
+    fn from(InvalidSetting { name, value, reason }: InvalidSetting) -> InitError {
         InitError::Setting { name, value, reason }
     }
 }

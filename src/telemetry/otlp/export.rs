@@ -8,21 +8,21 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::settings::{Route, Unusable};
+use super::settings::{InvalidSetting, Route};
 
-mod answer;
 mod client;
 mod metrics;
-mod news;
 mod queue;
+mod reporter;
+mod response;
 mod spans;
 #[cfg_attr(not(feature = "otlp-tls-no-provider"), path = "export/no_tls.rs")]
 mod tls;
 
-pub(super) use spans::{Lane, Outbox};
+pub(super) use spans::{Outbox, SpanSender};
 
 use client::Transport;
-use news::News;
+use reporter::Reporter;
 
 /// The instrumentation scope of the exporter's own count of losses.
 pub(super) const OWN_SCOPE: &str = "hustings.exporter";
@@ -31,27 +31,30 @@ pub(super) const OWN_SCOPE: &str = "hustings.exporter";
 #[derive(Debug)]
 pub(super) struct Destination {
     pub(super) route: Route,
-    pub(super) news: News,
+    pub(super) reporter: Reporter,
     /// Cancelled when the shutdown begins: metrics then get their last attempt.
     pub(super) closing: CancellationToken,
     /// The delta points of the exports that are under way.
-    pub(super) unsettled: AtomicU64,
+    pub(super) pending: AtomicU64,
     transport: Transport,
 }
 
 impl Destination {
     /// `signal` is its name in log lines.
-    pub(super) fn of(signal: &'static str, route: Route) -> Result<Arc<Destination>, Unusable> {
+    pub(super) fn of(
+        signal: &'static str,
+        route: Route,
+    ) -> Result<Arc<Destination>, InvalidSetting> {
         let transport = Transport::of(&route)?;
-        let (news, (closing, unsettled)) = (News::new(signal, &route), Default::default());
-        Ok(Arc::new(Destination { route, news, closing, unsettled, transport }))
+        let (reporter, (closing, pending)) = (Reporter::new(signal, &route), Default::default());
+        Ok(Arc::new(Destination { route, reporter, closing, pending, transport }))
     }
 }
 
 /// The runtime that the exporters' connections live in: a thread of its own, so that spans are
 /// exported whatever the application's runtime does, or without one.
 #[derive(Debug)]
-pub(super) struct Courier {
+pub(super) struct ExportRuntime {
     handle: Handle,
     /// Whether the runtime is gone. Held while something is polled in it: its timers panic
     /// afterwards.
@@ -60,8 +63,8 @@ pub(super) struct Courier {
     thread: Option<JoinHandle<()>>,
 }
 
-impl Courier {
-    pub(super) fn start() -> std::io::Result<Courier> {
+impl ExportRuntime {
+    pub(super) fn start() -> std::io::Result<ExportRuntime> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();
         let (stop, stopped) = oneshot::channel::<()>();
@@ -71,11 +74,11 @@ impl Courier {
             runtime.shutdown_background();
         };
         let thread = thread::Builder::new().name("hustings-otlp".to_owned()).spawn(run)?;
-        Ok(Courier { handle, closed: Arc::default(), stop: Some(stop), thread: Some(thread) })
+        Ok(ExportRuntime { handle, closed: Arc::default(), stop: Some(stop), thread: Some(thread) })
     }
 }
 
-impl Drop for Courier {
+impl Drop for ExportRuntime {
     fn drop(&mut self) {
         *self.closed.write().unwrap_or_else(PoisonError::into_inner) = true;
         drop(self.stop.take());

@@ -114,11 +114,11 @@ impl Init {
 impl Init {
     /// A variable, as set here or else by the environment.
     fn variable(&self, name: &str) -> Option<String> {
-        if let Some(end) = name.strip_prefix("OTEL_EXPORTER_OTLP_") {
-            if let Some(value) = self.settings.0.get(end) {
+        if let Some(suffix) = name.strip_prefix("OTEL_EXPORTER_OTLP_") {
+            if let Some(value) = self.settings.0.get(suffix) {
                 return Some(value.clone());
             }
-            let general = end.strip_prefix("TRACES_").or(end.strip_prefix("METRICS_"));
+            let general = suffix.strip_prefix("TRACES_").or(suffix.strip_prefix("METRICS_"));
             if general.is_some_and(|general| self.settings.0.contains_key(general)) {
                 return None;
             }
@@ -182,13 +182,13 @@ pub fn init(service: impl Into<Init>) -> Result<Exporter, InitError> {
         resolved.drop_default_routes();
     }
     let live = Live::register(Providers::start(&resolved)?, resolved.off);
-    let mut guard = Exporter { live: Some(live), resolved };
-    guard.install(init.subscriber);
-    tracing::info!(name: "raft.telemetry.resolved", target: TARGET, "{}", guard.resolved);
-    for note in guard.resolved.warnings() {
+    let mut exporter = Exporter { live: Some(live), resolved };
+    exporter.install(init.subscriber);
+    tracing::info!(name: "raft.telemetry.resolved", target: TARGET, "{}", exporter.resolved);
+    for note in exporter.resolved.warnings() {
         tracing::warn!(name: "raft.telemetry.setting", target: TARGET, "{note}");
     }
-    Ok(guard)
+    Ok(exporter)
 }
 
 impl Exporter {
@@ -245,10 +245,11 @@ impl Exporter {
             return;
         }
         let tracer = traces.map(|traces| traces.tracer(self.resolved.service().to_owned()));
-        let exported = tracer
-            .map(|tracer| tracing_opentelemetry::layer().with_tracer(tracer).with_filter(quiet()));
+        let exported = tracer.map(|tracer| {
+            tracing_opentelemetry::layer().with_tracer(tracer).with_filter(export_filter())
+        });
         // They are measured where they are not exported, too.
-        let measured = meters.map(|_| layer::Identity::new().with_filter(agents()));
+        let measured = meters.map(|_| layer::Identity::new().with_filter(agent_targets()));
         let filter =
             EnvFilter::builder().with_default_directive(LevelFilter::WARN.into()).from_env_lossy();
         let colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
@@ -272,7 +273,7 @@ impl Exporter {
 
 /// What the bridge exports. A call of the exporter would trace its own HTTP/2 frames: one span
 /// became 1,500. Election spans do not come by the bridge, and those of agents do.
-fn quiet() -> Targets {
+fn export_filter() -> Targets {
     let noisy = [
         "h2",
         "hyper",
@@ -287,11 +288,11 @@ fn quiet() -> Targets {
     Targets::new()
         .with_default(LevelFilter::INFO)
         .with_targets(noisy.map(|target| (target, LevelFilter::OFF)))
-        .with_targets(agents())
+        .with_targets(agent_targets())
 }
 
 /// The spans of agents.
-fn agents() -> Targets {
+fn agent_targets() -> Targets {
     Targets::new().with_target("hustings::agent", LevelFilter::INFO)
 }
 
@@ -312,8 +313,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spans_of_agents_are_exported_and_the_machinery_is_not() {
-        let is_exported = |target| quiet().would_enable(target, &tracing::Level::INFO);
+    fn agent_spans_are_exported_and_transport_spans_are_not() {
+        let is_exported = |target| export_filter().would_enable(target, &tracing::Level::INFO);
         assert!(["planner", "hustings_agents", "hustings::agent"].into_iter().all(is_exported));
         assert!(!["hustings::election", "h2::codec", "tonic"].into_iter().any(is_exported));
     }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use super::providers::Providers;
 use super::settings::Off;
 use crate::telemetry::SpansBuilder;
-use crate::telemetry::checkup::EXPORT_PROBLEM;
+use crate::telemetry::setup_check::EXPORT_PROBLEM;
 
 /// Oldest first. The last one that exports spans has installed the global provider.
 static STARTED: Mutex<Vec<Weak<Live>>> = Mutex::new(Vec::new());

@@ -14,7 +14,7 @@ use opentelemetry_sdk::resource::TelemetryResourceDetector;
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 
 use super::InitError;
-use super::export::{Courier, Destination, Lane, OWN_SCOPE, Outbox};
+use super::export::{Destination, ExportRuntime, OWN_SCOPE, Outbox, SpanSender};
 use super::settings::{Attributes, Resolved};
 use crate::message::Identity;
 use crate::telemetry::Metrics;
@@ -30,14 +30,14 @@ pub(super) struct Providers {
     nodes: Mutex<Nodes>,
     pub(super) traces: Option<(Arc<Outbox>, SdkTracerProvider)>,
     pub(super) meters: Option<(Arc<Destination>, SdkMeterProvider)>,
-    courier: Courier,
+    runtime: ExportRuntime,
 }
 
 /// By cluster and node.
 #[derive(Default)]
 struct Nodes {
     closed: bool,
-    tracers: BTreeMap<(String, String), (SdkTracerProvider, Lane)>,
+    tracers: BTreeMap<(String, String), (SdkTracerProvider, SpanSender)>,
     meters: BTreeMap<(String, String), SdkMeterProvider>,
 }
 
@@ -50,22 +50,22 @@ impl Providers {
         if traces.is_none() && metrics.is_none() {
             return Ok(None);
         }
-        let courier = Courier::start()?;
-        let resource = resource(settings, settings.service.of_application(process));
+        let runtime = ExportRuntime::start()?;
+        let resource = resource(settings, settings.service.of_application(process_instance_id));
         let meters = metrics.as_ref().map(|to| {
-            let provider = courier.meters(to, resource.clone(), settings);
+            let provider = runtime.meters(to, resource.clone(), settings);
             let meter = provider.meter(OWN_SCOPE);
             let dropped = meter.u64_counter("raft.telemetry.dropped").with_unit("{item}").build();
-            traces.iter().chain([to]).for_each(|to| to.news.count_in(dropped.clone()));
+            traces.iter().chain([to]).for_each(|to| to.reporter.set_drop_counter(dropped.clone()));
             (Arc::clone(to), provider)
         });
         let traces = traces.map(|to| {
             let outbox = Outbox::new(to, settings.tracing.clone());
-            let (provider, _) = outbox.provider(&courier, resource, settings.tracing.sampler());
+            let (provider, _) = outbox.provider(&runtime, resource, settings.tracing.sampler());
             (outbox, provider)
         });
         let (settings, nodes) = (settings.clone(), Mutex::default());
-        Ok(Some(Arc::new(Providers { settings, nodes, traces, meters, courier })))
+        Ok(Some(Arc::new(Providers { settings, nodes, traces, meters, runtime })))
     }
 
     /// The spans and metrics of a node, under its own providers.
@@ -80,8 +80,8 @@ impl Providers {
         let metrics = meters.map_or_else(Metrics::new, Metrics::with_provider);
         let counted = metrics.clone();
         let provider = move |who: &Identity| -> Option<Provider> {
-            let (provider, lane) = providers.as_ref()?.node_tracers(&key)?;
-            lane.count_in(&who.group, counted.drops(&who.group));
+            let (provider, sender) = providers.as_ref()?.node_tracers(&key)?;
+            sender.set_drop_counter(&who.group, counted.drops(&who.group));
             Some(Arc::new(provider))
         };
         let builder = Spans::builder().providers(provider).metrics(metrics);
@@ -117,26 +117,28 @@ impl Providers {
             outbox.close();
         }
         let failed = (0..meters).filter(|_| finished.recv_timeout(rest()) != Ok(true)).count();
-        self.meters.iter().for_each(|(to, _)| to.news.close(to.unsettled.load(Ordering::Relaxed)));
+        self.meters
+            .iter()
+            .for_each(|(to, _)| to.reporter.close(to.pending.load(Ordering::Relaxed)));
         failed == 0 && self.lost() == before
     }
 
     fn lost(&self) -> u64 {
         let traces = self.traces.iter().map(|(outbox, _)| &outbox.to);
-        traces.chain(self.meters.iter().map(|(to, _)| to)).map(|to| to.news.lost()).sum()
+        traces.chain(self.meters.iter().map(|(to, _)| to)).map(|to| to.reporter.lost()).sum()
     }
 
-    fn node_tracers(&self, key: &(String, String)) -> Option<(SdkTracerProvider, Lane)> {
+    fn node_tracers(&self, key: &(String, String)) -> Option<(SdkTracerProvider, SpanSender)> {
         let (outbox, _) = self.traces.as_ref()?;
         let mut nodes = Some(self.nodes()).filter(|nodes| !nodes.closed)?;
-        let build = || outbox.provider(&self.courier, self.resource_of(key), Sampler::AlwaysOn);
+        let build = || outbox.provider(&self.runtime, self.resource_of(key), Sampler::AlwaysOn);
         Some(nodes.tracers.entry(key.clone()).or_insert_with(build).clone())
     }
 
     fn node_meters(&self, key: &(String, String)) -> Option<SdkMeterProvider> {
         let (to, _) = self.meters.as_ref()?;
         let mut nodes = Some(self.nodes()).filter(|nodes| !nodes.closed)?;
-        let build = || self.courier.meters(to, self.resource_of(key), &self.settings);
+        let build = || self.runtime.meters(to, self.resource_of(key), &self.settings);
         Some(nodes.meters.entry(key.clone()).or_insert_with(build).clone())
     }
 
@@ -160,7 +162,7 @@ fn resource(settings: &Resolved, attributes: Attributes) -> Resource {
 }
 
 /// `planner-0:1`: tells a person which replica it is, and two on one machine apart.
-fn process() -> String {
+fn process_instance_id() -> String {
     format!("{}:{}", host(), std::process::id())
 }
 

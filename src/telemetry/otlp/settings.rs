@@ -14,7 +14,7 @@ mod signal;
 mod tracing;
 
 pub(super) use credentials::Secret;
-pub(super) use environment::{Environment, Unusable};
+pub(super) use environment::{Environment, InvalidSetting};
 pub(super) use route::Route;
 pub(super) use service::{Attributes, Service};
 pub(super) use signal::{Protocol, Signal};
@@ -118,9 +118,9 @@ impl Resolved {
         service: Service,
         endpoint: Option<&str>,
         variable: impl Fn(&str) -> Option<String>,
-    ) -> Result<Resolved, Unusable> {
+    ) -> Result<Resolved, InvalidSetting> {
         let mut env = Environment::new(&variable);
-        let disabled = env.truth("OTEL_SDK_DISABLED").unwrap_or(false);
+        let disabled = env.boolean("OTEL_SDK_DISABLED").unwrap_or(false);
         if disabled {
             env.note("OTEL_SDK_DISABLED=true".to_owned());
         }
@@ -136,7 +136,7 @@ impl Resolved {
             env.positive("OTEL_METRIC_EXPORT_INTERVAL", "a number of milliseconds", METRICS_EVERY);
         let (tracing, temporality) = (Tracing::from(&mut env), temporality(&mut env));
         let logs =
-            env.set("OTEL_LOGS_EXPORTER").filter(|value| !value.eq_ignore_ascii_case("none"));
+            env.get("OTEL_LOGS_EXPORTER").filter(|value| !value.eq_ignore_ascii_case("none"));
         if let Some(other) = logs.filter(|_| !disabled) {
             env.note(format!(
                 "OTEL_LOGS_EXPORTER={other} is not supported: logs are left to tracing subscribers"
@@ -160,7 +160,7 @@ impl Resolved {
 /// Whether a signal is exported; the other exporters that were asked for cannot be had.
 fn exports(signal: Signal, env: &mut Environment<'_>) -> bool {
     let name = format!("OTEL_{}_EXPORTER", signal.name());
-    let exporters = env.set(&name).unwrap_or_else(|| "otlp".to_owned());
+    let exporters = env.get(&name).unwrap_or_else(|| "otlp".to_owned());
     if exporters.eq_ignore_ascii_case("none") {
         env.note(format!("{name}=none"));
         return false;
@@ -174,7 +174,7 @@ fn exports(signal: Signal, env: &mut Environment<'_>) -> bool {
 
 fn temporality(env: &mut Environment<'_>) -> Temporality {
     let name = "OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE";
-    let Some(value) = env.set(name) else { return Temporality::Cumulative };
+    let Some(value) = env.get(name) else { return Temporality::Cumulative };
     value.parse().unwrap_or_else(|()| {
         env.note(format!(
             "{name}={value} is not supported (use cumulative, delta or lowmemory): cumulative is used"
@@ -184,7 +184,7 @@ fn temporality(env: &mut Environment<'_>) -> Temporality {
 }
 
 fn propagators(env: &mut Environment<'_>) -> Vec<Propagation> {
-    let wanted = env.set("OTEL_PROPAGATORS").unwrap_or_else(|| "tracecontext,baggage".to_owned());
+    let wanted = env.get("OTEL_PROPAGATORS").unwrap_or_else(|| "tracecontext,baggage".to_owned());
     let mut propagators = Vec::new();
     for name in wanted.split(',').map(str::trim) {
         let propagation = match name.to_ascii_lowercase().as_str() {

@@ -18,7 +18,7 @@ pub(super) struct Command {
 }
 
 impl Command {
-    pub(super) fn give(&mut self, command: &UserCommand) {
+    pub(super) fn set(&mut self, command: &UserCommand) {
         *self = Command { newest: Some((command.kind, command.context)), at: None };
     }
 

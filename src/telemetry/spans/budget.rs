@@ -63,11 +63,11 @@ impl Budget {
 
     /// Takes a token, if there is one.
     pub(super) fn take(&mut self, now: Time) -> bool {
-        let is_there = self.has_token(now);
-        if is_there {
+        let is_available = self.has_token(now);
+        if is_available {
             self.full_at = Time(self.full_at.max(now).0.saturating_add(self.interval));
         }
-        is_there
+        is_available
     }
 
     pub(super) fn has_token(&self, now: Time) -> bool {
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_and_then_a_steady_trickle() {
+    fn a_burst_is_allowed_and_then_tokens_refill_at_the_rate() {
         let mut budget = Budget::new(30);
         let at = |ms: u64| Time(1) + Duration::from_millis(ms);
         let burst = (0..1000).filter(|_| budget.take(at(0))).count();
@@ -95,15 +95,16 @@ mod tests {
     }
 
     #[test]
-    fn a_candidate_without_end_takes_nothing_from_the_others() {
+    fn a_flooding_candidate_does_not_drain_other_budgets() {
         let mut budgets = Budgets::new(1);
-        let [cut_off, sound] = ["cut-off", "sound"].map(|name| NodeId::new(name).expect("a name"));
+        let [cut_off, healthy] =
+            ["cut-off", "sound"].map(|name| NodeId::new(name).expect("a name"));
         assert_eq!((0..1000).filter(|_| budgets.take_for(&cut_off, Time(1))).count(), 2);
-        assert!(budgets.take_for(&sound, Time(1)) && budgets.elections.take(Time(1)));
+        assert!(budgets.take_for(&healthy, Time(1)) && budgets.elections.take(Time(1)));
     }
 
     #[test]
-    fn names_without_end_share_one_budget() {
+    fn candidates_beyond_the_limit_share_one_budget() {
         let mut budgets = Budgets::new(1);
         let names = (0..1000).map(|n| NodeId::new(format!("n{n}")).expect("a name"));
         let taken = names.filter(|name| budgets.take_for(name, Time(1))).count();
@@ -111,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn no_limit_is_none() {
+    fn a_rate_of_zero_is_unlimited() {
         let mut budget = Budget::new(0);
         assert!((0..10_000).all(|_| budget.take(Time(1))));
     }

@@ -59,7 +59,7 @@ impl Calls {
     pub(super) fn context(&self, trace: &Trace, call: CallId) -> Option<TraceContext> {
         let answered = || self.answered.filter(|(answered, _)| *answered == call);
         match self.span(call) {
-            Some(key) => Some(trace.tree.logged(key)),
+            Some(key) => Some(trace.tree.log_context(key)),
             None => answered().map(|(_, context)| context),
         }
     }
@@ -73,14 +73,14 @@ impl Calls {
     ) -> TraceContext {
         let Received { id, from, kind, term, last, context } = request;
         let mut plan = trace.plan(event, keys::server(kind), SpanKind::Server);
-        plan.attributes.extend(keys::asked_in(&event.who, event.term, kind, term));
+        plan.attributes.extend(keys::request_terms(&event.who, event.term, kind, term));
         plan.attributes.extend([
             keys::node("raft.peer.id", &from.node),
             keys::count("raft.peer.incarnation", from.incarnation.0),
         ]);
         plan.attributes.extend(trace.rpc(kind));
-        let asks_vote = keys::asks_vote(kind);
-        let sender = if asks_vote { "raft.candidate.id" } else { "raft.leader.id" };
+        let is_vote_request = keys::is_vote_request(kind);
+        let sender = if is_vote_request { "raft.candidate.id" } else { "raft.leader.id" };
         plan.attributes.push(keys::node(sender, &from.node));
         if let Some(last) = last {
             plan.attributes.extend([
@@ -88,13 +88,13 @@ impl Calls {
                 keys::count("raft.candidate.log.last_term", last.term.0),
             ]);
         }
-        let key = match asks_vote && !is_traced(trace, &from.node, context, event.at) {
-            true => trace.tree.mute(event.at),
+        let key = match is_vote_request && !is_traced(trace, &from.node, context, event.at) {
+            true => trace.tree.suppress(event.at),
             false => trace.tree.serve(context, plan),
         };
         self.open.insert(call, Call { key, from: from.node.clone(), id, kind });
         trace.open.call = Some((event.at, key));
-        trace.tree.logged(key)
+        trace.tree.log_context(key)
     }
 
     /// Returns `None` for a call that is not known.
@@ -107,7 +107,7 @@ impl Calls {
     ) -> Option<TraceContext> {
         let Answer { kind, verdict, remainder, durable } = answer;
         let Call { key, .. } = self.open.remove(&call)?;
-        let logged = trace.tree.logged(key);
+        let log_context = trace.tree.log_context(key);
         let verdicts = verdict_of(kind, verdict);
         trace.tree.rename(key, keys::verdict(kind, verdict.is_granted()));
         if kind == RequestKind::RequestVote {
@@ -118,7 +118,7 @@ impl Calls {
         for attribute in verdicts {
             trace.tree.set(key, attribute);
         }
-        if keys::asks_vote(kind) {
+        if keys::is_vote_request(kind) {
             trace.tree.set(key, keys::seconds("raft.vote.lease_remaining", remainder));
             explain_refusal(trace, key, event, verdict);
         }
@@ -127,8 +127,8 @@ impl Calls {
             trace.tree.set(key, keys::count("raft.log.last_term", durable.term.0));
         }
         trace.tree.end(key, event.at);
-        self.answered = Some((call, logged));
-        Some(logged)
+        self.answered = Some((call, log_context));
+        Some(log_context)
     }
 
     /// Ends older calls of the same node and kind when a newer one waits for the disk: nobody waits
@@ -173,7 +173,7 @@ fn is_traced(trace: &mut Trace, candidate: &NodeId, context: TraceContext, now: 
     if context.is_valid() && !context.is_sampled() {
         return false;
     }
-    trace.tree.knows(context) || trace.budgets.take_for(candidate, now)
+    trace.tree.is_recent_trace(context) || trace.budgets.take_for(candidate, now)
 }
 
 /// Says for whom the voter kept its vote.

@@ -24,13 +24,13 @@ use crate::types::{NodeId, Term, Time, TraceContext};
 pub(super) struct Elections {
     current: Option<Election>,
     /// How elections have ended since there was a leader.
-    endings: BTreeSet<Ending>,
+    seen_outcomes: BTreeSet<OutcomeKey>,
     /// How many were left out since the last one that was exported.
     suppressed: u64,
 }
 
 /// An outcome, and the newest reason of a voter against the candidate.
-type Ending = (&'static str, Option<&'static str>);
+type OutcomeKey = (&'static str, Option<&'static str>);
 
 #[derive(Debug)]
 struct Election {
@@ -68,9 +68,9 @@ impl Elections {
     }
 
     /// Exports the present election if it is held back.
-    fn keep(&self, trace: &mut Trace) {
+    fn export_held(&self, trace: &mut Trace) {
         if self.are_held(trace) {
-            trace.tree.keep();
+            trace.tree.export_held();
             trace.newest_election =
                 trace.open.election.map_or(TraceContext::NONE, |root| trace.tree.context(root));
         }
@@ -88,8 +88,8 @@ impl Elections {
         plan.attributes.extend(keys::attributes(event));
         plan.links = links;
         let next = event.term.next().unwrap_or(event.term);
-        let terms = keys::asked_in(&event.who, event.term, RequestKind::PreVote, next);
-        plan.cut = terms.clone().into();
+        let terms = keys::request_terms(&event.who, event.term, RequestKind::PreVote, next);
+        plan.early_end = terms.clone().into();
         trace.redeem_reservation(event);
         let root = match trace.budgets.elections.take(event.at) {
             true => ids::with(trace.reserved.map(Reservation::election), || trace.tree.root(plan)),
@@ -103,7 +103,7 @@ impl Elections {
             attributes.extend(keys::timeout(&waited));
             trace.tree.event(root, "raft.timeout.fired", event.at, attributes);
         }
-        trace.tree.logged(root)
+        trace.tree.log_context(root)
     }
 
     /// Ends the election before, if it is still open.
@@ -124,10 +124,10 @@ impl Elections {
         ballot: Ballot,
     ) -> TraceContext {
         if ballot == Ballot::Vote && self.are_held(trace) && trace.budgets.votes.take(event.at) {
-            self.keep(trace);
+            self.export_held(trace);
         }
         let (Some(election), Some(root)) = (&mut self.current, trace.open.election) else {
-            return trace.note(event);
+            return trace.add_event(event);
         };
         let name = match ballot {
             Ballot::PreVote => span::PRE_VOTE,
@@ -135,14 +135,14 @@ impl Elections {
         };
         let mut plan = trace.plan(event, name, SpanKind::Internal);
         plan.attributes.extend(keys::attributes(event));
-        election.terms = keys::asked_in(&event.who, event.term, ballot.kind(), asked_term);
-        trace.tree.set_cut(root, election.terms.clone().into());
+        election.terms = keys::request_terms(&event.who, event.term, ballot.kind(), asked_term);
+        trace.tree.set_early_end(root, election.terms.clone().into());
         if let Some(before) = trace.open.round.take() {
             trace.tree.end(before, event.at);
         }
         let key = trace.tree.child(root, plan);
         trace.open.round = Some(key);
-        trace.tree.logged(key)
+        trace.tree.log_context(key)
     }
 
     /// A vote that counts.
@@ -169,8 +169,8 @@ impl Elections {
 
     pub(super) fn reach_quorum(&self, trace: &mut Trace, event: &Event) -> TraceContext {
         match trace.open.election {
-            Some(root) => trace.note_on(root, event),
-            None => trace.note(event),
+            Some(root) => trace.add_event_to(root, event),
+            None => trace.add_event(event),
         }
     }
 
@@ -181,28 +181,28 @@ impl Elections {
         votes: Votes,
     ) -> TraceContext {
         let (Some(election), Some(round)) = (&mut self.current, trace.open.round.take()) else {
-            return trace.note(event);
+            return trace.add_event(event);
         };
-        let logged = trace.tree.logged(round);
+        let log_context = trace.tree.log_context(round);
         election.votes = Some(votes);
         for attribute in votes.attributes() {
             trace.tree.set(round, attribute);
         }
         trace.tree.end(round, event.at);
-        logged
+        log_context
     }
 
     /// The node leads, and its no-op has to be committed.
     pub(super) fn elect(&mut self, trace: &mut Trace, event: &Event) -> TraceContext {
-        self.keep(trace);
-        let Some(root) = trace.open.election else { return trace.note(event) };
+        self.export_held(trace);
+        let Some(root) = trace.open.election else { return trace.add_event(event) };
         trace.leaders_election = trace.newest_election;
         trace.leadership = Some(Leadership::new(event.term, trace.newest_election));
-        let logged = trace.note_on(root, event);
+        let log_context = trace.add_event_to(root, event);
         let mut plan = trace.plan(event, span::ESTABLISH, SpanKind::Internal);
         plan.attributes.extend(keys::in_term(&event.who, event.term));
         trace.open.establish = Some(trace.tree.child(root, plan));
-        logged
+        log_context
     }
 
     /// The no-op is committed.
@@ -212,14 +212,14 @@ impl Elections {
         event: &Event,
         durations: impl IntoIterator<Item = KeyValue>,
     ) -> TraceContext {
-        let Some(root) = trace.open.election else { return trace.note(event) };
+        let Some(root) = trace.open.election else { return trace.add_event(event) };
         for duration in durations {
             trace.tree.set(root, duration);
         }
         if let Some(establish) = trace.open.establish.take() {
             trace.tree.end(establish, event.at);
         }
-        trace.tree.logged(root)
+        trace.tree.log_context(root)
     }
 
     pub(super) fn end(
@@ -230,25 +230,25 @@ impl Elections {
         more: impl IntoIterator<Item = KeyValue>,
     ) -> TraceContext {
         let refusal = self.current.as_ref().and_then(|election| election.refusal);
-        if self.endings.insert((outcome.code(), refusal)) {
-            self.keep(trace);
+        if self.seen_outcomes.insert((outcome.code(), refusal)) {
+            self.export_held(trace);
         }
         let is_exported = !self.are_held(trace);
         let election = self.current.as_mut().filter(|election| election.ended.is_none());
         let (Some(election), Some(root)) = (election, trace.open.election) else {
-            return trace.note(event);
+            return trace.add_event(event);
         };
         election.ended = Some(event.at);
         if is_exported && self.suppressed > 0 {
             let suppressed = std::mem::take(&mut self.suppressed);
             trace.tree.set(root, keys::count("raft.elections.suppressed", suppressed));
         }
-        let logged = trace.tree.logged(root);
-        trace.tree.rename(root, keys::named(span::ELECTION, outcome.code()));
+        let log_context = trace.tree.log_context(root);
+        trace.tree.rename(root, keys::outcome_name(span::ELECTION, outcome.code()));
         let terms = election.terms.clone();
-        let told = keys::code("raft.election.outcome", outcome.code());
+        let outcome_code = keys::code("raft.election.outcome", outcome.code());
         let votes = election.votes.into_iter().flat_map(Votes::attributes);
-        for attribute in terms.into_iter().chain([told]).chain(votes).chain(more) {
+        for attribute in terms.into_iter().chain([outcome_code]).chain(votes).chain(more) {
             trace.tree.set(root, attribute);
         }
         if outcome == Outcome::Won {
@@ -257,17 +257,17 @@ impl Elections {
         } else {
             trace.tree.end_children(root, event.at);
         }
-        logged
+        log_context
     }
 
     /// A leader is known: whatever happens from now on is news.
-    pub(super) fn forget_endings(&mut self) {
-        self.endings.clear();
+    pub(super) fn clear_seen_outcomes(&mut self) {
+        self.seen_outcomes.clear();
     }
 
     /// The node is a candidate no longer, which is the last that belongs to a lost election. Nobody
     /// may wait for another event: there may be none for days.
-    pub(super) fn leave(&mut self, trace: &mut Trace, now: Time) {
+    pub(super) fn end_candidacy(&mut self, trace: &mut Trace, now: Time) {
         if self.current.as_ref().is_some_and(|election| election.ended == Some(now)) {
             self.supersede(trace, now);
         }

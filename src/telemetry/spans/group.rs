@@ -13,7 +13,7 @@ use super::heartbeats::Heartbeats;
 use super::leaderless::{self, Detection, Leaderless};
 use super::records::Replication;
 use super::reports;
-use super::requests::{Leaving, Requests, verdict_of};
+use super::requests::{Outgoing, Requests, verdict_of};
 use super::trace::Trace;
 use super::tree::{Key, Tree};
 use super::writes::Writes;
@@ -27,7 +27,7 @@ use crate::telemetry::keys::{self, link};
 use crate::types::{Time, TraceContext};
 
 /// How often stale spans are looked for.
-const SWEEP: Duration = Duration::from_secs(10);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct Group {
@@ -125,28 +125,28 @@ impl Group {
                 elections.end(trace, event, *outcome, more)
             }
             E::LeaderChanged { leader, election, leaderless_since, .. } => {
-                let logged = trace.note(event);
-                elections.forget_endings();
+                let log_context = trace.add_event(event);
+                elections.clear_seen_outcomes();
                 // A leader of its own making counts once it is established.
                 if *leader != event.who.node {
                     trace.leaders_election = *election;
                     self.leaderless.end(trace, event, leader, *leaderless_since);
                     self.transfer.link(trace, *election);
                 }
-                logged
+                log_context
             }
             E::BecameExclusive { after } => leaderless::end_lease_wait(trace, event, *after),
             E::WorkStarted => {
                 if let Some(leadership) = &mut trace.leadership {
                     leadership.begin_work(event.at);
                 }
-                trace.note(event)
+                trace.add_event(event)
             }
             E::LeadershipEnded { .. } => {
                 self.heartbeats.end_round(trace, event.at);
-                let logged = handover::end_leadership(trace, event);
+                let log_context = handover::end_leadership(trace, event);
                 self.replication.end(trace, event.at);
-                logged
+                log_context
             }
             E::TransferStarted { to, cause } => {
                 let caller = self.command.caller(UserCommandKind::Transfer);
@@ -160,7 +160,7 @@ impl Group {
             E::MembersChanged { id, .. } => self.replication.change_members(trace, event, *id),
             E::Committed { id } => self.replication.commit(trace, event, *id),
             E::RequestSent { id, to, kind, asked_term } => {
-                let request = Leaving { id: *id, to, kind: *kind, term: *asked_term };
+                let request = Outgoing { id: *id, to, kind: *kind, term: *asked_term };
                 self.send_request(event, request)
             }
             E::ReplyReceived { .. } | E::CallFailed { .. } => self.end_request(event),
@@ -175,29 +175,30 @@ impl Group {
                 self.calls.answer(trace, event, *call, answer).unwrap_or_default()
             }
             E::PersistStarted { write, causes } => {
-                let above = |cause: &PersistCause| (*cause, waits_for(&self.calls, trace, *cause));
-                let waiting: Vec<_> = causes.iter().map(above).collect();
+                let with_operation =
+                    |cause: &PersistCause| (*cause, waiting_operation(&self.calls, trace, *cause));
+                let waiting: Vec<_> = causes.iter().map(with_operation).collect();
                 self.writes.start(trace, event, *write, waiting)
             }
             E::PersistEnded { write, .. } => self.writes.end(trace, event, *write),
             E::PersistFailed { write, error, .. } => self.writes.fail(trace, event, *write, error),
             E::LeaderLost { leader, leader_term, .. } => {
-                self.leaderless.lose(leader, *leader_term);
-                self.lost_in = trace.note(event);
+                self.leaderless.record_leader_loss(leader, *leader_term);
+                self.lost_in = trace.add_event(event);
                 self.lost_in
             }
             E::RoleChanged { .. } => {
-                let logged = trace.note(event);
-                elections.leave(trace, event.at);
-                logged
+                let log_context = trace.add_event(event);
+                elections.end_candidacy(trace, event.at);
+                log_context
             }
             E::Started { record, .. } => {
                 self.leaderless.start_node(event.at);
                 self.downtime.start_node(event.at, *record);
-                trace.note(event)
+                trace.add_event(event)
             }
             E::Stopped { .. } => self.stop(event),
-            _ => trace.note(event),
+            _ => trace.add_event(event),
         }
     }
 
@@ -209,10 +210,10 @@ impl Group {
         };
         self.elections.supersede(&mut self.trace, event.at);
         self.trace.open.call = None;
-        let links = self.causes_of_campaign(*attempt, *trigger, *call);
+        let links = self.campaign_links(*attempt, *trigger, *call);
         let fires = matches!(trigger, Trigger::ElectionTimeout | Trigger::Startup);
         let fired = waited.filter(|_| fires);
-        let logged = self.elections.start(&mut self.trace, event, links, fired);
+        let log_context = self.elections.start(&mut self.trace, event, links, fired);
         let waiting = waited.map_or(Duration::ZERO, |waited| waited.elapsed);
         self.leaderless.detect(Detection {
             since: last_contact.unwrap_or_else(|| event.at.before(waiting)),
@@ -221,11 +222,11 @@ impl Group {
             waited: *waited,
             sequence: event.sequence,
         });
-        logged
+        log_context
     }
 
     /// Links to the traces that an election follows from.
-    fn causes_of_campaign(
+    fn campaign_links(
         &mut self,
         attempt: u64,
         trigger: Trigger,
@@ -255,7 +256,7 @@ impl Group {
         };
         if let Some(leadership) = &mut self.trace.leadership {
             leadership.established_at = Some(event.at);
-            leadership.workless_since = self.downtime.began(event.at, *leaderless);
+            leadership.workless_since = self.downtime.take_start(event.at, *leaderless);
         }
         let began = leaderless.map(|gap| event.at.before(gap)).or(self.leaderless.started());
         if let Some(began) = began {
@@ -274,7 +275,7 @@ impl Group {
         self.elections.establish(&mut self.trace, event, durations)
     }
 
-    fn send_request(&mut self, event: &Event, request: Leaving<'_>) -> TraceContext {
+    fn send_request(&mut self, event: &Event, request: Outgoing<'_>) -> TraceContext {
         let trace = &mut self.trace;
         let parent = match request.kind {
             RequestKind::PreVote | RequestKind::RequestVote => trace.open.round,
@@ -287,7 +288,7 @@ impl Group {
 
     fn end_request(&mut self, event: &Event) -> TraceContext {
         let (trace, at) = (&mut self.trace, event.at);
-        let (logged, kind) = match &event.kind {
+        let (log_context, kind) = match &event.kind {
             EventKind::ReplyReceived {
                 id,
                 from,
@@ -301,32 +302,33 @@ impl Group {
                 let more = [
                     Some(keys::count("raft.peer.term", reply_term.0)),
                     Some(keys::seconds("raft.rpc.peer_duration", *processing_time)),
-                    keys::asks_vote(*kind)
+                    keys::is_vote_request(*kind)
                         .then(|| keys::seconds("raft.vote.lease_remaining", *remainder)),
                 ];
                 let more = more.into_iter().flatten();
-                let logged = self.requests.answer(trace, *id, at, verdict_of(*kind, verdict), more);
+                let log_context =
+                    self.requests.answer(trace, *id, at, verdict_of(*kind, verdict), more);
                 // Also the answer to a call that was given up: whatever counts is told.
-                if keys::asks_vote(*kind) && *counted == Counted::Yes {
+                if keys::is_vote_request(*kind) && *counted == Counted::Yes {
                     self.elections.receive_vote(trace, event, from, *kind, verdict);
                     if !verdict.is_granted() {
-                        self.leaderless.refuse(from, verdict.code());
+                        self.leaderless.record_refusal(from, verdict.code());
                     }
                 }
-                (logged, *kind)
+                (log_context, *kind)
             }
             EventKind::CallFailed { id, to, kind, error } => {
-                if keys::asks_vote(*kind) {
-                    self.leaderless.miss(to);
+                if keys::is_vote_request(*kind) {
+                    self.leaderless.record_unreachable(to);
                 }
                 (self.requests.fail(trace, *id, at, error), *kind)
             }
             _ => return TraceContext::NONE,
         };
-        if logged.is_some() && kind == RequestKind::Resign {
+        if log_context.is_some() && kind == RequestKind::Resign {
             self.resignation.settle_request(trace, at);
         }
-        logged.unwrap_or_default()
+        log_context.unwrap_or_default()
     }
 
     pub(super) fn record_heartbeat(&mut self, sample: &HeartbeatSample) {
@@ -336,7 +338,7 @@ impl Group {
     }
 
     pub(super) fn record_command(&mut self, command: &UserCommand) {
-        self.command.give(command);
+        self.command.set(command);
     }
 
     pub(super) fn record_state(&mut self, state: &CollectiveState) {
@@ -359,12 +361,12 @@ impl Group {
     /// Ends what the passing of time ends.
     fn settle(&mut self, event: &Event) {
         if !self.trace.is_of(&event.who) {
-            self.forget();
+            self.reset();
         }
-        self.trace.follow(event);
+        self.trace.set_current_event(event);
         self.newest = event.at;
         self.settle_instant(event.at);
-        if event.at.since(self.swept) >= SWEEP || self.requests.are_too_many() {
+        if event.at.since(self.swept) >= SWEEP_INTERVAL || self.requests.are_too_many() {
             self.swept = event.at;
             self.sweep(event.at);
         }
@@ -396,13 +398,13 @@ impl Group {
 
     fn stop(&mut self, event: &Event) -> TraceContext {
         self.calls.drop_all(&mut self.trace, event.at);
-        let logged = self.trace.note(event);
+        let log_context = self.trace.add_event(event);
         self.trace.tree.end_all(event.at);
         // Its last requests are still to be sent, and ask for their contexts.
         let requests = std::mem::take(&mut self.requests);
-        self.forget();
+        self.reset();
         self.requests = requests;
-        logged
+        log_context
     }
 
     /// The node is gone, and nobody knows since when.
@@ -412,14 +414,14 @@ impl Group {
     }
 
     /// Another start of the node knows nothing of the operations of this one.
-    fn forget(&mut self) {
+    fn reset(&mut self) {
         self.abandon();
         *self = Group::of(self.trace.renewed());
     }
 }
 
 /// The operation that waits for a write for that cause.
-fn waits_for(calls: &Calls, trace: &Trace, cause: PersistCause) -> Option<Key> {
+fn waiting_operation(calls: &Calls, trace: &Trace, cause: PersistCause) -> Option<Key> {
     let open = &trace.open;
     match cause {
         PersistCause::Vote { call } | PersistCause::Record { call } => calls.span(call),

@@ -13,7 +13,7 @@ use crate::telemetry::keys::{self, link, span};
 use crate::types::{NodeId, Time, TraceContext};
 
 /// How long the answers to `Resign` are waited for: no event tells that such a call failed.
-const RESIGN_PATIENCE: Duration = Duration::from_secs(1);
+const RESIGN_REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The transfer that this node began. Its span is `transfer` of
 /// [`Operations`](super::trace::Operations).
@@ -50,7 +50,7 @@ impl Transfer {
         let key = trace.tree.root(plan);
         trace.open.transfer = Some(key);
         *self = Transfer::default();
-        trace.tree.logged(key)
+        trace.tree.log_context(key)
     }
 
     /// Another node leads, by this election.
@@ -67,16 +67,16 @@ impl Transfer {
         event: &Event,
         outcome: TransferOutcome,
     ) -> TraceContext {
-        let Some(key) = trace.open.transfer else { return trace.note(event) };
+        let Some(key) = trace.open.transfer else { return trace.add_event(event) };
         self.ended = Some(event.at);
-        let logged = trace.tree.logged(key);
+        let log_context = trace.tree.log_context(key);
         trace.tree.set(key, keys::code("raft.transfer.outcome", outcome.code()));
-        trace.tree.rename(key, keys::named(span::TRANSFER, outcome.code()));
+        trace.tree.rename(key, keys::outcome_name(span::TRANSFER, outcome.code()));
         if self.linked || outcome == TransferOutcome::CalledOff {
             trace.tree.end(key, event.at);
             trace.open.transfer = None;
         }
-        logged
+        log_context
     }
 
     /// Forgets a transfer that was given up.
@@ -113,7 +113,7 @@ struct Resigning {
 impl Resignation {
     pub(super) fn start(&mut self, trace: &mut Trace, event: &Event) -> TraceContext {
         let key = self.open(trace, event).key;
-        trace.note_on(key, event)
+        trace.add_event_to(key, event)
     }
 
     /// A request leaves. Returns the span that it belongs to.
@@ -145,7 +145,7 @@ impl Resignation {
     pub(super) fn settle(&mut self, trace: &mut Trace, now: Time) {
         let is_over = |resigning: &mut Resigning| {
             (resigning.waiting == 0 && resigning.since != now)
-                || now.since(resigning.since) > RESIGN_PATIENCE
+                || now.since(resigning.since) > RESIGN_REPLY_TIMEOUT
         };
         if let Some(Resigning { key, since, .. }) = self.current.take_if(is_over) {
             trace.tree.end(key, since);
@@ -183,11 +183,11 @@ pub(super) fn end_leadership(trace: &mut Trace, event: &Event) -> TraceContext {
         plan.attributes.push(keys::text("raft.leadership.missing", &voters.join(" ")));
     }
     let key = trace.tree.root(plan);
-    trace.tree.rename(key, keys::named(span::LEADERSHIP, cause.code()));
+    trace.tree.rename(key, keys::outcome_name(span::LEADERSHIP, cause.code()));
     if let Some(start) = trace.tree.wall_seconds(key, since) {
         trace.tree.set(key, KeyValue::new("raft.leadership.start", start));
     }
-    let logged = trace.tree.logged(key);
+    let log_context = trace.tree.log_context(key);
     trace.tree.end(key, event.at);
-    logged
+    log_context
 }

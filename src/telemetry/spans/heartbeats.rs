@@ -35,7 +35,7 @@ impl Heartbeats {
             SampleKind::Sent { id, to } => {
                 let Some(round) = self.round else { return };
                 let mut plan = plan(trace, sample, span::HEARTBEAT_REQUEST, SpanKind::Client);
-                trace.address(&mut plan, to, APPEND);
+                trace.add_peer(&mut plan, to, APPEND);
                 let key = trace.tree.child(round, plan);
                 requests.remember(trace, *id, to, APPEND, key);
             }

@@ -19,12 +19,12 @@ pub(super) struct Leaderless {
     /// When the node started, while no leader has been known since.
     started: Option<Time>,
     detection: Option<Detection>,
-    story: Story,
+    campaigns: Campaigns,
 }
 
 /// What this node did to end it, so that one row tells of an outage with thousands of elections.
 #[derive(Debug, Default)]
-struct Story {
+struct Campaigns {
     lost: Option<(NodeId, Term)>,
     attempts: u64,
     lacked_quorum: bool,
@@ -58,31 +58,31 @@ impl Leaderless {
     }
 
     /// The leader is forgotten.
-    pub(super) fn lose(&mut self, leader: &NodeId, term: Term) {
-        self.story = Story { lost: Some((leader.clone(), term)), ..Story::default() };
+    pub(super) fn record_leader_loss(&mut self, leader: &NodeId, term: Term) {
+        self.campaigns = Campaigns { lost: Some((leader.clone(), term)), ..Campaigns::default() };
     }
 
     /// An election of this node ended.
     pub(super) fn end_attempt(&mut self, outcome: Outcome) {
-        self.story.attempts += 1;
-        self.story.lacked_quorum |= outcome == Outcome::QuorumUnreachable;
+        self.campaigns.attempts += 1;
+        self.campaigns.lacked_quorum |= outcome == Outcome::QuorumUnreachable;
     }
 
-    pub(super) fn refuse(&mut self, voter: &NodeId, reason: &'static str) {
-        *self.story.refused.entry((voter.clone(), reason)).or_default() += 1;
-        self.story.unreachable.remove(voter);
+    pub(super) fn record_refusal(&mut self, voter: &NodeId, reason: &'static str) {
+        *self.campaigns.refused.entry((voter.clone(), reason)).or_default() += 1;
+        self.campaigns.unreachable.remove(voter);
     }
 
-    pub(super) fn miss(&mut self, voter: &NodeId) {
-        self.story.unreachable.insert(voter.clone());
+    pub(super) fn record_unreachable(&mut self, voter: &NodeId) {
+        self.campaigns.unreachable.insert(voter.clone());
     }
 
     /// Why there was none, as far as this node can tell.
     fn cause(&self, leader: &NodeId, term: Term) -> &'static str {
-        match &self.story.lost {
+        match &self.campaigns.lost {
             // The others had it all the time.
             Some((lost, before)) if (lost, *before) == (leader, term) => "isolated",
-            _ if self.story.lacked_quorum => "no_quorum",
+            _ if self.campaigns.lacked_quorum => "no_quorum",
             None if self.started.is_some() => "startup",
             _ => "failover",
         }
@@ -107,11 +107,11 @@ impl Leaderless {
             keys::seconds("raft.leaderless.duration", event.at.since(since)),
             keys::code("raft.leaderless.cause", cause),
         ]);
-        plan.attributes.extend(std::mem::take(&mut self.story).attributes());
+        plan.attributes.extend(std::mem::take(&mut self.campaigns).attributes());
         plan.attributes.extend(keys::summary(event));
         plan.links.extend(trace.leader_elected_by());
         let root = trace.tree.root(plan);
-        trace.tree.rename(root, keys::named(span::LEADERLESS, cause));
+        trace.tree.rename(root, keys::outcome_name(span::LEADERLESS, cause));
         if let Some(detection) = self.detection.take() {
             let mut plan = trace.plan(event, span::DETECT, SpanKind::Internal);
             plan.attributes.retain(|attribute| attribute.key.as_str() != keys::SEQUENCE);
@@ -137,21 +137,21 @@ impl Leaderless {
 /// This node is exclusive, so long after its election. If it had to wait for that, the wait is a span:
 /// a root, since it is ten times as long as the election, which would be a sliver beside it.
 pub(super) fn end_lease_wait(trace: &mut Trace, event: &Event, after: Duration) -> TraceContext {
-    let Some(leadership) = &mut trace.leadership else { return trace.note(event) };
+    let Some(leadership) = &mut trace.leadership else { return trace.add_event(event) };
     leadership.exclusive_after = Some(after);
     let Some(since) = leadership.established_at.filter(|since| *since < event.at) else {
-        return trace.note(event);
+        return trace.add_event(event);
     };
     let mut plan = trace.plan_at(&event.who, since, span::LEASE_WAIT, SpanKind::Internal);
     plan.attributes.extend(keys::in_term(&event.who, event.term));
     plan.links.extend(trace.elected_by());
     let root = trace.tree.root(plan);
-    let logged = trace.note_on(root, event);
+    let log_context = trace.add_event_to(root, event);
     trace.tree.end(root, event.at);
-    logged
+    log_context
 }
 
-impl Story {
+impl Campaigns {
     fn attributes(self) -> Vec<KeyValue> {
         let refused = self.refused.iter();
         let refused: Vec<String> =

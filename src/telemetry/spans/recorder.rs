@@ -12,7 +12,7 @@ use crate::types::TraceContext;
 
 /// Who records a span.
 pub(super) enum Recorder {
-    Nobody,
+    Noop,
     Provider(BoxedSpan),
     Memory(Draft),
 }
@@ -39,9 +39,9 @@ impl Draft {
     pub(super) fn export(
         self,
         tracer: &BoxedTracer,
-        above: TraceContext,
+        parent: TraceContext,
     ) -> (Recorder, TraceContext) {
-        let (mut recorder, context) = start(tracer, self.builder, above, false);
+        let (mut recorder, context) = start(tracer, self.builder, parent, false);
         if let Some(failure) = self.failure {
             recorder.fail(failure);
         }
@@ -49,7 +49,7 @@ impl Draft {
             Some(end) => recorder.end(end),
             None => return (recorder, context),
         }
-        (Recorder::Nobody, context)
+        (Recorder::Noop, context)
     }
 }
 
@@ -57,28 +57,28 @@ impl Draft {
 pub(super) fn start(
     tracer: &BoxedTracer,
     builder: SpanBuilder,
-    above: TraceContext,
+    parent: TraceContext,
     is_remote: bool,
 ) -> (Recorder, TraceContext) {
     // Never `Context::current()`: an election is no child of whatever the application does just
     // now.
-    let around = match above.is_valid() {
-        true => Context::new().with_remote_span_context(span_context(above, is_remote)),
+    let otel_context = match parent.is_valid() {
+        true => Context::new().with_remote_span_context(span_context(parent, is_remote)),
         false => Context::new(),
     };
-    let span = tracer.build_with_context(builder, &around);
+    let span = tracer.build_with_context(builder, &otel_context);
     let context = trace_context(span.span_context());
     // Without a provider the API echoes the parent: that is no span, and no context to hand on.
-    match context.is_valid() && context.span_id != above.span_id {
+    match context.is_valid() && context.span_id != parent.span_id {
         true => (Recorder::Provider(span), context),
-        false => (Recorder::Nobody, TraceContext::NONE),
+        false => (Recorder::Noop, TraceContext::NONE),
     }
 }
 
 impl Recorder {
     pub(super) fn set(&mut self, attribute: KeyValue) {
         match self {
-            Recorder::Nobody => {}
+            Recorder::Noop => {}
             Recorder::Provider(span) => span.set_attribute(attribute),
             Recorder::Memory(Draft { builder, .. }) => {
                 builder.attributes.get_or_insert_default().push(attribute);
@@ -88,7 +88,7 @@ impl Recorder {
 
     pub(super) fn rename(&mut self, name: String) {
         match self {
-            Recorder::Nobody => {}
+            Recorder::Noop => {}
             Recorder::Provider(span) => span.update_name(name),
             Recorder::Memory(draft) => draft.builder.name = name.into(),
         }
@@ -96,7 +96,7 @@ impl Recorder {
 
     pub(super) fn event(&mut self, name: &'static str, at: SystemTime, attributes: Vec<KeyValue>) {
         match self {
-            Recorder::Nobody => {}
+            Recorder::Noop => {}
             Recorder::Provider(span) => span.add_event_with_timestamp(name, at, attributes),
             Recorder::Memory(Draft { builder, .. }) => {
                 builder.events.get_or_insert_default().push(Event::new(name, at, attributes, 0));
@@ -107,7 +107,7 @@ impl Recorder {
     pub(super) fn link(&mut self, to: TraceContext, attributes: Vec<KeyValue>) {
         let to = span_context(to, true);
         match self {
-            Recorder::Nobody => {}
+            Recorder::Noop => {}
             Recorder::Provider(span) => span.add_link(to, attributes),
             Recorder::Memory(Draft { builder, .. }) => {
                 builder.links.get_or_insert_default().push(Link::new(to, attributes, 0));
@@ -117,7 +117,7 @@ impl Recorder {
 
     pub(super) fn fail(&mut self, description: String) {
         match self {
-            Recorder::Nobody => {}
+            Recorder::Noop => {}
             Recorder::Provider(span) => span.set_status(Status::error(description)),
             Recorder::Memory(draft) => draft.failure = Some(description),
         }

@@ -21,12 +21,12 @@ impl Replication {
         cause: RecordCause,
     ) -> TraceContext {
         if let Some(key) = trace.open.establish.filter(|_| cause == RecordCause::NoOp) {
-            return trace.note_on(key, event);
+            return trace.add_event_to(key, event);
         }
         self.end(trace, event.at);
         let key = trace.take_transition(event);
         (self.record, trace.open.record) = (Some(id), Some(key));
-        trace.note_on(key, event)
+        trace.add_event_to(key, event)
     }
 
     /// The members of a record belong to its replication.
@@ -37,8 +37,8 @@ impl Replication {
         id: RecordId,
     ) -> TraceContext {
         match trace.open.record {
-            Some(key) if self.record == Some(id) => trace.note_on(key, event),
-            _ => trace.note(event),
+            Some(key) if self.record == Some(id) => trace.add_event_to(key, event),
+            _ => trace.add_event(event),
         }
     }
 
@@ -50,13 +50,13 @@ impl Replication {
     ) -> TraceContext {
         let replicated = trace.open.record.filter(|_| self.record.is_some_and(|own| own <= id));
         if let Some(key) = replicated {
-            let logged = trace.note_on(key, event);
+            let log_context = trace.add_event_to(key, event);
             self.end(trace, event.at);
-            return logged;
+            return log_context;
         }
         match trace.open.establish.filter(|key| trace.tree.is_open(*key)) {
-            Some(key) => trace.note_on(key, event),
-            None => trace.note(event),
+            Some(key) => trace.add_event_to(key, event),
+            None => trace.add_event(event),
         }
     }
 

@@ -6,7 +6,7 @@ use opentelemetry::KeyValue;
 use opentelemetry::trace::SpanKind;
 
 use super::trace::{Trace, unanswered};
-use super::tree::{Cut, Key, Plan};
+use super::tree::{EarlyEnd, Key, Plan};
 use crate::event::{Ballot, Event};
 use crate::message::{CallError, RequestId, RequestKind, Verdict};
 use crate::telemetry::ids;
@@ -38,12 +38,12 @@ struct Sent {
     /// How often it was sent again.
     retries: u64,
     /// Whether it is the first that failed.
-    is_news: bool,
+    is_first_failure: bool,
 }
 
 /// A request that leaves.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Leaving<'a> {
+pub(super) struct Outgoing<'a> {
     pub(super) id: RequestId,
     pub(super) to: &'a NodeId,
     pub(super) kind: RequestKind,
@@ -61,17 +61,17 @@ impl Requests {
         &mut self,
         trace: &mut Trace,
         event: &Event,
-        request: Leaving<'_>,
+        request: Outgoing<'_>,
         parent: Option<Key>,
     ) -> TraceContext {
-        let Leaving { id, to, kind, term } = request;
+        let Outgoing { id, to, kind, term } = request;
         let failed = self.failed.remove(to).filter(|failed| trace.tree.is_open(failed.key));
         if let Some(failed) = failed.filter(|failed| failed.kind == kind) {
             return self.repeat(trace, id, failed);
         }
         let mut plan = trace.plan(event, keys::client(kind), SpanKind::Client);
-        trace.address(&mut plan, to, kind);
-        plan.attributes.extend(keys::asked_in(&event.who, event.term, kind, term));
+        trace.add_peer(&mut plan, to, kind);
+        plan.attributes.extend(keys::request_terms(&event.who, event.term, kind, term));
         let key = match parent {
             Some(parent) => {
                 let reserved = trace.reserved.filter(|_| Ballot::of(kind).is_some());
@@ -86,18 +86,18 @@ impl Requests {
             && kind == RequestKind::AppendEntries
             && let Some(before) = self.catching_up.insert(to.clone(), key)
         {
-            trace.tree.cut(before, event.at);
+            trace.tree.end_early(before, event.at);
         }
         self.remember(trace, id, to, kind, key);
-        trace.tree.logged(key)
+        trace.tree.log_context(key)
     }
 
     /// One span tells of all that is asked of a voter in a round.
     fn repeat(&mut self, trace: &mut Trace, id: RequestId, failed: Sent) -> TraceContext {
         let (key, retries) = (failed.key, failed.retries + 1);
-        trace.tree.set_cut(key, [unanswered(failed.kind)].into());
+        trace.tree.set_early_end(key, [unanswered(failed.kind)].into());
         self.sent.insert(id, Sent { retries, ..failed });
-        trace.tree.logged(key)
+        trace.tree.log_context(key)
     }
 
     /// Remembers the span of a request until its answer.
@@ -110,7 +110,7 @@ impl Requests {
         key: Key,
     ) {
         let (context, to) = (trace.tree.context(key), to.clone());
-        self.sent.insert(id, Sent { key, context, to, kind, retries: 0, is_news: false });
+        self.sent.insert(id, Sent { key, context, to, kind, retries: 0, is_first_failure: false });
     }
 
     /// Ends the span with its verdict. Returns `None` for a request that is not known.
@@ -123,13 +123,13 @@ impl Requests {
         more: impl IntoIterator<Item = KeyValue>,
     ) -> Option<TraceContext> {
         let sent = self.sent.remove(&id)?;
-        let logged = trace.tree.logged(sent.key);
+        let log_context = trace.tree.log_context(sent.key);
         self.unreachable.remove(&sent.to);
         for attribute in verdict.into_iter().chain(more).chain(retried(sent.retries)) {
             trace.tree.set(sent.key, attribute);
         }
         trace.tree.end(sent.key, at);
-        Some(if logged.is_valid() { logged } else { sent.context })
+        Some(if log_context.is_valid() { log_context } else { sent.context })
     }
 
     /// Ends the span of a call that brought no answer.
@@ -142,21 +142,21 @@ impl Requests {
     ) -> Option<TraceContext> {
         let mut sent = self.sent.remove(&id)?;
         let (key, context) = (sent.key, sent.context);
-        let logged = trace.tree.logged(key);
-        sent.is_news |= self.unreachable.insert(sent.to.clone());
+        let log_context = trace.tree.log_context(key);
+        sent.is_first_failure |= self.unreachable.insert(sent.to.clone());
         let kind = keys::code(keys::ERROR_TYPE, error.code());
-        let cut = Cut {
+        let early_end = EarlyEnd {
             attributes: [kind].into_iter().chain(retried(sent.retries)).collect(),
-            failure: sent.is_news.then(|| error.to_string()),
+            failure: sent.is_first_failure.then(|| error.to_string()),
             at: Some(at),
-            outlasts: false,
+            outlives_parent: false,
         };
-        trace.tree.set_cut(key, cut);
-        match keys::asks_vote(sent.kind) {
+        trace.tree.set_early_end(key, early_end);
+        match keys::is_vote_request(sent.kind) {
             true => drop(self.failed.insert(sent.to.clone(), sent)),
-            false => trace.tree.cut(key, at),
+            false => trace.tree.end_early(key, at),
         }
-        Some(if logged.is_valid() { logged } else { context })
+        Some(if log_context.is_valid() { log_context } else { context })
     }
 
     pub(super) fn are_too_many(&self) -> bool {

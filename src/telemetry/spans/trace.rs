@@ -9,7 +9,7 @@ use opentelemetry::trace::SpanKind;
 
 use super::Setup;
 use super::budget::Budgets;
-use super::tree::{Cut, Key, Plan, Tree};
+use super::tree::{EarlyEnd, Key, Plan, Tree};
 use crate::event::{Event, EventKind};
 use crate::message::{Identity, RequestKind};
 use crate::observer::Reservation;
@@ -40,7 +40,7 @@ pub(super) struct Trace {
     /// What changed at this instant without belonging to an operation.
     transition: Option<(Time, Key)>,
     /// Transitions whose writes have not ended yet.
-    lingering: Vec<Key>,
+    awaiting_writes: Vec<Key>,
 }
 
 /// The open operations that the spans and events of others belong to. Each is set and cleared by
@@ -111,14 +111,14 @@ impl Trace {
             who: None,
             sequence: 0,
             transition: None,
-            lingering: Vec::new(),
+            awaiting_writes: Vec::new(),
         }
     }
 
     /// Reserves ids for the next election, if that is sure to be exported with them. Until then
     /// nothing else spends the budget.
     pub(super) fn reserve(&mut self, now: Time) -> Option<Reservation> {
-        if !self.tree.takes_ids() || !self.budgets.elections.has_token(now) {
+        if !self.tree.accepts_reserved_ids() || !self.budgets.elections.has_token(now) {
             return None;
         }
         let after = self.election_started;
@@ -146,9 +146,9 @@ impl Trace {
     }
 
     /// Whose the next spans are.
-    pub(super) fn follow(&mut self, event: &Event) {
+    pub(super) fn set_current_event(&mut self, event: &Event) {
         if self.who.is_none() {
-            self.tree.belong_to(&event.who);
+            self.tree.select_provider(&event.who);
         }
         self.who = Some(Arc::clone(&event.who));
         self.sequence = event.sequence;
@@ -156,24 +156,24 @@ impl Trace {
 
     /// Adds the event to the operation that it belongs to, or to a transition of its own, so that
     /// none is orphaned. Returns the context for its log line.
-    pub(super) fn note(&mut self, event: &Event) -> TraceContext {
+    pub(super) fn add_event(&mut self, event: &Event) -> TraceContext {
         if let Some(key) = self.operation(event.at) {
-            return self.note_on(key, event);
+            return self.add_event_to(key, event);
         }
         let key = self.transition(event);
-        let logged = self.note_on(key, event);
-        if !is_followed(&event.kind) {
+        let log_context = self.add_event_to(key, event);
+        if !may_have_more_events(&event.kind) {
             self.end_transition(event.at);
         }
-        logged
+        log_context
     }
 
     /// Adds the event to that span.
-    pub(super) fn note_on(&mut self, key: Key, event: &Event) -> TraceContext {
+    pub(super) fn add_event_to(&mut self, key: Key, event: &Event) -> TraceContext {
         let mut attributes = keys::attributes(event);
         attributes.push(keys::count(keys::SEQUENCE, event.sequence));
         self.tree.event(key, event.kind.name(), event.at, attributes);
-        self.tree.logged(key)
+        self.tree.log_context(key)
     }
 
     /// The open operation that an event belongs to which names none.
@@ -230,16 +230,16 @@ impl Trace {
     fn end_transition(&mut self, at: Time) {
         let Some((_, key)) = self.transition.take() else { return };
         match self.tree.has_children(key) {
-            true => self.lingering.push(key),
+            true => self.awaiting_writes.push(key),
             false => self.tree.end(key, at),
         }
     }
 
     /// Ends the transitions whose last write has just ended.
-    pub(super) fn end_lingering(&mut self, at: Time) {
-        for key in std::mem::take(&mut self.lingering) {
+    pub(super) fn end_written_transitions(&mut self, at: Time) {
+        for key in std::mem::take(&mut self.awaiting_writes) {
             match self.tree.has_children(key) {
-                true => self.lingering.push(key),
+                true => self.awaiting_writes.push(key),
                 false => self.tree.end(key, at),
             }
         }
@@ -249,7 +249,7 @@ impl Trace {
     pub(super) fn sweep(&mut self, now: Time) {
         self.tree.sweep(now);
         let tree = &self.tree;
-        self.lingering.retain(|key| tree.is_open(*key));
+        self.awaiting_writes.retain(|key| tree.is_open(*key));
     }
 
     /// A span with the attributes of every span.
@@ -275,7 +275,7 @@ impl Trace {
             KeyValue::new("raft.node.start", format!("{:016x}", who.start_id.0)),
             self.sequence(),
         ];
-        Plan { name, kind, at, attributes, links: Vec::new(), cut: Cut::default() }
+        Plan { name, kind, at, attributes, links: Vec::new(), early_end: EarlyEnd::default() }
     }
 
     /// The sequence of the newest event, as an attribute.
@@ -284,8 +284,8 @@ impl Trace {
     }
 
     /// Adds the attributes of a request to another node.
-    pub(super) fn address(&self, plan: &mut Plan, to: &NodeId, kind: RequestKind) {
-        plan.cut = [unanswered(kind)].into();
+    pub(super) fn add_peer(&self, plan: &mut Plan, to: &NodeId, kind: RequestKind) {
+        plan.early_end = [unanswered(kind)].into();
         let service = self.setup.service(to);
         plan.attributes.extend([
             keys::node("raft.peer.id", to),
@@ -327,7 +327,7 @@ pub(super) fn unanswered(kind: RequestKind) -> KeyValue {
 
 /// Whether more of the same change may follow at the same instant. Everything else is exported at
 /// once: nobody tells when an instant is over, and a healthy node may report nothing for days.
-fn is_followed(kind: &EventKind) -> bool {
+fn may_have_more_events(kind: &EventKind) -> bool {
     matches!(
         kind,
         EventKind::LeaderLost { .. }

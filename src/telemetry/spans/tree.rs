@@ -25,7 +25,7 @@ const EVENTS_MAX: usize = 60;
 /// More open spans than these, and the oldest end: memory is bounded whatever happens.
 const OPEN_MAX: usize = 1024;
 /// A span without any news for so long is given up.
-const STALE: Duration = Duration::from_secs(600);
+const STALE_AFTER: Duration = Duration::from_secs(600);
 /// How many traces keep their anchor, so that all spans of one trace are placed by one reading of
 /// the clocks.
 const ANCHORS_MAX: usize = 16;
@@ -47,12 +47,12 @@ pub(super) struct Plan {
     pub(super) at: Time,
     pub(super) attributes: Vec<KeyValue>,
     pub(super) links: Links,
-    pub(super) cut: Cut,
+    pub(super) early_end: EarlyEnd,
 }
 
 /// How a span ends if what it waits for does not come.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Cut {
+pub(super) struct EarlyEnd {
     /// What it then says of itself.
     pub(super) attributes: Vec<KeyValue>,
     /// Makes it an error.
@@ -60,22 +60,22 @@ pub(super) struct Cut {
     /// When it ended, if that was before.
     pub(super) at: Option<Time>,
     /// Whether it goes on when the span above it ends.
-    pub(super) outlasts: bool,
+    pub(super) outlives_parent: bool,
 }
 
-impl<const N: usize> From<[KeyValue; N]> for Cut {
-    fn from(attributes: [KeyValue; N]) -> Cut {
-        Cut { attributes: attributes.into(), ..Cut::default() }
+impl<const N: usize> From<[KeyValue; N]> for EarlyEnd {
+    fn from(attributes: [KeyValue; N]) -> EarlyEnd {
+        EarlyEnd { attributes: attributes.into(), ..EarlyEnd::default() }
     }
 }
 
 /// The open spans of one group.
 pub(super) struct Tree {
-    made_from: Source,
+    configured: Source,
     source: Source,
     clocks: Clocks,
     drops: Arc<Drops>,
-    open: BTreeMap<Key, Open>,
+    open: BTreeMap<Key, OpenSpan>,
     next: u64,
     anchors: VecDeque<(u128, Anchor)>,
     /// What has ended of the trace that is held back, with its parent. There is one such at a time.
@@ -86,13 +86,13 @@ pub(super) struct Tree {
     pub(super) newest_root: Option<TraceContext>,
 }
 
-struct Open {
+struct OpenSpan {
     recorder: Recorder,
     /// What requests carry; none where nobody records, and not sampled while it is held back.
     context: TraceContext,
     /// What log lines name: the same, or the caller's where nobody records here. None while it is
     /// held back: they must not name what is never found.
-    logged: TraceContext,
+    log_context: TraceContext,
     tracer: Arc<BoxedTracer>,
     anchor: Anchor,
     start: Time,
@@ -101,31 +101,31 @@ struct Open {
     parent: Option<Key>,
     /// Those of a root, until there is a child to bear them.
     links: Links,
-    cut: Cut,
+    early_end: EarlyEnd,
     events: usize,
     events_dropped: u64,
 }
 
-impl Open {
+impl OpenSpan {
     /// What nobody records.
-    fn silent(
+    fn unrecorded(
         at: Time,
         parent: Option<Key>,
-        logged: TraceContext,
+        log_context: TraceContext,
         tracer: Arc<BoxedTracer>,
         anchor: Anchor,
-    ) -> Open {
-        Open {
-            recorder: Recorder::Nobody,
+    ) -> OpenSpan {
+        OpenSpan {
+            recorder: Recorder::Noop,
             context: TraceContext::NONE,
-            logged,
+            log_context,
             tracer,
             anchor,
             start: at,
             last: at,
             parent,
             links: Vec::new(),
-            cut: Cut::default(),
+            early_end: EarlyEnd::default(),
             events: 0,
             events_dropped: 0,
         }
@@ -135,7 +135,7 @@ impl Open {
 impl Tree {
     pub(super) fn new(source: Source, clocks: Clocks, drops: Arc<Drops>) -> Self {
         Tree {
-            made_from: source.clone(),
+            configured: source.clone(),
             source,
             clocks,
             drops,
@@ -150,7 +150,7 @@ impl Tree {
 
     /// An empty one of the same making.
     pub(super) fn renewed(&self) -> Tree {
-        Tree::new(self.made_from.clone(), Arc::clone(&self.clocks), Arc::clone(&self.drops))
+        Tree::new(self.configured.clone(), Arc::clone(&self.clocks), Arc::clone(&self.drops))
     }
 
     /// Whether spans get a context, judged by the newest one.
@@ -160,13 +160,13 @@ impl Tree {
 
     /// Whether the provider is one of `telemetry::init`, which keeps every election and takes
     /// [chosen ids](crate::telemetry::ids).
-    pub(super) fn takes_ids(&self) -> bool {
-        self.has_contexts && matches!(self.made_from, Source::ByIdentity(_))
+    pub(super) fn accepts_reserved_ids(&self) -> bool {
+        self.has_contexts && matches!(self.configured, Source::ByIdentity(_))
     }
 
     /// Finds the provider of that start of a node, where each has its own.
-    pub(super) fn belong_to(&mut self, who: &Identity) {
-        if let Source::ByIdentity(provider) = &self.made_from {
+    pub(super) fn select_provider(&mut self, who: &Identity) {
+        if let Source::ByIdentity(provider) = &self.configured {
             self.source = provider(who).map_or(Source::Nowhere, Source::Given);
         }
     }
@@ -185,10 +185,10 @@ impl Tree {
         if !is_routine {
             self.newest_root = Some(self.context(key));
         }
-        self.pass_on(key, links)
+        self.defer_links(key, links)
     }
 
-    fn pass_on(&mut self, root: Key, links: Links) -> Key {
+    fn defer_links(&mut self, root: Key, links: Links) -> Key {
         if let Some(open) = self.open.get_mut(&root) {
             open.links = links;
         }
@@ -214,11 +214,11 @@ impl Tree {
     }
 
     /// Opens what stands for a trace that is left out: nothing below it is recorded.
-    pub(super) fn mute(&mut self, at: Time) -> Key {
+    pub(super) fn suppress(&mut self, at: Time) -> Key {
         Drops::count(&self.drops.elections);
         let tracer = Arc::new(BoxedTracer::new(Box::new(NoopTracer::new())));
         let anchor = Anchor { wall: SystemTime::UNIX_EPOCH, at: Time::ZERO };
-        self.insert(Open::silent(at, None, TraceContext::NONE, tracer, anchor))
+        self.insert(OpenSpan::unrecorded(at, None, TraceContext::NONE, tracer, anchor))
     }
 
     /// Opens the first span of a trace that is held back: it is exported from [`Tree::keep`] on, and
@@ -228,7 +228,7 @@ impl Tree {
         let links = std::mem::take(&mut plan.links);
         let (tracer, anchor) = (self.source.tracer(), (self.clocks)());
         let key = self.draft(plan, None, rand::random(), tracer, anchor);
-        self.pass_on(key, links)
+        self.defer_links(key, links)
     }
 
     fn draft(
@@ -239,12 +239,12 @@ impl Tree {
         tracer: Arc<BoxedTracer>,
         anchor: Anchor,
     ) -> Key {
-        let (at, cut) = (plan.at, plan.cut.clone());
+        let (at, early_end) = (plan.at, plan.early_end.clone());
         let recorder = Recorder::Memory(Draft::new(builder(plan, anchor)));
         let context = TraceContext { trace_id, span_id: rand::random(), flags: 0 };
         self.has_contexts = true;
-        let silent = Open::silent(at, parent, TraceContext::NONE, tracer, anchor);
-        self.insert(Open { recorder, context, cut, ..silent })
+        let unrecorded = OpenSpan::unrecorded(at, parent, TraceContext::NONE, tracer, anchor);
+        self.insert(OpenSpan { recorder, context, early_end, ..unrecorded })
     }
 
     /// Whether the trace of that span is held back.
@@ -253,10 +253,10 @@ impl Tree {
     }
 
     /// Exports the trace that is held back, from its start; what follows is recorded as ever.
-    pub(super) fn keep(&mut self) {
+    pub(super) fn export_held(&mut self) {
         let mut held = std::mem::take(&mut self.held);
         for (key, open) in &mut self.open {
-            match std::mem::replace(&mut open.recorder, Recorder::Nobody) {
+            match std::mem::replace(&mut open.recorder, Recorder::Noop) {
                 Recorder::Memory(draft) => held.push((*key, open.parent, draft)),
                 other => open.recorder = other,
             }
@@ -265,15 +265,15 @@ impl Tree {
         let tracer = self.source.tracer();
         let mut contexts: BTreeMap<Key, TraceContext> = BTreeMap::new();
         for (key, parent, draft) in held {
-            let above = parent.and_then(|parent| contexts.get(&parent).copied());
-            let (recorder, context) = draft.export(&tracer, above.unwrap_or_default());
+            let parent_span = parent.and_then(|parent| contexts.get(&parent).copied());
+            let (recorder, context) = draft.export(&tracer, parent_span.unwrap_or_default());
             contexts.insert(key, context);
             let Some(open) = self.open.get_mut(&key) else { continue };
-            (open.recorder, open.context, open.logged) = (recorder, context, context);
+            (open.recorder, open.context, open.log_context) = (recorder, context, context);
             open.tracer = Arc::clone(&tracer);
             let anchor = open.anchor;
             if context.is_valid() {
-                self.remember(context.trace_id, anchor);
+                self.remember_anchor(context.trace_id, anchor);
             }
         }
     }
@@ -284,30 +284,34 @@ impl Tree {
         self.held.clear();
         for open in self.open.values_mut() {
             if matches!(open.recorder, Recorder::Memory(_)) {
-                open.recorder = Recorder::Nobody;
+                open.recorder = Recorder::Noop;
             }
         }
     }
 
     /// Whether spans of that trace were recorded here lately.
-    pub(super) fn knows(&self, context: TraceContext) -> bool {
+    pub(super) fn is_recent_trace(&self, context: TraceContext) -> bool {
         context.is_valid() && self.anchors.iter().any(|(trace, _)| *trace == context.trace_id)
     }
 
     /// Opens a span below another; a root where that one has ended.
     pub(super) fn child(&mut self, parent: Key, mut plan: Plan) -> Key {
-        let Some(above) = self.open.get_mut(&parent) else { return self.root(plan) };
-        above.last = above.last.max(plan.at);
+        let Some(parent_span) = self.open.get_mut(&parent) else { return self.root(plan) };
+        parent_span.last = parent_span.last.max(plan.at);
         mirror_links(&mut plan);
-        plan.links.append(&mut above.links);
-        let (tracer, anchor) = (Arc::clone(&above.tracer), above.anchor);
-        let (context, logged) = (above.context, above.logged);
-        match above.recorder {
+        plan.links.append(&mut parent_span.links);
+        let (tracer, anchor) = (Arc::clone(&parent_span.tracer), parent_span.anchor);
+        let (context, log_context) = (parent_span.context, parent_span.log_context);
+        match parent_span.recorder {
             Recorder::Provider(_) => self.start(plan, Some(parent), context, tracer, anchor),
             Recorder::Memory(_) => self.draft(plan, Some(parent), context.trace_id, tracer, anchor),
-            Recorder::Nobody => {
-                self.insert(Open::silent(plan.at, Some(parent), logged, tracer, anchor))
-            }
+            Recorder::Noop => self.insert(OpenSpan::unrecorded(
+                plan.at,
+                Some(parent),
+                log_context,
+                tracer,
+                anchor,
+            )),
         }
     }
 
@@ -315,23 +319,23 @@ impl Tree {
         &mut self,
         plan: Plan,
         parent: Option<Key>,
-        above: TraceContext,
+        parent_span: TraceContext,
         tracer: Arc<BoxedTracer>,
         anchor: Anchor,
     ) -> Key {
-        let (at, cut) = (plan.at, plan.cut.clone());
+        let (at, early_end) = (plan.at, plan.early_end.clone());
         let builder = builder(plan, anchor);
-        let (recorder, context) = recorder::start(&tracer, builder, above, parent.is_none());
+        let (recorder, context) = recorder::start(&tracer, builder, parent_span, parent.is_none());
         self.has_contexts = context.is_valid();
         if context.is_valid() {
-            self.remember(context.trace_id, anchor);
+            self.remember_anchor(context.trace_id, anchor);
         }
-        let logged = if context.is_valid() { context } else { above };
-        let silent = Open::silent(at, parent, logged, tracer, anchor);
-        self.insert(Open { recorder, context, cut, ..silent })
+        let log_context = if context.is_valid() { context } else { parent_span };
+        let unrecorded = OpenSpan::unrecorded(at, parent, log_context, tracer, anchor);
+        self.insert(OpenSpan { recorder, context, early_end, ..unrecorded })
     }
 
-    fn insert(&mut self, open: Open) -> Key {
+    fn insert(&mut self, open: OpenSpan) -> Key {
         if let Some(oldest) =
             self.open.keys().next().copied().filter(|_| self.open.len() >= OPEN_MAX)
         {
@@ -344,7 +348,7 @@ impl Tree {
         key
     }
 
-    fn remember(&mut self, trace: u128, anchor: Anchor) {
+    fn remember_anchor(&mut self, trace: u128, anchor: Anchor) {
         if self.anchors.iter().any(|(known, _)| *known == trace) {
             return;
         }
@@ -370,8 +374,8 @@ impl Tree {
     }
 
     /// The context that a log line names.
-    pub(super) fn logged(&self, key: Key) -> TraceContext {
-        self.open.get(&key).map_or(TraceContext::NONE, |open| open.logged)
+    pub(super) fn log_context(&self, key: Key) -> TraceContext {
+        self.open.get(&key).map_or(TraceContext::NONE, |open| open.log_context)
     }
 
     /// A point in time as the span's anchor places it, in seconds since 1970.
@@ -419,15 +423,15 @@ impl Tree {
         let Some(open) = self.open.get_mut(&key).filter(|_| to.is_valid()) else { return };
         open.recorder.set(mirror(relation, to));
         let is_root = open.parent.is_none();
-        let bearer = match self.open.values_mut().find(|open| open.parent == Some(key)) {
+        let holder = match self.open.values_mut().find(|open| open.parent == Some(key)) {
             Some(child) if is_root => Some(child),
             _ => self.open.get_mut(&key),
         };
-        let Some(bearer) = bearer else { return };
-        if bearer.parent.is_none() {
-            bearer.links.push((relation, to));
+        let Some(holder) = holder else { return };
+        if holder.parent.is_none() {
+            holder.links.push((relation, to));
         } else {
-            bearer.recorder.link(to, vec![keys::code(keys::LINK_TYPE, relation)]);
+            holder.recorder.link(to, vec![keys::code(keys::LINK_TYPE, relation)]);
         }
     }
 
@@ -447,8 +451,8 @@ impl Tree {
         // What took no time at all on the node's clock still lasts a nanosecond: Jaeger calls it a
         // negative duration, and warns, otherwise.
         let at = open.last.max(at).max(open.start + Duration::from_nanos(1));
-        if let Some(above) = open.parent.and_then(|parent| self.open.get_mut(&parent)) {
-            above.last = above.last.max(at);
+        if let Some(parent_span) = open.parent.and_then(|parent| self.open.get_mut(&parent)) {
+            parent_span.last = parent_span.last.max(at);
         }
         if open.events_dropped > 0 {
             open.recorder.set(keys::count("raft.events.dropped", open.events_dropped));
@@ -463,18 +467,18 @@ impl Tree {
 
     /// Ends what is open below the span.
     pub(super) fn end_children(&mut self, key: Key, at: Time) {
-        let ends = |open: &Open| open.parent == Some(key) && !open.cut.outlasts;
-        let below: Vec<Key> =
+        let ends = |open: &OpenSpan| open.parent == Some(key) && !open.early_end.outlives_parent;
+        let children: Vec<Key> =
             self.open.iter().filter(|(_, open)| ends(open)).map(|(key, _)| *key).collect();
-        for child in below {
-            self.cut(child, at);
+        for child in children {
+            self.end_early(child, at);
         }
     }
 
     /// Ends the span before what it waited for has come, and lets it say so.
-    pub(super) fn cut(&mut self, key: Key, at: Time) {
+    pub(super) fn end_early(&mut self, key: Key, at: Time) {
         let Some(open) = self.open.get_mut(&key) else { return };
-        let Cut { attributes, failure, at: ended, .. } = std::mem::take(&mut open.cut);
+        let EarlyEnd { attributes, failure, at: ended, .. } = std::mem::take(&mut open.early_end);
         attributes.into_iter().for_each(|attribute| open.recorder.set(attribute));
         if let Some(failure) = failure {
             open.recorder.fail(failure);
@@ -483,16 +487,20 @@ impl Tree {
     }
 
     /// Changes how the span ends if what it waits for does not come.
-    pub(super) fn set_cut(&mut self, key: Key, cut: Cut) {
+    pub(super) fn set_early_end(&mut self, key: Key, early_end: EarlyEnd) {
         if let Some(open) = self.open.get_mut(&key) {
-            open.cut = cut;
+            open.early_end = early_end;
         }
     }
 
     /// Gives up what had no news for long: something was lost, and memory is not.
     pub(super) fn sweep(&mut self, now: Time) {
-        let stale: Vec<Key> =
-            self.open.iter().filter(|(_, o)| now.since(o.last) > STALE).map(|(k, _)| *k).collect();
+        let stale: Vec<Key> = self
+            .open
+            .iter()
+            .filter(|(_, o)| now.since(o.last) > STALE_AFTER)
+            .map(|(k, _)| *k)
+            .collect();
         for key in stale {
             self.abandon(key);
         }
@@ -501,19 +509,20 @@ impl Tree {
     fn abandon(&mut self, key: Key) {
         let last = self.open.get(&key).map_or(Time::ZERO, |open| open.last);
         self.set(key, keys::flag("raft.span.abandoned", true));
-        self.cut(key, last);
+        self.end_early(key, last);
     }
 
     /// Ends everything: the node has left.
     pub(super) fn end_all(&mut self, at: Time) {
         while let Some(key) = self.topmost() {
-            self.cut(key, at);
+            self.end_early(key, at);
         }
     }
 
     /// A span that is below no open one.
     fn topmost(&self) -> Option<Key> {
-        let is_topmost = |open: &Open| open.parent.is_none_or(|above| !self.is_open(above));
+        let is_topmost =
+            |open: &OpenSpan| open.parent.is_none_or(|parent_span| !self.is_open(parent_span));
         self.open.iter().find(|(_, open)| is_topmost(open)).map(|(key, _)| *key)
     }
 
@@ -562,7 +571,7 @@ mod tests {
 
     /// The API without a provider gives a span the context of its parent: that of another node.
     #[test]
-    fn a_span_that_nobody_records_has_no_context_of_its_own() {
+    fn an_unrecorded_span_has_no_context_of_its_own() {
         let clocks: Clocks = Arc::new(|| Anchor { wall: SystemTime::UNIX_EPOCH, at: Time::ZERO });
         let mut tree = Tree::new(Source::Nowhere, clocks, Arc::default());
         let plan = || Plan {
@@ -571,15 +580,15 @@ mod tests {
             at: Time(1),
             attributes: Vec::new(),
             links: Vec::new(),
-            cut: Cut::default(),
+            early_end: EarlyEnd::default(),
         };
         let remote = TraceContext { trace_id: 1, span_id: 2, flags: 1 };
         let served = tree.serve(remote, plan());
         assert_eq!(tree.context(served), TraceContext::NONE);
-        assert_eq!(tree.logged(served), remote, "a log line may still name the caller");
-        let below = tree.child(served, plan());
-        assert_eq!((tree.context(below), tree.logged(below)), (TraceContext::NONE, remote));
+        assert_eq!(tree.log_context(served), remote, "a log line may still name the caller");
+        let child = tree.child(served, plan());
+        assert_eq!((tree.context(child), tree.log_context(child)), (TraceContext::NONE, remote));
         tree.end(served, Time(2));
-        assert!(!tree.is_open(served) && !tree.is_open(below));
+        assert!(!tree.is_open(served) && !tree.is_open(child));
     }
 }

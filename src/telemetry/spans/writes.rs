@@ -6,7 +6,7 @@ use opentelemetry::trace::SpanKind;
 use opentelemetry::{Array, KeyValue, StringValue, Value};
 
 use super::trace::Trace;
-use super::tree::{Cut, Key};
+use super::tree::{EarlyEnd, Key};
 use crate::event::{Event, PersistCause, WriteId};
 use crate::telemetry::keys::{self, span};
 use crate::types::TraceContext;
@@ -28,47 +28,47 @@ impl Writes {
         waiting: Vec<(PersistCause, Option<Key>)>,
     ) -> TraceContext {
         let mut spans: Vec<(Key, Vec<&'static str>)> = Vec::new();
-        let mut beside = Vec::new();
-        for (cause, above) in waiting {
-            let Some(above) = above.filter(|key| trace.tree.is_open(*key)) else {
-                beside.push(cause.code());
+        let mut unattached = Vec::new();
+        for (cause, parent) in waiting {
+            let Some(parent) = parent.filter(|key| trace.tree.is_open(*key)) else {
+                unattached.push(cause.code());
                 continue;
             };
-            match spans.iter_mut().find(|(key, _)| *key == above) {
+            match spans.iter_mut().find(|(key, _)| *key == parent) {
                 Some((_, codes)) => codes.push(cause.code()),
-                None => spans.push((above, vec![cause.code()])),
+                None => spans.push((parent, vec![cause.code()])),
             }
         }
         if spans.is_empty() {
-            let above = trace.operation(event.at).or_else(|| trace.current_transition(event.at));
-            spans.extend(above.map(|above| (above, Vec::new())));
+            let parent = trace.operation(event.at).or_else(|| trace.current_transition(event.at));
+            spans.extend(parent.map(|parent| (parent, Vec::new())));
         }
         let mut keys = Vec::with_capacity(spans.len());
-        for (above, mut codes) in spans {
-            codes.extend(&beside);
+        for (parent, mut codes) in spans {
+            codes.extend(&unattached);
             let mut plan = trace.plan(event, span::PERSIST, SpanKind::Internal);
             // A write takes as long as it takes, whoever still waits for it.
             let unfinished = keys::flag("raft.hard_state.unfinished", true);
-            plan.cut = Cut { outlasts: true, ..[unfinished].into() };
+            plan.early_end = EarlyEnd { outlives_parent: true, ..[unfinished].into() };
             plan.attributes.extend(keys::in_term(&event.who, event.term));
             plan.attributes.extend([keys::count("raft.hard_state.write", write.0), causes(codes)]);
-            keys.push(trace.tree.child(above, plan));
+            keys.push(trace.tree.child(parent, plan));
         }
-        let logged = keys.first().map(|key| trace.tree.logged(*key));
+        let log_context = keys.first().map(|key| trace.tree.log_context(*key));
         if !keys.is_empty() {
             self.open.insert(write, keys);
         }
-        logged.unwrap_or_default()
+        log_context.unwrap_or_default()
     }
 
     pub(super) fn end(&mut self, trace: &mut Trace, event: &Event, write: WriteId) -> TraceContext {
-        let mut logged = None;
+        let mut log_context = None;
         for key in self.take_up_to(write) {
-            logged.get_or_insert(trace.tree.logged(key));
+            log_context.get_or_insert(trace.tree.log_context(key));
             trace.tree.end(key, event.at);
         }
-        trace.end_lingering(event.at);
-        logged.unwrap_or_default()
+        trace.end_written_transitions(event.at);
+        log_context.unwrap_or_default()
     }
 
     pub(super) fn fail(
@@ -79,12 +79,12 @@ impl Writes {
         error: &str,
     ) -> TraceContext {
         let keys = self.take_up_to(write);
-        let logged = keys.first().map(|key| trace.tree.logged(*key));
+        let log_context = keys.first().map(|key| trace.tree.log_context(*key));
         for key in keys {
             trace.tree.fail(key, "storage_error", error.to_owned());
             trace.tree.end(key, event.at);
         }
-        logged.unwrap_or_else(|| trace.note(event))
+        log_context.unwrap_or_else(|| trace.add_event(event))
     }
 
     /// The spans of all writes up to that one: the end of a write is also the end of those before

@@ -23,9 +23,9 @@ use tonic::codec::CompressionEncoding::Gzip;
 use tonic::metadata::MetadataMap;
 use tonic::transport::{Channel, Endpoint};
 
-use super::answer::{self, Accepted, Answer, Failure, Kind};
+use super::response::{self, Accepted, ExportResult, Failure, FailureKind};
 use super::{Destination, tls};
-use crate::telemetry::otlp::settings::{Protocol, Route, Secret, Unusable};
+use crate::telemetry::otlp::settings::{InvalidSetting, Protocol, Route, Secret};
 
 const USER_AGENT: &str = concat!("hustings/", env!("CARGO_PKG_VERSION"));
 
@@ -37,13 +37,13 @@ pub(super) enum Transport {
 }
 
 impl Transport {
-    pub(super) fn of(route: &Route) -> Result<Transport, Unusable> {
-        let unusable = |error: &(dyn std::error::Error + 'static)| {
-            route.unusable(&format!("cannot be used: {}", answer::chain(error)))
+    pub(super) fn of(route: &Route) -> Result<Transport, InvalidSetting> {
+        let invalid = |error: &(dyn std::error::Error + 'static)| {
+            route.invalid(&format!("cannot be used: {}", response::chain(error)))
         };
         if route.protocol == Protocol::Grpc {
             let endpoint = Endpoint::from(route.uri.0.clone()).user_agent(USER_AGENT);
-            let endpoint = endpoint.map_err(|error| unusable(&error))?;
+            let endpoint = endpoint.map_err(|error| invalid(&error))?;
             return Ok(Transport::Grpc(Secret(Box::new(tls::grpc(endpoint, route)?))));
         }
         // A redirect would turn the POST into a GET, or take the headers to another host.
@@ -51,9 +51,9 @@ impl Transport {
             reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none());
         if let Some(proxy) = &route.proxy {
             let proxy = reqwest::Proxy::all(&proxy.url.0);
-            client = client.proxy(proxy.map_err(|error| unusable(&error.without_url()))?);
+            client = client.proxy(proxy.map_err(|error| invalid(&error.without_url()))?);
         }
-        let client = tls::http(client, route)?.build().map_err(|error| unusable(&error))?;
+        let client = tls::http(client, route)?.build().map_err(|error| invalid(&error))?;
         Ok(Transport::Http(Secret(client)))
     }
 }
@@ -70,7 +70,7 @@ impl Client {
         Client { to: Arc::clone(to), channel: Mutex::default() }
     }
 
-    pub(super) async fn spans(&self, resource: &Resource, spans: Vec<SpanData>) -> Answer {
+    pub(super) async fn spans(&self, resource: &Resource, spans: Vec<SpanData>) -> ExportResult {
         self.attempt(async {
             match &self.to.transport {
                 Transport::Grpc(endpoint) => {
@@ -80,23 +80,24 @@ impl Client {
                     }
                     let resource_spans = group_spans_by_resource_and_scope(spans, &resource.into());
                     let request = self.request(ExportTraceServiceRequest { resource_spans });
-                    let response = client.export(request).await.map_err(|e| answer::of_grpc(&e))?;
+                    let response =
+                        client.export(request).await.map_err(|e| response::of_grpc(&e))?;
                     let partial = response.into_inner().partial_success.unwrap_or_default();
                     Ok(Accepted::partly(partial.rejected_spans, partial.error_message))
                 }
                 Transport::Http(client) => {
                     let builder = opentelemetry_otlp::SpanExporter::builder().with_http();
-                    let (builder, post) = Post::under(builder, client, &self.to.route);
+                    let (builder, post) = Post::install(builder, client, &self.to.route);
                     let mut exporter = builder.build().map_err(permanent)?;
                     exporter.set_resource(resource);
-                    post.answer(exporter.export(spans).await)
+                    post.result(exporter.export(spans).await)
                 }
             }
         })
         .await
     }
 
-    pub(super) async fn metrics(&self, metrics: &ResourceMetrics) -> Answer {
+    pub(super) async fn metrics(&self, metrics: &ResourceMetrics) -> ExportResult {
         self.attempt(async {
             match &self.to.transport {
                 Transport::Grpc(endpoint) => {
@@ -105,27 +106,28 @@ impl Client {
                         client = client.send_compressed(Gzip).accept_compressed(Gzip);
                     }
                     let request = self.request(metrics.into());
-                    let response = client.export(request).await.map_err(|e| answer::of_grpc(&e))?;
+                    let response =
+                        client.export(request).await.map_err(|e| response::of_grpc(&e))?;
                     let partial = response.into_inner().partial_success.unwrap_or_default();
                     Ok(Accepted::partly(partial.rejected_data_points, partial.error_message))
                 }
                 Transport::Http(client) => {
                     let builder = opentelemetry_otlp::MetricExporter::builder().with_http();
-                    let (builder, post) = Post::under(builder, client, &self.to.route);
-                    post.answer(builder.build().map_err(permanent)?.export(metrics).await)
+                    let (builder, post) = Post::install(builder, client, &self.to.route);
+                    post.result(builder.build().map_err(permanent)?.export(metrics).await)
                 }
             }
         })
         .await
     }
 
-    async fn attempt(&self, export: impl Future<Output = Answer>) -> Answer {
+    async fn attempt(&self, export: impl Future<Output = ExportResult>) -> ExportResult {
         let limit = self.to.route.timeout;
         tokio::time::timeout(limit, export).await.unwrap_or_else(|_| {
             // The host may be gone without closing the connection.
             *self.channel.lock().unwrap_or_else(PoisonError::into_inner) = None;
             let reason = format!("no response in {} ms", limit.as_millis());
-            Err(Failure { kind: Kind::Timeout, reason })
+            Err(Failure { kind: FailureKind::Timeout, reason })
         })
     }
 
@@ -142,7 +144,7 @@ impl Client {
 }
 
 fn permanent(error: impl std::fmt::Display) -> Failure {
-    Failure { kind: Kind::Permanent, reason: error.to_string() }
+    Failure { kind: FailureKind::Permanent, reason: error.to_string() }
 }
 
 /// One HTTP request of `opentelemetry-otlp`. The address and the headers are added here, because that
@@ -152,16 +154,16 @@ struct Post {
     client: Secret<reqwest::Client>,
     uri: Secret<Uri>,
     headers: Secret<HeaderMap>,
-    answer: Mutex<Option<Answer>>,
+    result: Mutex<Option<ExportResult>>,
 }
 
 impl Post {
-    fn under<B>(builder: B, client: &Secret<reqwest::Client>, route: &Route) -> (B, Arc<Post>)
+    fn install<B>(builder: B, client: &Secret<reqwest::Client>, route: &Route) -> (B, Arc<Post>)
     where
         B: WithExportConfig + WithHttpConfig,
     {
         let (client, uri, headers) = (client.clone(), route.uri.clone(), route.headers.clone());
-        let post = Arc::new(Post { client, uri, headers, answer: Mutex::default() });
+        let post = Arc::new(Post { client, uri, headers, result: Mutex::default() });
         let builder = builder
             .with_endpoint("/")
             .with_protocol(match route.protocol {
@@ -174,9 +176,9 @@ impl Post {
     }
 
     /// Without an answer, the request could not be encoded.
-    fn answer(&self, exported: OTelSdkResult) -> Answer {
-        let answer = self.answer.lock().unwrap_or_else(PoisonError::into_inner).take();
-        answer.unwrap_or_else(|| exported.map(|()| Accepted::default()).map_err(permanent))
+    fn result(&self, exported: OTelSdkResult) -> ExportResult {
+        let result = self.result.lock().unwrap_or_else(PoisonError::into_inner).take();
+        result.unwrap_or_else(|| exported.map(|()| Accepted::default()).map_err(permanent))
     }
 }
 
@@ -192,14 +194,14 @@ impl HttpClient for Post {
         *request.uri_mut() = self.uri.0.clone();
         request.headers_mut().extend(self.headers.0.clone());
         Box::pin(async move {
-            let answer = match self.client.0.send_bytes(request).await {
-                Ok(response) => answer::of_http(&response),
+            let result = match self.client.0.send_bytes(request).await {
+                Ok(response) => response::of_http(&response),
                 Err(error) => Err(match error.downcast::<reqwest::Error>() {
                     Ok(error) => Failure::of_transport(&error.without_url()),
                     Err(other) => permanent(other),
                 }),
             };
-            *self.answer.lock().unwrap_or_else(PoisonError::into_inner) = Some(answer);
+            *self.result.lock().unwrap_or_else(PoisonError::into_inner) = Some(result);
             // The caller has nothing to add, and would log a loss where a retry follows.
             Ok(Response::default())
         })

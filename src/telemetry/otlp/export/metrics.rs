@@ -15,15 +15,15 @@ use opentelemetry_sdk::metrics::exporter::PushMetricExporter;
 use opentelemetry_sdk::metrics::{PeriodicReader, SdkMeterProvider, Temporality};
 use tokio::runtime::Handle;
 
-use super::answer::{Answer, Failure, Kind, backoff};
 use super::client::Client;
-use super::{Courier, Destination, OWN_SCOPE};
+use super::response::{ExportResult, Failure, FailureKind, backoff};
+use super::{Destination, ExportRuntime, OWN_SCOPE};
 use crate::telemetry::otlp::settings::Resolved;
 
 /// How often an export without deltas is retried.
 const RETRIES: u32 = 3;
 
-impl Courier {
+impl ExportRuntime {
     /// A meter provider that exports there in the background.
     pub(in crate::telemetry::otlp) fn meters(
         &self,
@@ -31,7 +31,7 @@ impl Courier {
         resource: Resource,
         settings: &Resolved,
     ) -> SdkMeterProvider {
-        let exporter = Measurements {
+        let exporter = MetricsExporter {
             client: Client::new(to),
             runtime: self.handle.clone(),
             closed: Arc::clone(&self.closed),
@@ -46,7 +46,7 @@ impl Courier {
 
 /// Measurements are borrowed, so the SDK's thread polls their export, within the courier's runtime.
 #[derive(Debug)]
-struct Measurements {
+struct MetricsExporter {
     client: Client,
     runtime: Handle,
     closed: Arc<RwLock<bool>>,
@@ -57,9 +57,9 @@ struct Measurements {
     throttle: Mutex<Option<(Instant, Failure)>>,
 }
 
-impl Measurements {
+impl MetricsExporter {
     /// An export with delta points is retried until the shutdown, because no other repeats them.
-    async fn send(&self, metrics: &ResourceMetrics, deltas: usize) -> Answer {
+    async fn send(&self, metrics: &ResourceMetrics, deltas: usize) -> ExportResult {
         let (to, began) = (&self.client.to, Instant::now());
         let mut failures = 0_u32;
         loop {
@@ -67,10 +67,10 @@ impl Measurements {
                 return Err(failure);
             }
             let (throttle, failure) = match self.client.metrics(metrics).await {
-                Err(failure @ Failure { kind: Kind::Retryable(throttle), .. }) => {
+                Err(failure @ Failure { kind: FailureKind::Retryable(throttle), .. }) => {
                     (throttle, failure)
                 }
-                answer => return answer,
+                result => return result,
             };
             *self.throttle() = Some((Instant::now() + throttle, failure.clone()));
             failures = failures.saturating_add(1);
@@ -78,7 +78,7 @@ impl Measurements {
             if failures <= RETRIES && began.elapsed() + pause <= to.route.timeout {
                 tokio::time::sleep(pause).await;
             } else if deltas > 0 && !to.closing.is_cancelled() {
-                to.news.failed(&failure.reason, 0, deltas);
+                to.reporter.failed(&failure.reason, 0, deltas);
                 to.closing.run_until_cancelled(tokio::time::sleep(pause)).await;
             } else {
                 return Err(failure);
@@ -95,7 +95,7 @@ impl Measurements {
             {
                 for point in sum.data_points() {
                     let attributes: Vec<_> = point.attributes().cloned().collect();
-                    self.client.to.news.count_as(&attributes, point.value());
+                    self.client.to.reporter.count_as(&attributes, point.value());
                 }
             }
         }
@@ -126,12 +126,12 @@ fn delta_points(metrics: &ResourceMetrics) -> usize {
     points.sum()
 }
 
-impl PushMetricExporter for Measurements {
+impl PushMetricExporter for MetricsExporter {
     async fn export(&self, metrics: &ResourceMetrics) -> OTelSdkResult {
-        let (Destination { news, unsettled, .. }, deltas) =
+        let (Destination { reporter, pending, .. }, deltas) =
             (&*self.client.to, delta_points(metrics));
         let mut export = pin!(self.send(metrics, deltas));
-        let answer = poll_fn(|context| {
+        let result = poll_fn(|context| {
             let closed = self.closed.read().unwrap_or_else(PoisonError::into_inner);
             if *closed {
                 return Poll::Ready(Err(OTelSdkError::AlreadyShutdown));
@@ -140,25 +140,27 @@ impl PushMetricExporter for Measurements {
             export.as_mut().poll(context).map(Ok)
         });
         let deltas = deltas as u64;
-        unsettled.fetch_add(deltas, Ordering::Relaxed);
-        let answer = answer.await;
-        unsettled.fetch_sub(deltas, Ordering::Relaxed);
-        match answer? {
+        pending.fetch_add(deltas, Ordering::Relaxed);
+        let result = result.await;
+        pending.fetch_sub(deltas, Ordering::Relaxed);
+        match result? {
             Ok(mut accepted) => {
                 // No request has more, and sums must not overflow.
                 accepted.rejected = accepted.rejected.min(u32::MAX.into());
-                news.count("data_point", accepted.rejected);
-                news.accepted(&accepted);
+                reporter.count("data_point", accepted.rejected);
+                reporter.accepted(&accepted);
             }
-            Err(Failure { kind: Kind::NotFound, .. }) if self.optional => news.not_taken(),
+            Err(Failure { kind: FailureKind::NotFound, .. }) if self.optional => {
+                reporter.unsupported();
+            }
             Err(Failure { kind, mut reason }) => {
-                if kind == Kind::NotFound {
+                if kind == FailureKind::NotFound {
                     reason += "; check the endpoint and its path (usually /v1/metrics over HTTP), \
                         or set OTEL_METRICS_EXPORTER=none";
                 }
                 self.count_again(metrics);
-                news.count("data_point", deltas);
-                news.failed(&reason, deltas, 0);
+                reporter.count("data_point", deltas);
+                reporter.failed(&reason, deltas, 0);
                 return Err(OTelSdkError::InternalFailure("the export failed".to_owned()));
             }
         }

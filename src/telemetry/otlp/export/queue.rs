@@ -14,35 +14,35 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// Spans are sent in this order, and evicted in the opposite one; the oldest first in both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Rank {
+pub(super) enum Priority {
     Election,
     /// Evidence too, but it never stops coming: in a long outage it would displace every election.
-    SignOfLife,
+    Liveness,
     /// Heartbeats, and the application's spans.
     Routine,
 }
 
-impl Rank {
-    fn of(name: &str) -> Rank {
+impl Priority {
+    fn of(name: &str) -> Priority {
         if !name.starts_with("raft.") || name.starts_with(span::HEARTBEAT) {
-            Rank::Routine
+            Priority::Routine
         } else if name == span::ALIVE {
-            Rank::SignOfLife
+            Priority::Liveness
         } else {
-            Rank::Election
+            Priority::Election
         }
     }
 }
 
 /// A span's rank, and its number in order of arrival.
-type Place = (Rank, u64);
+type QueueKey = (Priority, u64);
 
 /// Spans that are being sent. They stay queued until they are settled.
-pub(super) type Batch = Vec<(Place, Arc<SpanData>)>;
+pub(super) type Batch = Vec<(QueueKey, Arc<SpanData>)>;
 
 #[derive(Debug)]
 struct Entry {
-    lane: usize,
+    sender: usize,
     span: Arc<SpanData>,
     bytes: usize,
     in_flight: bool,
@@ -50,7 +50,7 @@ struct Entry {
 
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    entries: BTreeMap<Place, Entry>,
+    entries: BTreeMap<QueueKey, Entry>,
     arrived: u64,
     bytes: usize,
     routine: usize,
@@ -69,84 +69,95 @@ impl Queue {
 
     /// Returns the spans that are lost to make room, with their lanes. A span that is evicted in flight
     /// may still arrive, so it is not among them: see [`Queue::release`].
-    pub(super) fn push(&mut self, lane: usize, mut span: SpanData) -> Vec<(usize, Arc<SpanData>)> {
+    pub(super) fn push(
+        &mut self,
+        sender: usize,
+        mut span: SpanData,
+    ) -> Vec<(usize, Arc<SpanData>)> {
         span.attributes.shrink_to_fit();
-        let (rank, bytes, span) = (Rank::of(&span.name), weight(&span), Arc::new(span));
+        let (priority, bytes, span) =
+            (Priority::of(&span.name), memory_size(&span), Arc::new(span));
         if bytes > QUEUE_BYTES_MAX {
-            return vec![(lane, span)];
+            return vec![(sender, span)];
         }
         self.arrived += 1;
         self.bytes += bytes;
-        self.routine += usize::from(rank == Rank::Routine);
-        self.entries.insert((rank, self.arrived), Entry { lane, span, bytes, in_flight: false });
+        self.routine += usize::from(priority == Priority::Routine);
+        self.entries
+            .insert((priority, self.arrived), Entry { sender, span, bytes, in_flight: false });
         let mut lost = Vec::new();
         while self.bytes > QUEUE_BYTES_MAX || self.routine_max.is_some_and(|max| self.routine > max)
         {
-            let Some(entry) = self.next_to_evict().and_then(|place| self.remove(place)) else {
+            let Some(entry) = self.next_to_evict().and_then(|key| self.remove(key)) else {
                 break;
             };
             if !entry.in_flight {
-                lost.push((entry.lane, entry.span));
+                lost.push((entry.sender, entry.span));
             }
         }
         lost
     }
 
     /// The next spans of a lane, and whether it has more.
-    pub(super) fn batch(&mut self, lane: usize, spans_max: usize) -> (Batch, bool) {
+    pub(super) fn batch(&mut self, sender: usize, spans_max: usize) -> (Batch, bool) {
         let (mut batch, mut bytes) = (Batch::new(), 0);
-        for (place, entry) in self.entries.iter_mut().filter(|(_, entry)| entry.lane == lane) {
+        for (key, entry) in self.entries.iter_mut().filter(|(_, entry)| entry.sender == sender) {
             bytes += entry.bytes;
             if !batch.is_empty() && (batch.len() >= spans_max || bytes > BATCH_BYTES_MAX) {
                 return (batch, true);
             }
             entry.in_flight = true;
-            batch.push((*place, Arc::clone(&entry.span)));
+            batch.push((*key, Arc::clone(&entry.span)));
         }
         (batch, false)
     }
 
     /// The batch will not be sent again.
     pub(super) fn settle(&mut self, batch: &Batch) {
-        for (place, _) in batch {
-            self.remove(*place);
+        for (key, _) in batch {
+            self.remove(*key);
         }
     }
 
     /// The batch must be sent again. Returns those of its spans that were evicted meanwhile.
     pub(super) fn release(&mut self, mut batch: Batch) -> Batch {
-        batch.retain(|(place, _)| {
-            self.entries.get_mut(place).map(|entry| entry.in_flight = false).is_none()
+        batch.retain(|(key, _)| {
+            self.entries.get_mut(key).map(|entry| entry.in_flight = false).is_none()
         });
         batch
     }
 
-    fn next_to_evict(&self) -> Option<Place> {
+    fn next_to_evict(&self) -> Option<QueueKey> {
         let (&(lowest, _), _) = self.entries.last_key_value()?;
-        self.entries.range((lowest, 0)..).next().map(|(place, _)| *place)
+        self.entries.range((lowest, 0)..).next().map(|(key, _)| *key)
     }
 
-    fn remove(&mut self, place: Place) -> Option<Entry> {
-        let entry = self.entries.remove(&place)?;
+    fn remove(&mut self, key: QueueKey) -> Option<Entry> {
+        let entry = self.entries.remove(&key)?;
         self.bytes -= entry.bytes;
-        self.routine -= usize::from(place.0 == Rank::Routine);
+        self.routine -= usize::from(key.0 == Priority::Routine);
         Some(entry)
     }
 }
 
 /// About the memory that a queued span takes. Shared and static strings count in full.
-fn weight(span: &SpanData) -> usize {
-    let events = span.events.iter().map(|e| size_of_val(e) + e.name.len() + pairs(&e.attributes));
-    let links = span.links.iter().map(|link| size_of_val(link) + pairs(&link.attributes));
+fn memory_size(span: &SpanData) -> usize {
+    let events =
+        span.events.iter().map(|e| size_of_val(e) + e.name.len() + attributes_size(&e.attributes));
+    let links = span.links.iter().map(|link| size_of_val(link) + attributes_size(&link.attributes));
     let status = match &span.status {
         opentelemetry::trace::Status::Error { description } => description.len(),
         _ => 0,
     };
-    let fixed = size_of::<SpanData>() + size_of::<(Place, Entry)>();
-    fixed + span.name.len() + status + pairs(&span.attributes) + events.chain(links).sum::<usize>()
+    let fixed = size_of::<SpanData>() + size_of::<(QueueKey, Entry)>();
+    fixed
+        + span.name.len()
+        + status
+        + attributes_size(&span.attributes)
+        + events.chain(links).sum::<usize>()
 }
 
-fn pairs(attributes: &[KeyValue]) -> usize {
+fn attributes_size(attributes: &[KeyValue]) -> usize {
     let heap = |value: &Value| match value {
         Value::String(text) => text.as_str().len(),
         Value::Array(Array::String(texts)) => {
@@ -173,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn routine_spans_are_evicted_first_then_signs_of_life_then_the_oldest_elections() {
+    fn routine_spans_are_evicted_first_then_liveness_then_the_oldest_elections() {
         let mut queue = Queue::default();
         let first = ["raft.vote", "raft.alive", "raft.heartbeat.request", "task"];
         let names = first.into_iter().chain(["raft.transition"; 8]).chain(["late task"]);

@@ -12,18 +12,18 @@ use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider, Span, SpanData, SpanProcessor};
 use tokio::sync::Notify;
 
-use super::answer::{Failure, Kind, backoff};
 use super::client::Client;
 use super::queue::{Batch, Queue};
-use super::{Courier, Destination};
+use super::response::{Failure, FailureKind, backoff};
+use super::{Destination, ExportRuntime};
 use crate::telemetry::ElectionSampler;
 use crate::telemetry::metrics::Drops;
 use crate::telemetry::otlp::settings::Tracing;
 use crate::types::GroupId;
 
-const FULL: &str = "the export queue is full";
+const QUEUE_FULL: &str = "the export queue is full";
 /// The longest backoff while a flush or the shutdown waits.
-const HURRIED_BACKOFF_MAX: Duration = Duration::from_millis(250);
+const FLUSH_BACKOFF_MAX: Duration = Duration::from_millis(250);
 const FLUSH_LIMIT: Duration = Duration::from_secs(3);
 
 /// The spans of all providers on their way to one collector.
@@ -38,28 +38,28 @@ pub(in crate::telemetry::otlp) struct Outbox {
 #[derive(Debug, Default)]
 struct State {
     queue: Queue,
-    lanes: Vec<LaneState>,
+    senders: Vec<SenderState>,
     /// How many callers wait for the queue to drain.
     flushes: usize,
     closed: bool,
 }
 
 #[derive(Debug, Default)]
-struct LaneState {
+struct SenderState {
     wake: Arc<Notify>,
     /// When the next batch leaves; `None` if no span waits for one.
     due: Option<Instant>,
     /// Spans that came since the last batch.
     fresh: usize,
     /// Spans that are neither acknowledged nor counted as lost.
-    unsettled: usize,
+    pending: usize,
     /// Where the losses of each group are counted.
     drops: BTreeMap<String, Arc<Drops>>,
 }
 
 /// The spans of one provider. A request holds one resource, so each provider has its own sender.
 #[derive(Debug, Clone)]
-pub(in crate::telemetry::otlp) struct Lane {
+pub(in crate::telemetry::otlp) struct SpanSender {
     outbox: Arc<Outbox>,
     index: usize,
 }
@@ -73,27 +73,27 @@ impl Outbox {
     /// A provider that exports here in the background. `sampler` decides on all but elections.
     pub(in crate::telemetry::otlp) fn provider(
         self: &Arc<Self>,
-        courier: &Courier,
+        runtime: &ExportRuntime,
         resource: Resource,
         sampler: Sampler,
-    ) -> (SdkTracerProvider, Lane) {
+    ) -> (SdkTracerProvider, SpanSender) {
         let mut state = self.state();
-        let lane = Lane { outbox: Arc::clone(self), index: state.lanes.len() };
-        state.lanes.push(LaneState::default());
+        let sender = SpanSender { outbox: Arc::clone(self), index: state.senders.len() };
+        state.senders.push(SenderState::default());
         drop(state);
-        courier.handle.spawn(lane.clone().deliver(resource.clone()));
+        runtime.handle.spawn(sender.clone().deliver(resource.clone()));
         let provider = SdkTracerProvider::builder()
             .with_resource(resource)
             .with_id_generator(crate::telemetry::ids::ChosenIds::default())
             .with_sampler(ElectionSampler::new(sampler))
             .with_span_limits(self.settings.limits())
-            .with_span_processor(lane.clone());
-        (provider.build(), lane)
+            .with_span_processor(sender.clone());
+        (provider.build(), sender)
     }
 
     /// Why spans do not arrive at present.
     pub(in crate::telemetry::otlp) fn problem(&self) -> Option<String> {
-        let (problem, lost) = (self.to.news.problem()?, self.to.news.lost());
+        let (problem, lost) = (self.to.reporter.problem()?, self.to.reporter.lost());
         Some(format!("{problem} ({} spans queued, {lost} lost)", self.state().queue.len()))
     }
 
@@ -101,8 +101,8 @@ impl Outbox {
     pub(in crate::telemetry::otlp) fn flush(&self, limit: Duration) -> bool {
         let mut state = self.state();
         state.flushes += 1;
-        state.lanes.iter().for_each(|lane| lane.wake.notify_one());
-        let busy = |state: &mut State| state.lanes.iter().any(|lane| lane.unsettled > 0);
+        state.senders.iter().for_each(|sender| sender.wake.notify_one());
+        let busy = |state: &mut State| state.senders.iter().any(|sender| sender.pending > 0);
         let waited = self.settled.wait_timeout_while(state, limit, busy);
         let (mut state, waited) = waited.unwrap_or_else(PoisonError::into_inner);
         state.flushes -= 1;
@@ -114,19 +114,19 @@ impl Outbox {
         let mut state = self.state();
         state.closed = true;
         state.queue = Queue::default();
-        state.lanes.iter().for_each(|lane| lane.wake.notify_one());
-        let left = state.lanes.iter_mut().map(|lane| std::mem::take(&mut lane.unsettled));
+        state.senders.iter().for_each(|sender| sender.wake.notify_one());
+        let left = state.senders.iter_mut().map(|sender| std::mem::take(&mut sender.pending));
         let left = left.sum::<usize>() as u64;
         drop(state);
-        self.to.news.close(left);
+        self.to.reporter.close(left);
     }
 
     /// Adds a lost span to `raft.telemetry.dropped`.
-    fn count(&self, lane: &LaneState, span: &SpanData) {
+    fn count(&self, sender: &SenderState, span: &SpanData) {
         let group = span.attributes.iter().find(|pair| pair.key.as_str() == "raft.group.id");
-        match group.and_then(|group| lane.drops.get(&*group.value.as_str())) {
+        match group.and_then(|group| sender.drops.get(&*group.value.as_str())) {
             Some(drops) => drop(drops.exports.fetch_add(1, Ordering::Relaxed)),
-            None => self.to.news.count("export", 1),
+            None => self.to.reporter.count("export", 1),
         }
     }
 
@@ -135,49 +135,51 @@ impl Outbox {
     }
 }
 
-impl Lane {
+impl SpanSender {
     /// What is lost of that group is counted there.
-    pub(in crate::telemetry::otlp) fn count_in(&self, group: &GroupId, drops: Arc<Drops>) {
-        self.outbox.state().lanes[self.index].drops.insert(group.as_str().to_owned(), drops);
+    pub(in crate::telemetry::otlp) fn set_drop_counter(&self, group: &GroupId, drops: Arc<Drops>) {
+        self.outbox.state().senders[self.index].drops.insert(group.as_str().to_owned(), drops);
     }
 
     async fn deliver(self, resource: Resource) {
-        let (client, news) = (Client::new(&self.outbox.to), &self.outbox.to.news);
+        let (client, reporter) = (Client::new(&self.outbox.to), &self.outbox.to.reporter);
         let size_max = self.outbox.settings.batch_max;
         let (mut size, mut failures) = (size_max, 0_u32);
         let mut retry = None;
         while let Some(batch) = self.next_batch(size, retry.take()).await {
             let spans = batch.iter().map(|(_, span)| SpanData::clone(span)).collect();
-            let answer = client.spans(&resource, spans).await;
+            let result = client.spans(&resource, spans).await;
             if self.outbox.state().closed {
                 return;
             }
-            let (throttle, reason) = match answer {
+            let (throttle, reason) = match result {
                 Ok(mut accepted) => {
                     accepted.rejected = accepted.rejected.min(batch.len() as u64);
-                    self.settle(&batch, accepted.rejected, || news.accepted(&accepted));
+                    self.settle(&batch, accepted.rejected, || reporter.accepted(&accepted));
                     (size, failures) = (size.saturating_mul(2).min(size_max), 0);
                     continue;
                 }
-                Err(Failure { kind: Kind::TooLarge, .. }) if batch.len() > 1 => {
+                Err(Failure { kind: FailureKind::TooLarge, .. }) if batch.len() > 1 => {
                     size = batch.len() / 2;
                     self.release(batch);
                     continue;
                 }
-                Err(Failure { kind: Kind::Retryable(throttle), reason }) => (throttle, reason),
-                Err(Failure { kind: Kind::Timeout, reason }) => {
+                Err(Failure { kind: FailureKind::Retryable(throttle), reason }) => {
+                    (throttle, reason)
+                }
+                Err(Failure { kind: FailureKind::Timeout, reason }) => {
                     // A slow link may never carry this much in time.
                     size = batch.len().div_ceil(2);
                     (Duration::ZERO, reason)
                 }
                 Err(Failure { reason, .. }) => {
                     let lost = batch.len() as u64;
-                    self.settle(&batch, lost, || news.failed(&reason, lost, 0));
+                    self.settle(&batch, lost, || reporter.failed(&reason, lost, 0));
                     continue;
                 }
             };
             let waiting = self.release(batch);
-            news.failed(&reason, 0, waiting);
+            reporter.failed(&reason, 0, waiting);
             failures = failures.saturating_add(1);
             retry = Some(Retry { failed: Instant::now(), throttle, backoff: backoff(failures) });
         }
@@ -188,23 +190,24 @@ impl Lane {
         loop {
             let (wake, at) = {
                 let mut guard = self.outbox.state();
-                let State { queue, lanes, flushes, closed } = &mut *guard;
+                let State { queue, senders, flushes, closed } = &mut *guard;
                 if *closed {
                     return None;
                 }
-                let (lane, now, hurried) = (&mut lanes[self.index], Instant::now(), *flushes > 0);
+                let (sender, now, is_flushing) =
+                    (&mut senders[self.index], Instant::now(), *flushes > 0);
                 let at = match retry {
-                    Some(retry) => Some(retry.at(hurried)),
-                    None => lane.due.map(|due| if hurried { now } else { due }),
+                    Some(retry) => Some(retry.at(is_flushing)),
+                    None => sender.due.map(|due| if is_flushing { now } else { due }),
                 };
-                if at.is_some_and(|at| at <= now) && lane.due.is_some() {
+                if at.is_some_and(|at| at <= now) && sender.due.is_some() {
                     let (batch, more) = queue.batch(self.index, size);
-                    (lane.due, lane.fresh) = (more.then_some(now), 0);
+                    (sender.due, sender.fresh) = (more.then_some(now), 0);
                     if !batch.is_empty() {
                         return Some(batch);
                     }
                 }
-                (Arc::clone(&lane.wake), at.filter(|_| lane.due.is_some()))
+                (Arc::clone(&sender.wake), at.filter(|_| sender.due.is_some()))
             };
             match at {
                 Some(at) => drop(tokio::time::timeout_at(at.into(), wake.notified()).await),
@@ -219,13 +222,13 @@ impl Lane {
         let mut state = self.outbox.state();
         state.queue.settle(batch);
         for ((_, span), _) in batch.iter().zip(0..lost) {
-            self.outbox.count(&state.lanes[self.index], span);
+            self.outbox.count(&state.senders[self.index], span);
         }
         drop(state);
         report();
         let mut state = self.outbox.state();
-        let lane = &mut state.lanes[self.index];
-        lane.unsettled = lane.unsettled.saturating_sub(batch.len());
+        let sender = &mut state.senders[self.index];
+        sender.pending = sender.pending.saturating_sub(batch.len());
         self.outbox.settled.notify_all();
     }
 
@@ -234,18 +237,18 @@ impl Lane {
         let mut state = self.outbox.state();
         if !state.closed {
             for (_, span) in state.queue.release(batch) {
-                self.evict(&mut state.lanes[self.index], &span);
+                self.evict(&mut state.senders[self.index], &span);
             }
         }
-        state.lanes[self.index].due = Some(Instant::now());
+        state.senders[self.index].due = Some(Instant::now());
         self.outbox.settled.notify_all();
         state.queue.len()
     }
 
-    fn evict(&self, lane: &mut LaneState, span: &SpanData) {
-        lane.unsettled -= 1;
-        self.outbox.count(lane, span);
-        self.outbox.to.news.lose(1, FULL);
+    fn evict(&self, sender: &mut SenderState, span: &SpanData) {
+        sender.pending -= 1;
+        self.outbox.count(sender, span);
+        self.outbox.to.reporter.record_loss(1, QUEUE_FULL);
     }
 }
 
@@ -259,13 +262,13 @@ struct Retry {
 }
 
 impl Retry {
-    fn at(self, hurried: bool) -> Instant {
-        let backoff = if hurried { self.backoff.min(HURRIED_BACKOFF_MAX) } else { self.backoff };
+    fn at(self, is_flushing: bool) -> Instant {
+        let backoff = if is_flushing { self.backoff.min(FLUSH_BACKOFF_MAX) } else { self.backoff };
         self.failed + backoff.max(self.throttle)
     }
 }
 
-impl SpanProcessor for Lane {
+impl SpanProcessor for SpanSender {
     fn on_start(&self, _: &mut Span, _: &Context) {}
 
     fn on_end(&self, mut span: SpanData) {
@@ -284,19 +287,20 @@ impl SpanProcessor for Lane {
         if state.closed {
             return;
         }
-        let lane = &mut state.lanes[self.index];
-        lane.unsettled += 1;
-        lane.fresh += 1;
-        let full = lane.fresh >= settings.batch_max.min(settings.routine_max.unwrap_or(usize::MAX));
+        let sender = &mut state.senders[self.index];
+        sender.pending += 1;
+        sender.fresh += 1;
+        let full =
+            sender.fresh >= settings.batch_max.min(settings.routine_max.unwrap_or(usize::MAX));
         let evicted = state.queue.push(self.index, span);
         let due = if full || !evicted.is_empty() { now } else { now + delay };
         for (index, span) in &evicted {
-            self.evict(&mut state.lanes[*index], span);
+            self.evict(&mut state.senders[*index], span);
         }
-        let lane = &mut state.lanes[self.index];
-        if lane.due.is_none_or(|earlier| due < earlier) {
-            lane.due = Some(due);
-            lane.wake.notify_one();
+        let sender = &mut state.senders[self.index];
+        if sender.due.is_none_or(|earlier| due < earlier) {
+            sender.due = Some(due);
+            sender.wake.notify_one();
         }
     }
 

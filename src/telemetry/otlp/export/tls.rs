@@ -6,59 +6,61 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
 
-use super::answer::chain;
-use crate::telemetry::otlp::settings::{Route, Unusable};
+use super::response::chain;
+use crate::telemetry::otlp::settings::{InvalidSetting, Route};
 use crate::transport::crypto::pem::PemFile;
 use crate::transport::crypto::{NO_PROVIDER, provider};
 
-pub(super) fn grpc(endpoint: Endpoint, route: &Route) -> Result<Endpoint, Unusable> {
+pub(super) fn grpc(endpoint: Endpoint, route: &Route) -> Result<Endpoint, InvalidSetting> {
     if !route.is_secure() {
         return Ok(endpoint);
     }
-    endpoint.tls_config(configs(route)?.0).map_err(|error| route.unusable(&chain(&error)))
+    endpoint.tls_config(configs(route)?.0).map_err(|error| route.invalid(&chain(&error)))
 }
 
 /// Also for plaintext: reqwest panics if it has to find a provider and none is installed.
 pub(super) fn http(
     client: reqwest::ClientBuilder,
     route: &Route,
-) -> Result<reqwest::ClientBuilder, Unusable> {
+) -> Result<reqwest::ClientBuilder, InvalidSetting> {
     Ok(client.tls_backend_preconfigured(configs(route)?.1))
 }
 
 /// The certificates of a route, for gRPC and for HTTP.
-fn configs(route: &Route) -> Result<(ClientTlsConfig, ClientConfig), Unusable> {
+fn configs(route: &Route) -> Result<(ClientTlsConfig, ClientConfig), InvalidSetting> {
     let mut grpc = ClientTlsConfig::new();
     let mut roots = RootCertStore::empty();
     if let Some(setting) = &route.trusted {
         let pem = read(setting)?;
         for certificate in certificates(setting, &pem)? {
-            roots.add(certificate).map_err(|error| unusable(setting, &error.to_string()))?;
+            roots.add(certificate).map_err(|error| invalid(setting, &error.to_string()))?;
         }
         grpc = grpc.ca_certificate(Certificate::from_pem(pem.to_string()));
     } else if route.is_secure() || route.has_secure_proxy() {
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         if roots.is_empty() {
-            return Err(route.unusable(
+            return Err(route.invalid(
                 "this system has no trusted CA certificates: set OTEL_EXPORTER_OTLP_CERTIFICATE to a CA file",
             ));
         }
         grpc = grpc.with_native_roots();
     }
     // tonic chooses its provider in the same order, but panics where there is none.
-    let provider = provider().ok_or_else(|| route.unusable(NO_PROVIDER))?;
+    let provider = provider().ok_or_else(|| route.invalid(NO_PROVIDER))?;
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .map_err(|error| route.unusable(&error.to_string()))?
+        .map_err(|error| route.invalid(&error.to_string()))?
         .with_root_certificates(roots);
-    let Some([shown, secret]) = &route.identity else {
+    let Some([certificate_file, key_file]) = &route.identity else {
         return Ok((grpc, config.with_no_client_auth()));
     };
-    let (certificate_pem, key_pem) = (read(shown)?, read(secret)?);
-    let key = key_pem.key().map_err(|reason| unusable(secret, &reason))?;
+    let (certificate_pem, key_pem) = (read(certificate_file)?, read(key_file)?);
+    let key = key_pem.key().map_err(|reason| invalid(key_file, &reason))?;
     let config = config
-        .with_client_auth_cert(certificates(shown, &certificate_pem)?, key)
-        .map_err(|error| unusable(secret, &format!("does not match {}: {error}", shown.1)))?;
+        .with_client_auth_cert(certificates(certificate_file, &certificate_pem)?, key)
+        .map_err(|error| {
+            invalid(key_file, &format!("does not match {}: {error}", certificate_file.1))
+        })?;
     Ok((
         grpc.identity(Identity::from_pem(certificate_pem.to_string(), key_pem.to_string())),
         config,
@@ -67,18 +69,18 @@ fn configs(route: &Route) -> Result<(ClientTlsConfig, ClientConfig), Unusable> {
 
 type Setting = (String, String);
 
-fn read(setting: &Setting) -> Result<PemFile, Unusable> {
+fn read(setting: &Setting) -> Result<PemFile, InvalidSetting> {
     let bytes = fs::read(&setting.1).map_err(|error| format!("cannot be read: {error}"));
-    bytes.and_then(|bytes| PemFile::parse(&bytes)).map_err(|reason| unusable(setting, &reason))
+    bytes.and_then(|bytes| PemFile::parse(&bytes)).map_err(|reason| invalid(setting, &reason))
 }
 
 fn certificates(
     setting: &Setting,
     pem: &PemFile,
-) -> Result<Vec<CertificateDer<'static>>, Unusable> {
-    pem.certificates().map_err(|reason| unusable(setting, &reason))
+) -> Result<Vec<CertificateDer<'static>>, InvalidSetting> {
+    pem.certificates().map_err(|reason| invalid(setting, &reason))
 }
 
-fn unusable((name, value): &Setting, reason: &str) -> Unusable {
-    Unusable { name: name.clone(), value: value.clone(), reason: reason.to_owned() }
+fn invalid((name, value): &Setting, reason: &str) -> InvalidSetting {
+    InvalidSetting { name: name.clone(), value: value.clone(), reason: reason.to_owned() }
 }

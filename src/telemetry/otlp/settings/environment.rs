@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 /// A setting that leaves no way to export. Nothing is guessed in its place.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in super::super) struct Unusable {
+pub(in super::super) struct InvalidSetting {
     /// The variable, or `endpoint` for an argument.
     pub(in super::super) name: String,
     pub(in super::super) value: String,
@@ -24,16 +24,18 @@ impl<'a> Environment<'a> {
     }
 
     /// A value that says something: an empty one is as good as none.
-    pub(super) fn set(&self, name: &str) -> Option<String> {
+    pub(super) fn get(&self, name: &str) -> Option<String> {
         (self.variable)(name).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
     }
 
     /// The value for one signal, with the variable that it is from: that of the signal goes before
     /// the general one.
-    pub(super) fn of_signal(&self, signal: &str, what: &str) -> Option<(String, String)> {
-        let names =
-            [format!("OTEL_EXPORTER_OTLP_{signal}_{what}"), format!("OTEL_EXPORTER_OTLP_{what}")];
-        names.into_iter().find_map(|name| self.set(&name).map(|value| (name, value)))
+    pub(super) fn of_signal(&self, signal: &str, suffix: &str) -> Option<(String, String)> {
+        let names = [
+            format!("OTEL_EXPORTER_OTLP_{signal}_{suffix}"),
+            format!("OTEL_EXPORTER_OTLP_{suffix}"),
+        ];
+        names.into_iter().find_map(|name| self.get(&name).map(|value| (name, value)))
     }
 
     /// Said once, though two signals may ask for the same.
@@ -44,11 +46,16 @@ impl<'a> Environment<'a> {
     }
 
     /// A number, where it is set and is one; else the default holds.
-    pub(super) fn number(&mut self, name: &str, what: &str, default: impl Display) -> Option<u64> {
-        let value = self.set(name)?;
+    pub(super) fn number(
+        &mut self,
+        name: &str,
+        expected: &str,
+        default: impl Display,
+    ) -> Option<u64> {
+        let value = self.get(name)?;
         let number = value.parse().ok();
         if number.is_none() {
-            self.note(format!("{name}={value} is not {what}: {default} is used"));
+            self.note(format!("{name}={value} is not {expected}: {default} is used"));
         }
         number
     }
@@ -57,10 +64,10 @@ impl<'a> Environment<'a> {
     pub(super) fn positive(
         &mut self,
         name: &str,
-        what: &str,
+        expected: &str,
         default: impl Display,
     ) -> Option<u64> {
-        let number = self.number(name, what, &default)?;
+        let number = self.number(name, expected, &default)?;
         if number == 0 {
             self.note(format!("{name}=0 must be at least 1: {default} is used"));
         }
@@ -68,8 +75,8 @@ impl<'a> Environment<'a> {
     }
 
     /// A boolean, where it is set. The specification reads every value but `true` as false.
-    pub(super) fn truth(&mut self, name: &str) -> Option<bool> {
-        let value = self.set(name)?;
+    pub(super) fn boolean(&mut self, name: &str) -> Option<bool> {
+        let value = self.get(name)?;
         Some(value.to_ascii_lowercase().parse().unwrap_or_else(|_| {
             self.note(format!("{name}={value} is neither true nor false: false is used"));
             false

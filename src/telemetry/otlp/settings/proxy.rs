@@ -6,7 +6,7 @@ use http::Uri;
 use hyper_util::client::proxy::matcher::Matcher;
 
 use super::credentials::{Secret, redacted};
-use super::environment::{Environment, Unusable};
+use super::environment::{Environment, InvalidSetting};
 use super::signal::Protocol;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,10 +21,10 @@ pub(super) fn proxy(
     collector: &Uri,
     protocol: Protocol,
     env: &mut Environment<'_>,
-) -> Result<Option<Proxy>, Unusable> {
+) -> Result<Option<Proxy>, InvalidSetting> {
     let first = |names: &[&str]| {
         let mut names = names.iter().flat_map(|name| [(*name).to_owned(), name.to_lowercase()]);
-        names.find_map(|name| env.set(&name).map(|value| (name, value)))
+        names.find_map(|name| env.get(&name).map(|value| (name, value)))
     };
     let names: &[&str] = match (protocol, collector.scheme_str()) {
         // Other gRPC clients read any of them.
@@ -58,7 +58,7 @@ pub(super) fn proxy(
     let Some(parsed) = parsed else {
         let reason =
             "is not an HTTP proxy: use http://HOST:PORT, or list the collector in NO_PROXY";
-        return Err(Unusable { name, value: redacted(&value), reason: reason.to_owned() });
+        return Err(InvalidSetting { name, value: redacted(&value), reason: reason.to_owned() });
     };
     Ok(Some(Proxy { shown: redacted(&url), url: Secret(parsed.into()) }))
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use http::{HeaderMap, HeaderName, Uri};
 
 use super::credentials::{self, Secret, redacted};
-use super::environment::{Environment, Unusable};
+use super::environment::{Environment, InvalidSetting};
 use super::proxy::{Proxy, proxy};
 use super::signal::{Protocol, Signal};
 
@@ -27,7 +27,7 @@ pub(in super::super) struct Route {
     /// Whether it goes to localhost although no setting asks for this signal.
     pub(super) is_default: bool,
     /// The endpoint as it was written, if it has no scheme and its being plaintext deserves a warning.
-    unwittingly_plaintext: Option<String>,
+    implicit_plaintext: Option<String>,
     pub(in super::super) proxy: Option<Proxy>,
     pub(in super::super) timeout: Duration,
     pub(in super::super) gzip: bool,
@@ -46,14 +46,14 @@ impl Route {
         signal: Signal,
         given: Option<&str>,
         env: &mut Environment<'_>,
-    ) -> Result<Route, Unusable> {
+    ) -> Result<Route, InvalidSetting> {
         let (protocol, chosen) = protocol(signal, env);
         let trusted = env.of_signal(signal.name(), "CERTIFICATE");
         refuse_inline_pem(signal, env)?;
         let identity = identity(signal, env)?;
-        let of_certificates = trusted.is_some() || identity.is_some();
+        let has_certificates = trusted.is_some() || identity.is_some();
         let Endpoint { uri, userinfo, shared, schemeless, insecure } =
-            endpoint(signal, protocol, given, of_certificates, env)?;
+            endpoint(signal, protocol, given, has_certificates, env)?;
         let secure = uri.scheme_str() == Some("https");
         let mut endpoint = redacted(&uri.to_string());
         if protocol == Protocol::Grpc && uri.path() == "/" {
@@ -72,8 +72,8 @@ impl Route {
             shared,
             is_default: given.is_none()
                 && env.of_signal(signal.name(), "ENDPOINT").is_none()
-                && env.set(&format!("OTEL_{}_EXPORTER", signal.name())).is_none(),
-            unwittingly_plaintext: schemeless.filter(|_| warns),
+                && env.get(&format!("OTEL_{}_EXPORTER", signal.name())).is_none(),
+            implicit_plaintext: schemeless.filter(|_| warns),
             proxy: proxy(&uri, protocol, env)?,
             timeout,
             gzip,
@@ -98,9 +98,9 @@ impl Route {
         self.proxy.as_ref().is_some_and(|proxy| proxy.url.0.starts_with("https://"))
     }
 
-    pub(in super::super) fn unusable(&self, reason: &str) -> Unusable {
+    pub(in super::super) fn invalid(&self, reason: &str) -> InvalidSetting {
         let (name, value) = ("endpoint".to_owned(), self.endpoint.clone());
-        Unusable { name, value, reason: reason.to_owned() }
+        InvalidSetting { name, value, reason: reason.to_owned() }
     }
 
     fn forget_certificates(&mut self, env: &mut Environment<'_>) {
@@ -115,7 +115,7 @@ impl Route {
 pub(super) fn plaintext_warning<'a>(routes: impl Iterator<Item = &'a Route>) -> Option<String> {
     let (mut endpoints, mut carried) = (BTreeSet::new(), BTreeSet::new());
     for route in routes {
-        let Some(endpoint) = &route.unwittingly_plaintext else { continue };
+        let Some(endpoint) = &route.implicit_plaintext else { continue };
         endpoints.insert(endpoint.as_str());
         carried.extend(route.headers.0.keys().map(|name| format!("header {name}")));
         carried.extend(route.uri.0.query().map(|_| "the query".to_owned()));
@@ -152,23 +152,23 @@ fn protocol(signal: Signal, env: &mut Environment<'_>) -> (Protocol, bool) {
 }
 
 /// A key in place of its file's name must not reach an error message.
-fn refuse_inline_pem(signal: Signal, env: &Environment<'_>) -> Result<(), Unusable> {
+fn refuse_inline_pem(signal: Signal, env: &Environment<'_>) -> Result<(), InvalidSetting> {
     let files = ["CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"];
-    let mut files = files.into_iter().filter_map(|what| env.of_signal(signal.name(), what));
+    let mut files = files.into_iter().filter_map(|suffix| env.of_signal(signal.name(), suffix));
     files.find(|(_, value)| value.contains("-----BEGIN")).map_or(Ok(()), |(name, _)| {
         let reason = "holds PEM text: the name of a file works".to_owned();
-        Err(Unusable { name, value: "***".to_owned(), reason })
+        Err(InvalidSetting { name, value: "***".to_owned(), reason })
     })
 }
 
 fn identity(
     signal: Signal,
     env: &Environment<'_>,
-) -> Result<Option<[(String, String); 2]>, Unusable> {
+) -> Result<Option<[(String, String); 2]>, InvalidSetting> {
     let certificate = env.of_signal(signal.name(), "CLIENT_CERTIFICATE");
     let key = env.of_signal(signal.name(), "CLIENT_KEY");
     let alone = |(name, value): (String, String), other: &str| {
-        Err(Unusable {
+        Err(InvalidSetting {
             name,
             value,
             reason: format!("works only together with OTEL_EXPORTER_OTLP_{other}"),
@@ -196,9 +196,9 @@ fn endpoint(
     signal: Signal,
     protocol: Protocol,
     given: Option<&str>,
-    of_certificates: bool,
+    has_certificates: bool,
     env: &mut Environment<'_>,
-) -> Result<Endpoint, Unusable> {
+) -> Result<Endpoint, InvalidSetting> {
     let own = format!("OTEL_EXPORTER_OTLP_{}_ENDPOINT", signal.name());
     let found = match given {
         Some(given) => Some(("endpoint".to_owned(), given.trim().to_owned())),
@@ -208,22 +208,23 @@ fn endpoint(
         let port = if protocol == Protocol::Grpc { 4317 } else { 4318 };
         ("endpoint".to_owned(), format!("http://localhost:{port}"))
     });
-    let unusable = |reason: &str| Unusable {
+    let invalid = |reason: &str| InvalidSetting {
         name: name.clone(),
         value: redacted(&value),
         reason: format!("{reason}: use http://HOST:PORT or https://HOST:PORT"),
     };
-    let insecure = env.of_signal(signal.name(), "INSECURE").and_then(|(name, _)| env.truth(&name));
+    let insecure =
+        env.of_signal(signal.name(), "INSECURE").and_then(|(name, _)| env.boolean(&name));
     // Without a scheme it is a host and a port, as people write them.
     let written = value.split_once("://").filter(|(scheme, _)| !scheme.contains([':', '/', '?']));
-    let implied = if insecure.unwrap_or(!of_certificates) { "http" } else { "https" };
+    let implied = if insecure.unwrap_or(!has_certificates) { "http" } else { "https" };
     let (scheme, rest) = written.unwrap_or((implied, &value));
     let scheme = scheme.to_ascii_lowercase();
     if !scheme.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
-        return Err(unusable("is not an address"));
+        return Err(invalid("is not an address"));
     }
     if !["http", "https"].contains(&scheme.as_str()) {
-        return Err(unusable(&format!("has the unsupported scheme {scheme}://")));
+        return Err(invalid(&format!("has the unsupported scheme {scheme}://")));
     }
     let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     let (userinfo, host) = authority.rsplit_once('@').unwrap_or(("", authority));
@@ -236,14 +237,14 @@ fn endpoint(
     } else {
         format!("{scheme}://{host}{rest}")
     };
-    let uri: Uri = address.parse().map_err(|_| unusable("is not an address"))?;
+    let uri: Uri = address.parse().map_err(|_| invalid("is not an address"))?;
     if uri.host().is_none_or(str::is_empty) {
-        return Err(unusable("has no host"));
+        return Err(invalid("has no host"));
     }
     // What stands behind the host's colon and is no port is not looked at by the parser.
     let authority = uri.authority().map_or("", |authority| authority.as_str());
     if uri.port_u16().is_none() && !authority.ends_with(uri.host().unwrap_or_default()) {
-        return Err(unusable("has no valid port after the colon"));
+        return Err(invalid("has no valid port after the colon"));
     }
     let userinfo = Some(userinfo.to_owned()).filter(|userinfo| !userinfo.is_empty());
     let schemeless = written.is_none().then(|| redacted(&value));

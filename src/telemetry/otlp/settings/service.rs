@@ -40,7 +40,7 @@ impl Service {
             let (_, value) = attributes.iter().rfind(|(key, _)| key == wanted)?;
             (!value.is_empty()).then(|| value.clone())
         };
-        if let Some(name) = env.set("OTEL_SERVICE_NAME").or_else(|| attribute("service.name")) {
+        if let Some(name) = env.get("OTEL_SERVICE_NAME").or_else(|| attribute("service.name")) {
             (self.name, self.is_named) = (name, true);
         }
         self.instance = attribute("service.instance.id").or(self.instance);
@@ -82,7 +82,7 @@ fn resource_attributes(env: &mut Environment<'_>) -> Vec<(String, String)> {
     const NAME: &str = "OTEL_RESOURCE_ATTRIBUTES";
     let decode =
         |text: &str| Some(percent_decode_str(text.trim()).decode_utf8().ok()?.into_owned());
-    let (list, mut attributes) = (env.set(NAME).unwrap_or_default(), Vec::new());
+    let (list, mut attributes) = (env.get(NAME).unwrap_or_default(), Vec::new());
     for entry in list.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
         let pair = entry.split_once('=').filter(|(key, _)| !key.is_empty());
         match pair.and_then(|(key, value)| decode(key).zip(decode(value))) {

@@ -1,6 +1,6 @@
 use super::*;
 
-fn tried(variables: &[(&str, &str)]) -> Result<Resolved, Unusable> {
+fn try_resolve(variables: &[(&str, &str)]) -> Result<Resolved, InvalidSetting> {
     let variable = |name: &str| {
         variables.iter().find(|(n, _)| *n == name).map(|(_, value)| (*value).to_owned())
     };
@@ -8,11 +8,11 @@ fn tried(variables: &[(&str, &str)]) -> Result<Resolved, Unusable> {
 }
 
 fn resolved(variables: &[(&str, &str)]) -> Resolved {
-    tried(variables).unwrap()
+    try_resolve(variables).unwrap()
 }
 
 #[test]
-fn nothing_set_means_a_local_collector() {
+fn the_default_is_a_local_collector() {
     let plain = resolved(&[]);
     assert_eq!(plain.endpoint(), Some("http://localhost:4317"));
     assert_eq!(
@@ -23,14 +23,14 @@ fn nothing_set_means_a_local_collector() {
 }
 
 #[test]
-fn a_trace_of_an_election_leaves_at_once_unless_a_variable_says_when() {
+fn election_spans_wait_200_ms_unless_a_delay_is_set() {
     assert_eq!(resolved(&[]).tracing.delay(true), Duration::from_millis(200));
     let set = resolved(&[("OTEL_BSP_SCHEDULE_DELAY", "5000")]);
     assert_eq!(set.tracing.delay(true), Duration::from_secs(5));
 }
 
 #[test]
-fn the_endpoint_of_traces_goes_first_and_a_scheme_may_be_left_out() {
+fn a_signal_endpoint_overrides_the_general_one_and_needs_no_scheme() {
     let general = ("OTEL_EXPORTER_OTLP_ENDPOINT", "http://a:4317");
     assert_eq!(resolved(&[general]).endpoint(), Some("http://a:4317"));
     let traces = ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "b:4317");
@@ -57,7 +57,7 @@ fn the_endpoint_of_traces_goes_first_and_a_scheme_may_be_left_out() {
 }
 
 #[test]
-fn by_http_the_general_endpoint_is_where_the_paths_begin() {
+fn http_appends_the_signal_path_to_the_general_endpoint() {
     let http = ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf");
     let plain = resolved(&[http]);
     assert_eq!(plain.endpoint(), Some("http://localhost:4318/v1/traces"));
@@ -93,7 +93,7 @@ fn by_http_the_general_endpoint_is_where_the_paths_begin() {
 }
 
 #[test]
-fn what_is_set_is_shown_but_no_secret() {
+fn settings_are_displayed_without_secrets() {
     let all = resolved(&[
         ("OTEL_EXPORTER_OTLP_ENDPOINT", "collector:4317"),
         ("OTEL_EXPORTER_OTLP_CERTIFICATE", "ca.pem"),
@@ -134,7 +134,7 @@ fn what_is_set_is_shown_but_no_secret() {
 }
 
 #[test]
-fn it_can_be_switched_off_and_says_by_what() {
+fn a_disabled_export_names_the_variable_that_disabled_it() {
     let off = resolved(&[("OTEL_SDK_DISABLED", "TRUE")]);
     assert_eq!(off.endpoint(), None);
     assert_eq!(off.to_string(), "nothing is exported, service planner; OTEL_SDK_DISABLED=true");
@@ -175,7 +175,7 @@ fn without_default_routes_a_signal_needs_an_endpoint_or_its_exporter_named() {
 }
 
 #[test]
-fn what_cannot_be_had_is_said_with_what_can() {
+fn unsupported_values_are_noted_with_their_fallbacks() {
     let odd = resolved(&[
         ("OTEL_TRACES_EXPORTER", "zipkin"),
         ("OTEL_EXPORTER_OTLP_PROTOCOL", "thrift"),
@@ -210,7 +210,7 @@ fn what_cannot_be_had_is_said_with_what_can() {
 }
 
 #[test]
-fn the_commonest_mistake_is_named() {
+fn grpc_to_an_http_port_or_path_gives_a_hint() {
     let hint =
         |endpoint: &str| resolved(&[("OTEL_EXPORTER_OTLP_ENDPOINT", endpoint)]).notes.join("; ");
     assert_eq!(
@@ -225,7 +225,7 @@ fn the_commonest_mistake_is_named() {
 }
 
 #[test]
-fn an_address_that_is_none_is_refused() {
+fn an_invalid_address_is_refused() {
     for (address, why) in [
         ("htp://a:1", "has the unsupported scheme htp://"),
         ("http://", "is not an address"),
@@ -234,7 +234,7 @@ fn an_address_that_is_none_is_refused() {
         ("http://a:port", "has no valid port after the colon"),
         ("a:70000", "has no valid port after the colon"),
     ] {
-        let refused = tried(&[("OTEL_EXPORTER_OTLP_ENDPOINT", address)]).unwrap_err();
+        let refused = try_resolve(&[("OTEL_EXPORTER_OTLP_ENDPOINT", address)]).unwrap_err();
         assert_eq!(
             (refused.name.as_str(), refused.value.as_str()),
             ("OTEL_EXPORTER_OTLP_ENDPOINT", address)
@@ -245,7 +245,7 @@ fn an_address_that_is_none_is_refused() {
             "{address}"
         );
     }
-    let alone = tried(&[("OTEL_EXPORTER_OTLP_CLIENT_KEY", "k.pem")]).unwrap_err();
+    let alone = try_resolve(&[("OTEL_EXPORTER_OTLP_CLIENT_KEY", "k.pem")]).unwrap_err();
     assert_eq!(alone.reason, "works only together with OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE");
 }
 
@@ -272,15 +272,15 @@ fn each_member_is_a_service_unless_the_environment_names_one() {
 }
 
 #[test]
-fn the_environment_has_the_last_word_on_who_exports() {
+fn resource_attributes_override_the_service_identity() {
     let mut service = Service::new("planner");
     (service.instance, service.version) = (Some("p-0".to_owned()), Some("1.0".to_owned()));
-    let said = identities(service.clone(), &[]);
-    assert_eq!(said[0], "name=planner instance.id=p-0 version=1.0");
-    assert_eq!(said[1], "name=planner/a instance.id=p-0 version=1.0");
+    let from_code = identities(service.clone(), &[]);
+    assert_eq!(from_code[0], "name=planner instance.id=p-0 version=1.0");
+    assert_eq!(from_code[1], "name=planner/a instance.id=p-0 version=1.0");
     let attributes = "service.name=agents, service.instance.id=7f ,service.version=,team=x";
-    let told = identities(service, &[("OTEL_RESOURCE_ATTRIBUTES", attributes)]);
-    assert_eq!(told, ["name=agents instance.id=7f version=1.0"; 2]);
+    let from_environment = identities(service, &[("OTEL_RESOURCE_ATTRIBUTES", attributes)]);
+    assert_eq!(from_environment, ["name=agents instance.id=7f version=1.0"; 2]);
 }
 
 const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
@@ -307,7 +307,7 @@ fn keywords_are_read_in_any_case_and_with_spaces() {
 }
 
 #[test]
-fn the_limits_of_spans_go_before_the_general_ones() {
+fn span_limits_override_the_general_limits() {
     let general = [("OTEL_ATTRIBUTE_COUNT_LIMIT", "7"), ("OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT", "9")];
     let own =
         [("OTEL_LINK_ATTRIBUTE_COUNT_LIMIT", "2"), ("OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT", "3")];
@@ -364,7 +364,7 @@ fn no_credential_is_printed_whether_the_setting_is_valid_or_not() {
             for protocol in ["grpc", "http/json"] {
                 let headers = ("OTEL_EXPORTER_OTLP_HEADERS", "key=s3cret,Bearer s3cret==,s3cret==");
                 let all = [(variable, url), (ENDPOINT, "http://a:1"), (HTTP.0, protocol), headers];
-                let result = tried(&all);
+                let result = try_resolve(&all);
                 let shown = format!("{result:?} {:?}", result.as_ref().map(ToString::to_string));
                 assert!(!shown.contains("s3cret"), "{shown}");
             }
@@ -375,7 +375,7 @@ fn no_credential_is_printed_whether_the_setting_is_valid_or_not() {
 #[test]
 fn a_key_in_place_of_its_file_is_refused_and_not_printed() {
     let key = ("OTEL_EXPORTER_OTLP_CLIENT_KEY", "-----BEGIN s3cret");
-    assert_eq!(tried(&[key]).unwrap_err().value, "***");
+    assert_eq!(try_resolve(&[key]).unwrap_err().value, "***");
 }
 
 #[test]

@@ -81,14 +81,14 @@ impl Tracing {
 
 /// Whether a parent decides, and the share of the other spans that is kept.
 fn sampler(env: &mut Environment<'_>) -> (bool, f64) {
-    let Some(name) = env.set("OTEL_TRACES_SAMPLER") else { return (true, 1.0) };
+    let Some(name) = env.get("OTEL_TRACES_SAMPLER") else { return (true, 1.0) };
     let lower = name.to_ascii_lowercase();
     let root = lower.strip_prefix("parentbased_");
     let share = match root.unwrap_or(&lower) {
         "always_on" => 1.0,
         "always_off" => 0.0,
         "traceidratio" => {
-            let argument = env.set("OTEL_TRACES_SAMPLER_ARG").unwrap_or_else(|| "1".to_owned());
+            let argument = env.get("OTEL_TRACES_SAMPLER_ARG").unwrap_or_else(|| "1".to_owned());
             argument.parse().ok().filter(|share| (0.0..=1.0).contains(share)).unwrap_or_else(|| {
                 env.note(format!(
                     "OTEL_TRACES_SAMPLER={name} with OTEL_TRACES_SAMPLER_ARG={argument}: use a ratio from 0.0 to 1.0; all traces are kept"

@@ -13,7 +13,7 @@ use super::instruments::instruments;
 
 /// What a span covers, for those who measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Covers {
+pub(super) enum Operation {
     /// An agent at work.
     Invocation,
     /// Work that several agents share.
@@ -31,71 +31,71 @@ pub(super) enum Covers {
 /// The measurement of a span. It lies beside the span in the subscriber's registry, which drops it as
 /// the span ends.
 #[derive(Debug)]
-pub(super) struct Measuring {
-    covers: Covers,
+pub(super) struct Measurement {
+    operation: Operation,
     began: Instant,
     attributes: Vec<KeyValue>,
     error: Option<String>,
     usage: Usage,
     cache_write_tokens: u64,
     /// When the agent at work waited for others. A call or a wait has that of its agent.
-    away: Option<Arc<Away>>,
+    waits: Option<Arc<WaitTimer>>,
     /// The same of the nearest agent above this span in this process.
-    caller: Option<Arc<Away>>,
+    caller: Option<Arc<WaitTimer>>,
 }
 
-impl Measuring {
+impl Measurement {
     /// Measures a span from now on, if a registry keeps it.
-    pub(super) fn begin(span: &Span, covers: Covers, attributes: &[(&'static str, &str)]) {
+    pub(super) fn begin(span: &Span, operation: Operation, attributes: &[(&'static str, &str)]) {
         let pair = |(key, value): &(&'static str, &str)| KeyValue::new(*key, (*value).to_owned());
         let attributes = attributes.iter().map(pair).collect();
         span.with_subscriber(|(id, subscriber)| {
             let span = registered(id, subscriber)?;
-            let caller = span.scope().skip(1).find_map(|above| {
-                let above = above.extensions();
-                let above = above.get::<Measuring>()?;
-                above.away.clone().filter(|_| above.covers == Covers::Invocation)
+            let caller = span.scope().skip(1).find_map(|ancestor| {
+                let ancestor = ancestor.extensions();
+                let ancestor = ancestor.get::<Measurement>()?;
+                ancestor.waits.clone().filter(|_| ancestor.operation == Operation::Invocation)
             });
-            let away = match covers {
-                Covers::Invocation => Some(Arc::default()),
-                Covers::Call | Covers::Wait => caller.clone(),
-                Covers::Workflow | Covers::Inference | Covers::Tool => None,
+            let waits = match operation {
+                Operation::Invocation => Some(Arc::default()),
+                Operation::Call | Operation::Wait => caller.clone(),
+                Operation::Workflow | Operation::Inference | Operation::Tool => None,
             };
-            if let Some(away) = away.as_ref().filter(|_| covers != Covers::Invocation) {
-                away.leave();
+            if let Some(waits) = waits.as_ref().filter(|_| operation != Operation::Invocation) {
+                waits.start_wait();
             }
             let (began, usage) = (Instant::now(), Usage::default());
-            let measuring = Measuring {
-                covers,
+            let measurement = Measurement {
+                operation,
                 began,
                 attributes,
                 error: None,
                 usage,
                 cache_write_tokens: 0,
-                away,
+                waits,
                 caller,
             };
-            span.extensions_mut().replace(measuring);
+            span.extensions_mut().replace(measurement);
             Some(())
         });
     }
 
     /// What a model took.
     pub(super) fn used(span: &Span, usage: Usage) {
-        Measuring::change(span, |measuring| measuring.usage = usage);
+        Measurement::change(span, |measurement| measurement.usage = usage);
     }
 
     /// How many of its input tokens it wrote to a cache.
     pub(super) fn wrote_cache(span: &Span, tokens: u64) {
-        Measuring::change(span, |measuring| measuring.cache_write_tokens = tokens);
+        Measurement::change(span, |measurement| measurement.cache_write_tokens = tokens);
     }
 
     /// What kind of failure it was.
     pub(super) fn failed(span: &Span, error: &str) {
-        Measuring::change(span, |measuring| measuring.error = Some(error.to_owned()));
+        Measurement::change(span, |measurement| measurement.error = Some(error.to_owned()));
     }
 
-    fn change(span: &Span, change: impl FnOnce(&mut Measuring)) {
+    fn change(span: &Span, change: impl FnOnce(&mut Measurement)) {
         span.with_subscriber(|(id, subscriber)| {
             registered(id, subscriber)?.extensions_mut().get_mut().map(change)
         });
@@ -124,44 +124,44 @@ impl Measuring {
         }
     }
 
-    fn come_back(&self) {
-        if let Some(away) = &self.away {
-            away.come_back();
+    fn end_wait(&self) {
+        if let Some(waits) = &self.waits {
+            waits.end_wait();
         }
     }
 }
 
-impl Drop for Measuring {
+impl Drop for Measurement {
     fn drop(&mut self) {
         let (took, to) = (self.began.elapsed(), instruments());
-        let is_agent = matches!(self.covers, Covers::Invocation | Covers::Call);
+        let is_agent = matches!(self.operation, Operation::Invocation | Operation::Call);
         if let Some(caller) = self.caller.as_ref().filter(|_| is_agent && self.error.is_some()) {
             caller.lock().has_failed_call = true;
         }
-        let duration = match self.covers {
-            Covers::Invocation => {
-                let away = self.away.as_ref().map(|away| away.lasted()).unwrap_or_default();
+        let duration = match self.operation {
+            Operation::Invocation => {
+                let waits = self.waits.as_ref().map(|waits| waits.lasted()).unwrap_or_default();
                 let agent =
                     self.attributes.iter().filter(|pair| pair.key.as_str() == "gen_ai.agent.name");
                 let agent: Vec<_> = agent.cloned().collect();
-                to.self_time.record(took.saturating_sub(away).as_secs_f64(), &agent);
-                let is_passed_on = self.away.as_ref().is_some_and(|it| it.lock().has_failed_call);
+                to.self_time.record(took.saturating_sub(waits).as_secs_f64(), &agent);
+                let is_propagated = self.waits.as_ref().is_some_and(|it| it.lock().has_failed_call);
                 // Adding 0 creates the series, so that Prometheus sees the first error as an increase.
-                to.originated.add(u64::from(self.error.is_some() && !is_passed_on), &agent);
+                to.originated.add(u64::from(self.error.is_some() && !is_propagated), &agent);
                 &to.invocation
             }
-            Covers::Workflow => &to.invocation,
-            Covers::Call => &to.call,
-            Covers::Wait => return self.come_back(),
-            Covers::Inference => {
+            Operation::Workflow => &to.invocation,
+            Operation::Call => &to.call,
+            Operation::Wait => return self.end_wait(),
+            Operation::Inference => {
                 self.count_tokens();
                 &to.inference
             }
-            Covers::Tool => &to.tool,
+            Operation::Tool => &to.tool,
         };
         duration.record(took.as_secs_f64(), &self.with_error());
-        if self.covers == Covers::Call {
-            self.come_back();
+        if self.operation == Operation::Call {
+            self.end_wait();
         }
     }
 }
@@ -176,38 +176,38 @@ pub(super) fn registered<'a>(
 
 /// The time in which an agent waited for at least one other.
 #[derive(Debug, Default)]
-struct Away(Mutex<Awaited>);
+struct WaitTimer(Mutex<WaitState>);
 
 #[derive(Debug, Default)]
-struct Awaited {
-    others: u32,
+struct WaitState {
+    open_waits: u32,
     since: Option<Instant>,
     total: Duration,
     has_failed_call: bool,
 }
 
-impl Away {
-    fn leave(&self) {
-        let mut awaited = self.lock();
-        awaited.others += 1;
-        awaited.since.get_or_insert_with(Instant::now);
+impl WaitTimer {
+    fn start_wait(&self) {
+        let mut state = self.lock();
+        state.open_waits += 1;
+        state.since.get_or_insert_with(Instant::now);
     }
 
-    fn come_back(&self) {
-        let mut awaited = self.lock();
-        awaited.others = awaited.others.saturating_sub(1);
-        if awaited.others == 0 {
-            let lasted = awaited.since.take().map(|since| since.elapsed());
-            awaited.total += lasted.unwrap_or_default();
+    fn end_wait(&self) {
+        let mut state = self.lock();
+        state.open_waits = state.open_waits.saturating_sub(1);
+        if state.open_waits == 0 {
+            let lasted = state.since.take().map(|since| since.elapsed());
+            state.total += lasted.unwrap_or_default();
         }
     }
 
     fn lasted(&self) -> Duration {
-        let awaited = self.lock();
-        awaited.total + awaited.since.map(|since| since.elapsed()).unwrap_or_default()
+        let state = self.lock();
+        state.total + state.since.map(|since| since.elapsed()).unwrap_or_default()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Awaited> {
+    fn lock(&self) -> MutexGuard<'_, WaitState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

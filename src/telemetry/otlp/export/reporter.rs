@@ -7,7 +7,7 @@ use std::time::Instant;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Counter;
 
-use super::answer::Accepted;
+use super::response::Accepted;
 use crate::telemetry::TARGET;
 use crate::telemetry::otlp::outage::Outage;
 use crate::telemetry::otlp::settings::{Route, Secret};
@@ -17,13 +17,13 @@ const REASON_CHARS_MAX: usize = 300;
 
 /// Reports what becomes of one signal on its way to one collector, for all providers together.
 #[derive(Debug)]
-pub(in crate::telemetry::otlp) struct News {
+pub(in crate::telemetry::otlp) struct Reporter {
     signal: &'static str,
     endpoint: String,
     /// A collector may quote a credential that it refuses.
     secrets: Secret<Vec<String>>,
     state: Mutex<State>,
-    not_taken: AtomicBool,
+    unsupported: AtomicBool,
     /// `raft.telemetry.dropped` of the application, for losses that belong to no group.
     counter: OnceLock<Counter<u64>>,
 }
@@ -42,7 +42,7 @@ struct State {
 }
 
 impl State {
-    fn lose(&mut self, count: u64, reason: &str) {
+    fn record_loss(&mut self, count: u64, reason: &str) {
         if count > 0 {
             self.lost = self.lost.saturating_add(count);
             let before = self.unreported.take().map_or(0, |(before, _)| before);
@@ -51,19 +51,19 @@ impl State {
     }
 }
 
-impl News {
-    pub(super) fn new(signal: &'static str, route: &Route) -> News {
-        News {
+impl Reporter {
+    pub(super) fn new(signal: &'static str, route: &Route) -> Reporter {
+        Reporter {
             signal,
             endpoint: route.endpoint.clone(),
             secrets: route.secrets.clone(),
             state: Mutex::default(),
-            not_taken: AtomicBool::new(false),
+            unsupported: AtomicBool::new(false),
             counter: OnceLock::new(),
         }
     }
 
-    pub(in crate::telemetry::otlp) fn count_in(&self, counter: Counter<u64>) {
+    pub(in crate::telemetry::otlp) fn set_drop_counter(&self, counter: Counter<u64>) {
         let _ = self.counter.set(counter);
     }
 
@@ -90,9 +90,9 @@ impl News {
     }
 
     /// Jaeger and Tempo take traces only: sending both there loses nothing, and is logged once.
-    pub(super) fn not_taken(&self) {
+    pub(super) fn unsupported(&self) {
         let (signal, endpoint) = (self.signal, self.endpoint.as_str());
-        if !self.not_taken.swap(true, Ordering::Relaxed) {
+        if !self.unsupported.swap(true, Ordering::Relaxed) {
             tracing::info!(
                 name: "raft.telemetry.not_taken",
                 target: TARGET,
@@ -104,10 +104,10 @@ impl News {
     }
 
     /// Logs nothing yet, because a span may end inside a `tracing` subscriber.
-    pub(super) fn lose(&self, count: u64, reason: &str) {
+    pub(super) fn record_loss(&self, count: u64, reason: &str) {
         let mut state = self.state();
         state.outage.add(count);
-        state.lose(count, reason);
+        state.record_loss(count, reason);
     }
 
     /// An export failed, which `lost` items do not survive, while `waiting` ones are retried.
@@ -116,19 +116,19 @@ impl News {
         let reason = self.printable(reason);
         let mut state = self.state();
         state.problem = Some(reason.clone());
-        state.lose(lost, &reason);
-        let lasts = state.outage.fail(Instant::now(), lost);
+        state.record_loss(lost, &reason);
+        let outage = state.outage.fail(Instant::now(), lost);
         drop(state);
-        if let Some(lasts) = lasts {
+        if let Some(outage) = outage {
             let retried = if waiting > 0 { format!(", {waiting} queued") } else { String::new() };
             tracing::warn!(
                 name: "raft.telemetry.export_failed",
                 target: TARGET,
                 endpoint,
                 signal,
-                lost = lasts.lost,
+                lost = outage.lost,
                 waiting,
-                "{signal} cannot be exported to {endpoint}: {reason} (for {lasts}{retried})"
+                "{signal} cannot be exported to {endpoint}: {reason} (for {outage}{retried})"
             );
         }
         self.report_losses();
@@ -143,20 +143,20 @@ impl News {
             why => format!("rejected by the collector: {why}"),
         });
         let mut state = self.state();
-        let over = state.outage.succeed(now);
+        let ended = state.outage.succeed(now);
         let warns =
             rejected.is_none() && !message.is_empty() && state.warnings.fail(now, 0).is_some();
         state.problem.clone_from(&rejected);
         drop(state);
-        if let Some(over) = over {
+        if let Some(ended) = ended {
             // At the level of what it ends, so that the same people read it.
             tracing::warn!(
                 name: "raft.telemetry.export_resumed",
                 target: TARGET,
                 endpoint,
                 signal,
-                lost = over.lost,
-                "{signal} are exported to {endpoint} again (after {over})"
+                lost = ended.lost,
+                "{signal} are exported to {endpoint} again (after {ended})"
             );
         }
         if warns {
@@ -169,7 +169,7 @@ impl News {
             );
         }
         if let Some(rejected) = rejected {
-            self.lose(accepted.rejected, &rejected);
+            self.record_loss(accepted.rejected, &rejected);
         }
         self.report_losses();
     }
@@ -179,7 +179,7 @@ impl News {
         if abandoned > 0 {
             let problem = self.state().problem.clone();
             let problem = problem.unwrap_or_else(|| "no response in time".to_owned());
-            self.lose(abandoned, &format!("still queued at shutdown: {problem}"));
+            self.record_loss(abandoned, &format!("still queued at shutdown: {problem}"));
         }
         self.state().losses = Outage::default();
         self.report_losses();

@@ -19,9 +19,9 @@ pub(super) static EXPORT_PROBLEM: OnceLock<fn(are_recorded: bool) -> Option<Stri
 
 /// What became of the spans of one node.
 #[derive(Debug)]
-pub(super) struct Checkup {
+pub(super) struct SetupCheck {
     origin: Origin,
-    found: Mutex<Found>,
+    finding: Mutex<Finding>,
 }
 
 /// Who chose the tracer provider.
@@ -38,8 +38,8 @@ pub(super) enum Origin {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Found {
-    Nothing,
+enum Finding {
+    NoSpanYet,
     NoProvider,
     Recorded,
     /// Final: a sampler that keeps the next trace still loses others.
@@ -49,19 +49,19 @@ enum Found {
 const NOT_SAMPLED: &str = "the tracer provider's sampler drops election spans: wrap it with \
     hustings::telemetry::ElectionSampler::new(sampler) (feature `otel-sdk`)";
 
-impl Checkup {
-    pub(super) fn new(origin: Origin) -> Checkup {
-        Checkup { origin, found: Mutex::new(Found::Nothing) }
+impl SetupCheck {
+    pub(super) fn new(origin: Origin) -> SetupCheck {
+        SetupCheck { origin, finding: Mutex::new(Finding::NoSpanYet) }
     }
 
     /// Takes the context that the provider gave to the first span of a trace.
     pub(super) fn record_root(&self, root: TraceContext) {
-        let mut found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
-        *found = match *found {
-            Found::NotSampled => return,
-            _ if !root.is_valid() => Found::NoProvider,
-            _ if root.is_sampled() => Found::Recorded,
-            _ => Found::NotSampled,
+        let mut finding = self.finding.lock().unwrap_or_else(PoisonError::into_inner);
+        *finding = match *finding {
+            Finding::NotSampled => return,
+            _ if !root.is_valid() => Finding::NoProvider,
+            _ if root.is_sampled() => Finding::Recorded,
+            _ => Finding::NotSampled,
         };
     }
 
@@ -73,14 +73,14 @@ impl Checkup {
         if self.origin == Origin::Init {
             return;
         }
-        let found = self.found();
-        if found == Found::NoProvider && is_first(0) {
+        let finding = self.finding();
+        if finding == Finding::NoProvider && is_first(0) {
             log_missing_provider(self.origin);
         }
-        if found == Found::NotSampled && is_first(1) {
+        if finding == Finding::NotSampled && is_first(1) {
             tracing::warn!(name: "raft.telemetry.not_sampled", target: TARGET, "{NOT_SAMPLED}");
         }
-        if found == Found::Recorded && lacks_meter_provider() && is_first(2) {
+        if finding == Finding::Recorded && lacks_meter_provider() && is_first(2) {
             tracing::warn!(
                 name: "raft.telemetry.meter_provider_missing",
                 target: TARGET,
@@ -91,25 +91,25 @@ impl Checkup {
         }
     }
 
-    fn found(&self) -> Found {
-        *self.found.lock().unwrap_or_else(PoisonError::into_inner)
+    fn finding(&self) -> Finding {
+        *self.finding.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl TelemetryProbe for Checkup {
+impl TelemetryProbe for SetupCheck {
     fn status(&self) -> TelemetryStatus {
-        let found = self.found();
-        if let Some(problem) = exporter_problem(self.origin, found) {
+        let finding = self.finding();
+        if let Some(problem) = exporter_problem(self.origin, finding) {
             return TelemetryStatus::not_exported("exporter", problem);
         }
-        match found {
-            Found::Nothing => TelemetryStatus::unknown("no span has been started yet"),
-            Found::NoProvider => TelemetryStatus::not_exported("no_provider", no_provider()),
-            Found::NotSampled => TelemetryStatus::not_exported("not_sampled", NOT_SAMPLED),
-            Found::Recorded if self.origin == Origin::Init => {
+        match finding {
+            Finding::NoSpanYet => TelemetryStatus::unknown("no span has been started yet"),
+            Finding::NoProvider => TelemetryStatus::not_exported("no_provider", no_provider()),
+            Finding::NotSampled => TelemetryStatus::not_exported("not_sampled", NOT_SAMPLED),
+            Finding::Recorded if self.origin == Origin::Init => {
                 TelemetryStatus::exported("the built-in exporter reports no failure")
             }
-            Found::Recorded => TelemetryStatus::exported(
+            Finding::Recorded => TelemetryStatus::exported(
                 "spans go to the application's tracer provider; hustings cannot see whether they arrive",
             ),
         }
@@ -117,9 +117,9 @@ impl TelemetryProbe for Checkup {
 }
 
 /// What keeps the exporter of `telemetry::init` from delivering, if the spans go there.
-fn exporter_problem(origin: Origin, found: Found) -> Option<String> {
+fn exporter_problem(origin: Origin, finding: Finding) -> Option<String> {
     let export_problem = EXPORT_PROBLEM.get().filter(|_| origin != Origin::Given)?;
-    export_problem(origin != Origin::Init && found != Found::NoProvider)
+    export_problem(origin != Origin::Init && finding != Finding::NoProvider)
 }
 
 fn no_provider() -> String {
@@ -132,7 +132,7 @@ fn no_provider() -> String {
 
 /// A warning where OpenTelemetry is evidently in use, and otherwise a hint.
 fn log_missing_provider(origin: Origin) {
-    let problem = exporter_problem(origin, Found::NoProvider);
+    let problem = exporter_problem(origin, Finding::NoProvider);
     let sign = sign_of_opentelemetry(origin, problem.is_some());
     let (opentelemetry, fix) = (OPENTELEMETRY_VERSION, problem.unwrap_or_else(no_provider));
     match sign {

@@ -24,12 +24,12 @@ pub(super) struct Accepted {
 /// A request that the collector did not take.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Failure {
-    pub(super) kind: Kind,
+    pub(super) kind: FailureKind,
     pub(super) reason: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum FailureKind {
     /// May be sent again, at the earliest after this time.
     Retryable(Duration),
     /// No response in time. May be sent again.
@@ -42,7 +42,7 @@ pub(super) enum Kind {
     Permanent,
 }
 
-pub(super) type Answer = Result<Accepted, Failure>;
+pub(super) type ExportResult = Result<Accepted, Failure>;
 
 impl Accepted {
     pub(super) fn partly(rejected: i64, message: String) -> Accepted {
@@ -74,11 +74,11 @@ impl Accepted {
 impl Failure {
     /// The connection failed.
     pub(super) fn of_transport(error: &(dyn Error + 'static)) -> Failure {
-        Failure { kind: Kind::Retryable(Duration::ZERO), reason: chain(error) }
+        Failure { kind: FailureKind::Retryable(Duration::ZERO), reason: chain(error) }
     }
 }
 
-pub(super) fn of_http(response: &http::Response<Bytes>) -> Answer {
+pub(super) fn of_http(response: &http::Response<Bytes>) -> ExportResult {
     let header = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
     let (status, body) = (response.status(), response.body());
     let kind = match status.as_u16() {
@@ -87,20 +87,20 @@ pub(super) fn of_http(response: &http::Response<Bytes>) -> Answer {
                 return Ok(Accepted::default());
             }
             let reason = "the response is a web page: check the endpoint's port and path".into();
-            return Err(Failure { kind: Kind::Permanent, reason });
+            return Err(Failure { kind: FailureKind::Permanent, reason });
         }
         200..300 => {
             let partial = Accepted::from_json(body).or_else(|| Accepted::from_protobuf(body));
             return Ok(partial.unwrap_or_default());
         }
         429 | 502..=504 => {
-            Kind::Retryable(header(RETRY_AFTER).and_then(retry_after).unwrap_or_default())
+            FailureKind::Retryable(header(RETRY_AFTER).and_then(retry_after).unwrap_or_default())
         }
-        413 => Kind::TooLarge,
+        413 => FailureKind::TooLarge,
         // As the OpenTelemetry Collector reports its `max_request_body_size`.
-        400 if says_too_large(&String::from_utf8_lossy(body)) => Kind::TooLarge,
-        404 => Kind::NotFound,
-        _ => Kind::Permanent,
+        400 if says_too_large(&String::from_utf8_lossy(body)) => FailureKind::TooLarge,
+        404 => FailureKind::NotFound,
+        _ => FailureKind::Permanent,
     };
     let message = message_of(header(CONTENT_TYPE).unwrap_or_default(), body);
     let reason = match message.as_deref().map(str::trim) {
@@ -136,9 +136,9 @@ pub(super) fn of_grpc(status: &Status) -> Failure {
     let throttle = throttle.map(|info| info.retry_delay.unwrap_or_default().min(THROTTLE_MAX));
     let kind = match (status.code(), throttle) {
         (Code::ResourceExhausted | Code::OutOfRange, None) if says_too_large(status.message()) => {
-            Kind::TooLarge
+            FailureKind::TooLarge
         }
-        (Code::ResourceExhausted, Some(delay)) => Kind::Retryable(delay),
+        (Code::ResourceExhausted, Some(delay)) => FailureKind::Retryable(delay),
         (
             Code::Cancelled
             | Code::DeadlineExceeded
@@ -147,9 +147,9 @@ pub(super) fn of_grpc(status: &Status) -> Failure {
             | Code::Unavailable
             | Code::DataLoss,
             delay,
-        ) => Kind::Retryable(delay.unwrap_or_default()),
-        (Code::Unimplemented, _) => Kind::NotFound,
-        _ => Kind::Permanent,
+        ) => FailureKind::Retryable(delay.unwrap_or_default()),
+        (Code::Unimplemented, _) => FailureKind::NotFound,
+        _ => FailureKind::Permanent,
     };
     let reason = format!("the collector answers {:?} {}", status.code(), status.message());
     Failure { kind, reason: reason.trim_end().to_owned() }
@@ -184,14 +184,14 @@ mod tests {
 
     use super::*;
 
-    fn http(status: u16, header: (&str, &str), body: &'static str) -> Answer {
+    fn http(status: u16, header: (&str, &str), body: &'static str) -> ExportResult {
         let response = http::Response::builder().status(status).header(header.0, header.1);
         of_http(&response.body(Bytes::from(body)).unwrap())
     }
 
     #[test]
     fn only_four_http_statuses_are_retried() {
-        let wait = Kind::Retryable(Duration::from_secs(7));
+        let wait = FailureKind::Retryable(Duration::from_secs(7));
         let retried = |status: &u16| {
             http(*status, ("retry-after", "7"), "").is_err_and(|failure| failure.kind == wait)
         };
@@ -199,7 +199,7 @@ mod tests {
         let date = httpdate::fmt_http_date(SystemTime::now() + Duration::from_secs(86_400));
         assert_eq!(retry_after(&date), Some(THROTTLE_MAX));
         let page = http(200, ("content-type", "text/html"), "<html>");
-        assert_eq!(page.unwrap_err().kind, Kind::Permanent);
+        assert_eq!(page.unwrap_err().kind, FailureKind::Permanent);
     }
 
     #[test]
@@ -221,10 +221,10 @@ mod tests {
         let delay = Duration::from_secs(2);
         let details = ErrorDetails::with_retry_info(Some(delay));
         let throttled = Status::with_error_details(Code::ResourceExhausted, "", details);
-        assert_eq!(of_grpc(&throttled).kind, Kind::Retryable(delay));
-        assert_eq!(of_grpc(&Status::resource_exhausted("quota")).kind, Kind::Permanent);
+        assert_eq!(of_grpc(&throttled).kind, FailureKind::Retryable(delay));
+        assert_eq!(of_grpc(&Status::resource_exhausted("quota")).kind, FailureKind::Permanent);
         let large = Status::resource_exhausted("grpc: received message larger than max (5 vs. 4)");
-        assert_eq!(of_grpc(&large).kind, Kind::TooLarge);
+        assert_eq!(of_grpc(&large).kind, FailureKind::TooLarge);
     }
 
     #[test]
@@ -233,8 +233,8 @@ mod tests {
             r#"{"partialSuccess":{"rejectedSpans":"3","errorMessage":"old"}}"#,
             r#"{"partial_success":{"rejected_data_points":3,"error_message":"old"}}"#,
         ] {
-            let answer = http(200, ("content-type", "application/json"), body);
-            assert_eq!(answer, Ok(Accepted::partly(3, "old".to_owned())));
+            let result = http(200, ("content-type", "application/json"), body);
+            assert_eq!(result, Ok(Accepted::partly(3, "old".to_owned())));
         }
     }
 }
