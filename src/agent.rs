@@ -111,7 +111,7 @@ pub enum Content {
     Instructions,
 }
 
-/// What may be recorded of a content.
+/// The application's function that redacts content before it is recorded.
 #[derive(Clone)]
 struct RedactionRule(Arc<Redaction>);
 
@@ -319,7 +319,7 @@ impl Agent {
         set(span, "agent.role", self.role.as_deref());
     }
 
-    /// A span of the conventions: named by the operation and what it is about.
+    /// Creates a span named `<operation> <subject>`, as the GenAI conventions require.
     fn operation(&self, operation: &'static str, subject: &str, kind: &'static str) -> Span {
         let span = tracing::info_span!(
             target: TARGET,
@@ -334,7 +334,6 @@ impl Agent {
     }
 }
 
-/// An attribute that is there, or is not.
 fn set(span: &Span, key: &'static str, value: Option<&str>) {
     if let Some(value) = value {
         span.set_attribute(key, value.to_owned());

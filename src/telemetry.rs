@@ -1,31 +1,31 @@
-//! The election trace: the events of the core, folded into OpenTelemetry spans and `tracing` log
-//! lines.
+//! Emits elections as OpenTelemetry spans, metrics and `tracing` log lines. The `trace` module does
+//! the reverse: it reads recorded telemetry back.
 //!
 //! Every elector reports to the global OpenTelemetry providers by default: each election that it
-//! stands for, votes in or wins becomes a trace. [`Spans`] does that, with the [`Metrics`] that it
-//! holds; build one yourself for other settings. [`registry`] lists everything that is emitted. All
-//! this uses the OpenTelemetry *API* only, so the application's provider decides where spans go.
-//! With the feature `otlp`, `init` builds one.
+//! campaigns or votes in becomes a trace. [`Spans`] records the traces, and holds the [`Metrics`];
+//! build one yourself for other settings. [`registry`] lists everything that is emitted. Only the
+//! OpenTelemetry *API* is used, so the application's provider decides where spans go. With the
+//! feature `otlp`, `init` builds a provider.
 //!
 //! # The application's own spans
 //!
-//! An application that uses `tracing` with the layer of `tracing-opentelemetry` joins its spans to
-//! the election that allowed them: [`Leadership::link`](crate::elector::Leadership::link) adds a
-//! link `authorized_by`, and says by a [`LinkOutcome`] whether it was kept.
-//! [`Leadership::inject`](crate::elector::Leadership::inject) adds fence and election to a message,
-//! and [`Fence::from_carrier`](crate::elector::Fence::from_carrier) reads the fence there. The
-//! election that [`Elector::campaign_now`](crate::elector::Elector::campaign_now) orders, and a
-//! transfer, link to the caller's current span as `triggered_by`.
+//! An application that uses the `tracing-opentelemetry` layer can link its spans to the election
+//! that authorized them: [`Leadership::link`](crate::elector::Leadership::link) adds an
+//! `authorized_by` link, and returns a [`LinkOutcome`].
+//! [`Leadership::inject`](crate::elector::Leadership::inject) adds the fence and the election to a
+//! message, and [`Fence::from_carrier`](crate::elector::Fence::from_carrier) reads the fence at the
+//! receiver. A transfer, and an election started by
+//! [`Elector::campaign_now`](crate::elector::Elector::campaign_now), link to the caller's current
+//! span as `triggered_by`.
 //!
-//! # Who the agent is
+//! # Resource attributes
 //!
-//! Attributes that say which program acts (`gen_ai.main_agent.*`, `gen_ai.agent.*`,
-//! `service.instance.id`) belong on the *resource* of the application's
-//! provider: set them there, once, or by `OTEL_RESOURCE_ATTRIBUTES`. They never stand on the spans
-//! of an election, which say which *node* acts (`raft.node.id`, `raft.node.incarnation`): an agent
-//! may be served by many nodes, and a node's election is not an agent's act. With one provider for
-//! both, elections bear the application's resource; with one for each node (`telemetry::init`) they
-//! bear the node's.
+//! Attributes that identify the program (`gen_ai.main_agent.*`, `gen_ai.agent.*`,
+//! `service.instance.id`) belong on the *resource* of the application's provider: set them there,
+//! or in `OTEL_RESOURCE_ATTRIBUTES`. Election spans identify only the *node* (`raft.node.id`,
+//! `raft.node.incarnation`), because many nodes may serve one agent. With a shared provider,
+//! elections have the application's resource; with a provider per node (`telemetry::init`), they
+//! have the node's.
 //!
 //! ```
 //! use hustings::telemetry::Spans;
@@ -47,8 +47,8 @@
 //! # drop(spans);
 //! ```
 //!
-//! Nothing here has an effect on the protocol: without a provider, with a dead collector or with a
-//! hostile `traceparent` the election is the same.
+//! Telemetry never affects the protocol: elections behave the same without a provider, with a dead
+//! collector or with a hostile `traceparent`.
 
 mod automatic;
 mod bridge;
@@ -86,8 +86,8 @@ pub use sampler::ElectionSampler;
 pub(crate) use setup_check::has_batch_processor;
 pub use spans::{ELECTIONS_PER_MINUTE, Spans, SpansBuilder};
 
-/// The release of the `opentelemetry` crate whose API and global this crate uses. Another release
-/// in the application has another global, and a provider that is installed there is not seen here.
+/// The `opentelemetry` release that this crate uses. Each release has its own global providers, so
+/// a provider installed through another release is not seen here.
 pub const OPENTELEMETRY_VERSION: &str = "0.33";
 
 /// The name of the instrumentation scope of every span.

@@ -1,4 +1,4 @@
-//! The tasks that wait.
+//! Exports the number of open tasks.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use super::instruments::{Instruments, instruments};
 /// ```
 #[derive(Debug, Default)]
 pub struct Backlog {
-    /// The number, and whom it was told.
+    /// The last reported number, and the instruments that it was added to.
     reported: Option<(i64, Arc<Instruments>)>,
 }
 
@@ -23,7 +23,7 @@ impl Backlog {
     /// Sets the number of open tasks.
     pub fn set(&mut self, open: usize) {
         let (open, to) = (i64::try_from(open).unwrap_or(i64::MAX), instruments());
-        // Who installs another provider begins anew.
+        // A new provider's counter starts at zero.
         let before = self.reported.take().filter(|(_, reported)| Arc::ptr_eq(reported, &to));
         to.open.add(open - before.map_or(0, |(before, _)| before), &[]);
         self.reported = Some((open, to));

@@ -10,7 +10,7 @@ use super::Content;
 /// that has none.
 pub(super) const UNKNOWN: &str = "unknown";
 
-/// The fields of messages and parts that say what they are, and are never shortened.
+/// The structural fields of messages and parts, which are never shortened.
 const STRUCTURE: &[&str] =
     &["role", "type", "finish_reason", "id", "name", "modality", "mime_type"];
 
@@ -86,7 +86,7 @@ fn add_finish_reason(messages: &mut Value, finish_reason: &str) {
     }
 }
 
-/// An exporter cuts a longer attribute at any character, which would leave invalid JSON.
+/// Returns the attribute length limit. An exporter's truncation would leave invalid JSON.
 fn length_limit() -> usize {
     ["OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT", "OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT"]
         .iter()

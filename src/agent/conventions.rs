@@ -12,8 +12,8 @@ use crate::telemetry::registry::Instrument;
 
 pub use metrics::METRICS;
 
-/// The release of OpenTelemetry's conventions for generative AI whose names are used here. They are in
-/// development: a later release may rename them, and then this module does, in a release of its own.
+/// The release of OpenTelemetry's GenAI conventions whose names are used here. They are not stable:
+/// a later release of this crate may follow their renames.
 pub const GENAI_VERSION: &str = "0.1.0";
 /// The release of OpenTelemetry's general conventions.
 pub const GENERAL_VERSION: &str = "1.45.0";
@@ -45,7 +45,7 @@ pub struct Entry {
 /// A metric.
 #[derive(Debug, Clone, Copy)]
 pub struct Metric {
-    /// Its name.
+    /// The name.
     pub name: &'static str,
     /// The convention that defines the name.
     pub origin: Origin,
@@ -64,7 +64,7 @@ pub struct Metric {
 /// An attribute.
 #[derive(Debug, Clone, Copy)]
 pub struct Attribute {
-    /// Its name.
+    /// The name.
     pub name: &'static str,
     /// The convention that defines the name.
     pub origin: Origin,
@@ -289,7 +289,7 @@ impl Origin {
     }
 }
 
-/// The table as Markdown: `conventions.md` beside the sources is this text.
+/// Returns the tables as a Markdown page. `conventions.md` is generated from this.
 #[must_use]
 pub fn page() -> String {
     let mut page = String::from("# Agent telemetry reference\n");

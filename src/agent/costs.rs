@@ -1,4 +1,4 @@
-//! Tokens, and what they cost by the application's own table of prices.
+//! Token counts, and their cost according to the application's price list.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -53,7 +53,7 @@ pub struct Prices {
     models: BTreeMap<String, Listed>,
 }
 
-/// The document that prices are read from.
+/// The serialized form of [`Prices`].
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct List {
@@ -61,7 +61,7 @@ struct List {
     models: BTreeMap<String, Listed>,
 }
 
-/// A [`Price`] with that of cache writes.
+/// A [`Price`], plus the price of cache writes.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Listed {
@@ -184,7 +184,7 @@ impl Cost {
     }
 }
 
-/// `0.001250 EUR`: most answers cost less than the smallest coin.
+/// `0.001250 EUR`: six decimals, because most model calls cost less than a cent.
 impl fmt::Display for Cost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:.6} {}", self.amount, self.currency)

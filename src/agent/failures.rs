@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// field would break formats without field names, such as bincode.
 const STORED_PREFIX: &str = "failed/";
 
-/// For each step that has failed: how often, and when last. Clones share it.
+/// The failure count and last failure time of each step. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Failures(Arc<Mutex<BTreeMap<String, (u32, SystemTime)>>>);
 

@@ -116,7 +116,7 @@ impl FenceLayer {
         }
     }
 
-    /// How long a request waits for the handlers of an older leader, and for
+    /// Sets how long a request waits for the handlers of an older leader, and for
     /// [`store_with`](FenceLayer::store_with), before it gets 503. Default [`FENCE_WAIT_MAX`], 2 s.
     #[must_use]
     pub fn wait_max(self, wait_max: Duration) -> FenceLayer {
@@ -224,7 +224,7 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        // The one that is ready handles the request.
+        // Use the service that was polled ready, and keep the clone.
         let next = self.inner.clone();
         let inner = std::mem::replace(&mut self.inner, next);
         let layer = self.layer.clone();

@@ -1,4 +1,4 @@
-//! The instruments of agents, and of whoever leads them.
+//! Creates the instruments of agents and tasks.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
@@ -34,8 +34,8 @@ type Provider = dyn MeterProvider + Send + Sync;
 
 static CACHE: Mutex<Option<(Weak<Provider>, Arc<Instruments>)>> = Mutex::new(None);
 
-/// Those of the global provider. They are made anew when it changes: an instrument made before the SDK
-/// was installed stays dead for ever.
+/// Returns the instruments of the global provider. They are recreated when it changes, because an
+/// instrument created before the SDK was installed never records.
 pub(super) fn instruments() -> Arc<Instruments> {
     let provider = global::meter_provider();
     let cache = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);

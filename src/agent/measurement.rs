@@ -1,4 +1,4 @@
-//! How long agents work, ask and wait: from the beginning of a span to its end.
+//! Records duration, token and error metrics from the spans of agents.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -11,25 +11,24 @@ use tracing_subscriber::registry::{LookupSpan, SpanRef};
 use super::Usage;
 use super::instruments::instruments;
 
-/// What a span covers, for those who measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Operation {
-    /// An agent at work.
+    /// An agent's handling of a request.
     Invocation,
     /// Work that several agents share.
     Workflow,
     /// A request to another agent.
     Call,
-    /// Nothing but waiting.
+    /// Idle time.
     Wait,
-    /// A question to a model.
+    /// A model call.
     Inference,
     /// A call of a tool.
     Tool,
 }
 
-/// The measurement of a span. It lies beside the span in the subscriber's registry, which drops it as
-/// the span ends.
+/// The measurement of a span. It is stored in the span's registry extensions, and records its
+/// metrics when the span closes and drops it.
 #[derive(Debug)]
 pub(super) struct Measurement {
     operation: Operation,
@@ -38,14 +37,14 @@ pub(super) struct Measurement {
     error: Option<String>,
     usage: Usage,
     cache_write_tokens: u64,
-    /// When the agent at work waited for others. A call or a wait has that of its agent.
+    /// An invocation's time in calls and waits. Those spans share their invocation's timer.
     waits: Option<Arc<WaitTimer>>,
-    /// The same of the nearest agent above this span in this process.
+    /// The timer of the nearest enclosing invocation in this process.
     caller: Option<Arc<WaitTimer>>,
 }
 
 impl Measurement {
-    /// Measures a span from now on, if a registry keeps it.
+    /// Starts measuring a span, if the subscriber is built on a registry.
     pub(super) fn begin(span: &Span, operation: Operation, attributes: &[(&'static str, &str)]) {
         let pair = |(key, value): &(&'static str, &str)| KeyValue::new(*key, (*value).to_owned());
         let attributes = attributes.iter().map(pair).collect();
@@ -80,17 +79,14 @@ impl Measurement {
         });
     }
 
-    /// What a model took.
     pub(super) fn used(span: &Span, usage: Usage) {
         Measurement::change(span, |measurement| measurement.usage = usage);
     }
 
-    /// How many of its input tokens it wrote to a cache.
     pub(super) fn wrote_cache(span: &Span, tokens: u64) {
         Measurement::change(span, |measurement| measurement.cache_write_tokens = tokens);
     }
 
-    /// What kind of failure it was.
     pub(super) fn failed(span: &Span, error: &str) {
         Measurement::change(span, |measurement| measurement.error = Some(error.to_owned()));
     }
@@ -101,14 +97,14 @@ impl Measurement {
         });
     }
 
-    /// Those of the duration: an error belongs to it, and to no count of tokens.
+    /// Returns the attributes of the duration. Token counts do not get `error.type`.
     fn with_error(&self) -> Vec<KeyValue> {
         let error = self.error.clone().map(|error| KeyValue::new("error.type", error));
         self.attributes.iter().cloned().chain(error).collect()
     }
 
     fn count_tokens(&self) {
-        // Nobody has said whether it was text.
+        // `Usage` does not state the modality.
         let modality = KeyValue::new("gen_ai.token.modality", "unknown");
         let attributes: Vec<_> = self.attributes.iter().cloned().chain([modality]).collect();
         let to = instruments();
@@ -166,7 +162,7 @@ impl Drop for Measurement {
     }
 }
 
-/// The span in its registry. Other subscribers keep nothing beside their spans.
+/// Looks the span up in the subscriber's registry. Returns `None` for other subscribers.
 pub(super) fn registered<'a>(
     id: &span::Id,
     subscriber: &'a Dispatch,
@@ -174,7 +170,7 @@ pub(super) fn registered<'a>(
     subscriber.downcast_ref::<Registry>()?.span(id)
 }
 
-/// The time in which an agent waited for at least one other.
+/// Sums the time in which an invocation had at least one open call or wait.
 #[derive(Debug, Default)]
 struct WaitTimer(Mutex<WaitState>);
 

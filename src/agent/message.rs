@@ -1,4 +1,4 @@
-//! What a message between agents carries: the work that it is part of, and the leader behind it.
+//! Propagates trace context, baggage and the leader's fence in messages between agents.
 
 use opentelemetry::Context;
 use opentelemetry::baggage::{BaggageExt, KeyValueMetadata};
@@ -57,13 +57,13 @@ impl Sender {
         }
     }
 
-    /// What a span hands on. Asking starts the span.
+    /// Returns the context that a span propagates. This starts the span.
     pub(super) fn of_span(span: &Span) -> Sender {
         let (context, state, baggage) = telemetry::outgoing(span);
         Sender { context, state, baggage }
     }
 
-    /// For what outlives a term: a stored fence would be outdated when it is sent.
+    /// Removes the leadership baggage, because a stored fence would be outdated when it is sent.
     pub(super) fn without_fences(self) -> Sender {
         let others = self.baggage.split(',').filter(|member| !baggage::is_leadership(member));
         Sender { baggage: baggage::header(others), ..self }
@@ -104,7 +104,7 @@ impl Sender {
                 KeyValueMetadata::new(key.clone(), value.clone(), properties.clone())
             });
             let all: Vec<_> = inherited.chain(self.members()).collect();
-            // It fails if nobody records the span, and then nobody would pass the baggage on.
+            // This fails only for an unrecorded span, which would not propagate baggage anyway.
             let _ = span.set_parent(local.with_baggage(all));
         }
         false

@@ -1,4 +1,4 @@
-//! How a task goes on, as its leader measures it.
+//! Records a task's metrics: scheduling delay, time in work and in coordination, and duration.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
@@ -8,33 +8,32 @@ use opentelemetry::KeyValue;
 use super::instruments::{Instruments, instruments};
 use crate::clock;
 
-/// The measurement of one task by one leader. Clones are the same.
+/// The measurement of one task by one leader. Clones share their state.
 ///
-/// Wall clocks, since a task is announced in one process and given away in another.
+/// It uses the wall clock, because a task is announced in one process and assigned in another.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Progress(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
     announced: Option<SystemTime>,
-    /// Until when its time is accounted for.
+    /// The time up to which the task has been measured.
     until: Option<SystemTime>,
-    /// Whether a step was given away.
+    /// Whether a step was assigned.
     is_scheduled: bool,
     /// A step failed before this copy was loaded, so the wait for a leader was measured then.
     is_retry: bool,
-    /// Steps that workers have in hand.
+    /// The number of assigned steps without a reply.
     with_workers: u32,
 }
 
 impl Progress {
-    /// Of a task that was announced then.
     pub(super) fn since(announced: SystemTime) -> Progress {
         let (announced, until) = (Some(announced), Some(announced));
         Progress(Arc::new(Mutex::new(State { announced, until, ..State::default() })))
     }
 
-    /// Another leader was at it until then, and has accounted for that.
+    /// Skips the time before `until`, which a former leader measured, unless a step is assigned.
     pub(super) fn account_from(&self, until: SystemTime) {
         let mut state = self.lock();
         if !state.is_scheduled {
@@ -83,7 +82,7 @@ impl Progress {
 }
 
 impl State {
-    /// Adds the time since it was accounted for last.
+    /// Adds the time since `until` to the current phase.
     fn account(&mut self, to: &Instruments) {
         if let Some(until) = &mut self.until {
             let phase = if self.with_workers > 0 { "work" } else { "coordination" };
@@ -93,7 +92,7 @@ impl State {
     }
 }
 
-/// In seconds; none if the clock was set back.
+/// Returns the seconds since `since`, or zero if the clock was set back.
 fn elapsed(since: SystemTime) -> f64 {
     clock::wall().duration_since(since).unwrap_or_default().as_secs_f64()
 }

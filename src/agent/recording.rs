@@ -1,4 +1,4 @@
-//! What comes of an agent's work, on its span.
+//! Records an agent's results on its span: usage, cost, errors, events and links.
 
 use opentelemetry::KeyValue;
 use opentelemetry::trace::Status;
@@ -173,7 +173,7 @@ impl AgentSpan for Span {
     }
 }
 
-/// The conventions ask for these only where there are any.
+/// The conventions ask for optional token counts only if they are not zero.
 fn nonzero(count: u64) -> Option<u64> {
     Some(count).filter(|count| *count > 0)
 }

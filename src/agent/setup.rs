@@ -39,7 +39,7 @@ pub(super) fn set_first(span: &Span, key: &'static str, value: &str) {
     }
 }
 
-/// A span of a traced task went to a global tracer provider that does nothing.
+/// Warns once that a traced task's span went to the no-op global tracer provider.
 pub(super) fn warn_missing_provider() {
     static CHECKED: AtomicBool = AtomicBool::new(false);
     if is_first(&CHECKED) && has_layer(&Span::none()) {
@@ -52,7 +52,7 @@ pub(super) fn warn_missing_provider() {
     }
 }
 
-/// A task was taken over that does not know when it was announced.
+/// Warns once that a task was taken over without its announcement time.
 pub(super) fn warn_unknown_announcement() {
     static CHECKED: AtomicBool = AtomicBool::new(false);
     if is_first(&CHECKED) {
@@ -81,6 +81,6 @@ fn has_layer(span: &Span) -> bool {
     if !span.is_disabled() {
         return ask(span);
     }
-    // Only an enabled span can ask. This one is never closed, and so never exported.
+    // Only an enabled span can detect the layer. This one is never closed, and so never exported.
     ask(&std::mem::ManuallyDrop::new(tracing::warn_span!(target: TARGET, parent: None, "probe")))
 }

@@ -1,4 +1,4 @@
-//! What an agent says of itself to the group.
+//! An agent's self-reported state, and its text form.
 
 use std::fmt;
 use std::sync::Arc;
@@ -113,7 +113,7 @@ impl fmt::Display for AgentState {
         if let Some(digest) = beliefs {
             text += &format!(" beliefs={digest:016x}");
         }
-        // Half a name would be that of somebody else.
+        // A truncated name could be another member's.
         let fits = |name: &&Arc<str>| {
             !name.is_empty()
                 && !name.contains(char::is_whitespace)
@@ -130,7 +130,7 @@ impl fmt::Display for AgentState {
             return Ok(());
         }
         f.write_str(" goal=")?;
-        // A space is never longer than what it takes the place of.
+        // Replacing a control character with a space never lengthens the text.
         goal.chars().try_for_each(|c| write!(f, "{}", if c.is_control() { ' ' } else { c }))
     }
 }

@@ -20,7 +20,7 @@ pub struct Step {
     headers: BTreeMap<String, String>,
 }
 
-/// Why a step has no result, other than by its own error.
+/// An error that ends a step because the leadership is over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StepError {

@@ -1,4 +1,4 @@
-//! A piece of work that outlives its leader: one trace, whoever goes on with it.
+//! A task that outlives its leader, with one trace across all leaders.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -21,8 +21,8 @@ use crate::{clock, telemetry};
 /// later is a child of that span, in whichever process. So a leader that dies loses only the spans
 /// that it had open.
 ///
-/// Store the task with serde. That keeps its id, its trace context, when it was announced and how
-/// often its steps have failed, and later releases read it. [The guide](crate::guide::agents) has a whole program.
+/// Store the task with serde. That keeps its id, trace context, announcement time and failure
+/// counts, and later releases read it. [The guide](crate::guide::agents) has a whole program.
 ///
 /// ```no_run
 /// # use hustings::{BoxError, Leadership};
@@ -59,7 +59,7 @@ pub struct Task {
     compensates: Option<String>,
 }
 
-/// A task in its user's store. Fields may be added, but never changed.
+/// The serialized form of a [`Task`]. Fields may be added, but never changed.
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "Task")]
 struct Stored {
@@ -228,7 +228,7 @@ impl Task {
         span.end_with_timestamp(until);
     }
 
-    /// A span of this task, whatever its caller is in the middle of.
+    /// Makes `span` a child of the task's announcement, regardless of the current span.
     pub(super) fn attach(&self, span: Span) -> Span {
         setup::set_first(&span, "agent.task.id", &self.id);
         self.announced.parents(&span);
@@ -264,7 +264,7 @@ impl TryFrom<Stored> for Task {
     }
 }
 
-/// What was measured so far makes no other task of it.
+/// Compares the id and the trace context, and ignores measurements.
 impl PartialEq for Task {
     fn eq(&self, other: &Task) -> bool {
         (&self.id, self.announced.context()) == (&other.id, other.announced.context())

@@ -1,5 +1,5 @@
-//! The telemetry of an elector that was given none: [`Spans`] for the global providers, unless one of
-//! the application's own observers already feeds a `Spans` or a `Metrics`.
+//! An elector's default telemetry: [`Spans`] for the global providers, unless one of the
+//! application's observers already feeds a `Spans` or a `Metrics`.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -10,17 +10,16 @@ use crate::message::{Identity, RequestId};
 use crate::observer::{Notice, Observer, Propagator, Reservation};
 use crate::types::{GroupId, TraceContext};
 
-/// Observer and propagator. It must be the last observer: it looks at what the others did with an
-/// event, which finds a `Spans` inside a closure or a wrapper, too.
+/// The default observer and propagator. It must run last: it checks what the other observers did
+/// with an event, and so also finds a `Spans` inside a closure or a wrapper.
 #[derive(Clone)]
 pub(crate) struct Automatic(Arc<Mutex<State>>);
 
-/// Completes the builder of the default spans with what the elector knows.
+/// Applies the elector's settings to the default builder.
 type Configure = Box<dyn FnOnce(SpansBuilder) -> SpansBuilder + Send>;
 
 struct State {
     configure: Option<Configure>,
-    /// The notices that came before the first event.
     early_notices: Vec<Notice>,
     spans: Option<Spans>,
     /// Whether `spans` belongs to the application, whose observer feeds it.

@@ -1,4 +1,4 @@
-//! Joins the application's `tracing` spans to the election: links to it, and the caller of a command.
+//! Adds links and parents to the application's `tracing` spans, and reads the caller's context.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -18,8 +18,8 @@ use super::{OPENTELEMETRY_VERSION, TARGET, keys};
 use crate::message::Identity;
 use crate::types::{ClusterId, GroupId, Term, TraceContext};
 
-/// The release of the `tracing-opentelemetry` crate whose layer this crate finds. A layer of
-/// another release in the application's subscriber is not seen.
+/// The `tracing-opentelemetry` release that this crate uses. A layer of another release in the
+/// application's subscriber is not found.
 pub const TRACING_OPENTELEMETRY_VERSION: &str = "0.34";
 
 /// The result of linking a span to the election that made this node leader.
@@ -28,21 +28,19 @@ pub const TRACING_OPENTELEMETRY_VERSION: &str = "0.34";
 pub enum LinkOutcome {
     /// The span has the link, and exports it if it is sampled.
     Linked,
-    /// The election left no trace to link to: no telemetry, no provider, or one of too many
-    /// elections in a minute. The span names the leader, its fence and its term all the same.
+    /// The election has no trace: telemetry is off, there is no provider, or the rate limit dropped
+    /// it. The span still gets the leader, fence and term as attributes.
     NoElection,
-    /// There is no other span to link to: a message that names none, or a store that kept none.
+    /// There is no span to link to: the message or the stored context was missing or invalid.
     NoContext,
-    /// The span is disabled: no subscriber, or none that wants it. Nothing was linked.
+    /// The span is disabled: there is no subscriber, or none is interested. Nothing was linked.
     Disabled,
-    /// The subscriber has no OpenTelemetry layer that can be found: there is none, it stands behind
-    /// a `reload` layer, or it is of another release. Nothing was linked; a log line has said so,
-    /// once in this process.
+    /// No OpenTelemetry layer was found: it is missing, behind a `reload` layer, or of another
+    /// release. Nothing was linked. A warning is logged once per process.
     NoLayer,
-    /// The layer is there, and its filter leaves this span out. Nothing was linked.
+    /// The OpenTelemetry layer's filter excludes this span. Nothing was linked.
     Filtered,
-    /// The span is not recorded: it is not sampled, or has as many links as it may have. Nothing
-    /// was linked.
+    /// The span is not sampled, or has reached its link limit. Nothing was linked.
     NotRecorded,
 }
 
@@ -53,7 +51,7 @@ impl LinkOutcome {
         self == LinkOutcome::Linked
     }
 
-    /// A stable name for programs.
+    /// Returns a stable snake-case name, such as `no_layer`.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {
@@ -68,7 +66,7 @@ impl LinkOutcome {
     }
 }
 
-/// Links the span to the election of that term, and lets it name the leader and the term.
+/// Links the span to the election of `term`, and sets the leader, fence and election id on it.
 pub(crate) fn link(
     span: &tracing::Span,
     election: TraceContext,
@@ -90,7 +88,7 @@ pub(crate) fn mark_dropped(id: &tracing::span::Id, dispatch: &tracing::Dispatch,
     }
 }
 
-/// The same as [`link`] for whoever acts on a leader's order, and knows its term only.
+/// Like [`link`], for the receiver of a leader's message, which knows only the term.
 pub(crate) fn authorize(
     span: &tracing::Span,
     election: TraceContext,
@@ -113,13 +111,13 @@ pub(crate) fn authorize(
     relate(span, election, relation, vec![keys::term(term), election_id])
 }
 
-/// What a link means.
+/// The type of a span link.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Relation {
-    /// The attribute of the link that says it.
+    /// The link attribute that holds `name`.
     pub(crate) key: &'static str,
     pub(crate) name: &'static str,
-    /// The attribute of the span that repeats the other trace: some viewers show no links.
+    /// The span attribute that repeats the linked trace id, for viewers that show no links.
     pub(crate) mirror: &'static str,
 }
 
@@ -133,9 +131,9 @@ pub(crate) fn relate(
     if span.is_disabled() {
         return LinkOutcome::Disabled;
     }
-    // The layer takes a link in silence, whether it keeps it or not, and to ask it for the span's
-    // context would start the span: a parent that the application sets later would be lost. But
-    // what is kept is shared.
+    // The layer does not report whether it kept a link. Asking for the span's context would start
+    // the span, and lose a parent that the application sets later. So check the reference count of
+    // a shared value instead.
     let name: Arc<str> = Arc::from(relation.name);
     attributes.insert(0, KeyValue::new(relation.key, StringValue::from(Arc::clone(&name))));
     span.add_link_with_attributes(span_context(to, true), attributes);
@@ -146,8 +144,7 @@ pub(crate) fn relate(
     diagnose_dropped_link(span)
 }
 
-/// Why a link was not kept. Asked only then, since the questions would change a span that waits to
-/// be started.
+/// Finds why a link was not kept. Call it only then: the probes modify a span that has not started.
 fn diagnose_dropped_link(span: &tracing::Span) -> LinkOutcome {
     if span.context().has_active_span() {
         return LinkOutcome::NotRecorded;
@@ -179,7 +176,7 @@ fn warn_missing_layer() {
 /// The trace context of the caller: that of the current `tracing` span if the layer knows it, else
 /// OpenTelemetry's current context.
 pub(crate) fn caller() -> TraceContext {
-    // The current span has been entered, and so it has been started: asking changes nothing.
+    // The current span was entered, so it has started, and reading its context changes nothing.
     let bridged = tracing::Span::current().context();
     let context = valid_context(bridged.span().span_context());
     if context.is_valid() {
@@ -188,8 +185,8 @@ pub(crate) fn caller() -> TraceContext {
     valid_context(Context::current().span().span_context())
 }
 
-/// The caller's baggage as the value of a header: that of OpenTelemetry's current context, and what
-/// the context of the current span has beyond it.
+/// Returns the caller's `baggage` header: the current `tracing` span's entries, overridden by those
+/// of OpenTelemetry's current context.
 pub(crate) fn caller_baggage() -> String {
     let (bridged, current) = (tracing::Span::current().context(), Context::current());
     let members = bridged.baggage().iter().chain(current.baggage());
@@ -197,14 +194,12 @@ pub(crate) fn caller_baggage() -> String {
     members.collect::<opentelemetry::baggage::Baggage>().to_string()
 }
 
-/// A span elsewhere.
 #[cfg(feature = "agent")]
 pub(crate) fn remote(context: TraceContext) -> SpanContext {
     span_context(context, true)
 }
 
-/// What a span hands on: its context, its `tracestate`, and its baggage as the value of a header.
-/// Asking starts the span.
+/// Returns the span's context, `tracestate` header and `baggage` header. This starts the span.
 #[cfg(feature = "agent")]
 pub(crate) fn outgoing(span: &tracing::Span) -> (TraceContext, String, String) {
     let context = span.context();
@@ -218,8 +213,8 @@ pub(crate) fn end(span: &tracing::Span, at: SystemTime) {
     span.context().span().end_with_timestamp(at);
 }
 
-/// Makes the span a child of another one, elsewhere, and gives it that one's baggage. `false` if
-/// nobody records the span, or it has started.
+/// Makes the span a child of a remote span, and gives it `baggage`. Returns `false` if the span is
+/// not recorded or has already started.
 #[cfg(feature = "agent")]
 pub(crate) fn join(
     span: &tracing::Span,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::record::RecordId;
 use crate::types::Time;
 
-/// What one node knows about the time before its first leadership.
+/// Tracks the downtime before a node's first leadership.
 #[derive(Debug, Default)]
 pub(super) struct Downtime {
     /// When the node started, if its cluster existed before.
@@ -17,7 +17,7 @@ impl Downtime {
         self.restarted = recovered.map(|_| at);
     }
 
-    /// The start of the downtime that a leader established `at` will end.
+    /// Returns the start of the downtime that a leader established at `at` will end.
     ///
     /// A node that restarted during an outage never heard the previous leader, so it counts from its
     /// own start. A new cluster had no work to interrupt, so it counts from the leadership.

@@ -6,7 +6,7 @@ use crate::types::TraceContext;
 
 thread_local!(static CHOSEN: Cell<Option<TraceContext>> = const { Cell::new(None) });
 
-/// The span that `start` starts gets these ids, if its provider has [`ChosenIds`].
+/// Runs `start`. The span that it starts gets `ids` if its provider uses [`ChosenIds`].
 pub(super) fn with<T>(ids: Option<TraceContext>, start: impl FnOnce() -> T) -> T {
     CHOSEN.set(ids);
     let started = start();
@@ -14,7 +14,7 @@ pub(super) fn with<T>(ids: Option<TraceContext>, start: impl FnOnce() -> T) -> T
     started
 }
 
-/// Random ids, unless they are chosen.
+/// An id generator that returns the ids passed to [`with`], and otherwise random ones.
 #[cfg(feature = "otlp")]
 #[derive(Debug, Default)]
 pub(super) struct ChosenIds(opentelemetry_sdk::trace::RandomIdGenerator);

@@ -1,4 +1,4 @@
-//! Spans as the collector's file exporter writes them.
+//! Encodes spans as OTLP JSON, the format of the OpenTelemetry Collector's file exporter.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -7,8 +7,8 @@ use opentelemetry::{Array, KeyValue, Value};
 use opentelemetry_sdk::trace::SpanData;
 use serde_json::{Value as Json, json};
 
-/// Spans as one line of OTLP as JSON: what tests have collected, kept in a file for `hustings explain`,
-/// or given to a [`trace::Reader`](crate::trace::Reader).
+/// Encodes spans as one line of OTLP JSON. Use it to save the spans of a test for
+/// `hustings explain`, or to pass them to a [`trace::Reader`](crate::trace::Reader).
 #[must_use]
 pub fn to_json(spans: &[SpanData]) -> String {
     let spans: Vec<Json> = spans.iter().map(span).collect();
@@ -57,7 +57,7 @@ fn span(span: &SpanData) -> Json {
     })
 }
 
-/// In text, as 64 bits are more than a number of JSON has everywhere.
+/// Formats Unix nanoseconds as a string, because not every JSON parser has 64-bit integers.
 fn nanos(at: SystemTime) -> String {
     at.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos().to_string()
 }

@@ -9,7 +9,6 @@ use crate::event::{self, Event, TimeoutWait};
 use crate::message::{Identity, RequestKind};
 use crate::types::{ClusterId, GroupId, NodeId, Term};
 
-/// Names of spans.
 pub(super) mod span {
     pub(in crate::telemetry) const ELECTION: &str = "raft.election";
     pub(in crate::telemetry) const PRE_VOTE: &str = "raft.pre_vote";
@@ -61,7 +60,7 @@ pub(super) fn mirror(link: &'static str) -> &'static str {
     }
 }
 
-/// The event of a span that tells of the whole group.
+/// The span event that holds the state of the whole group.
 pub(super) const COLLECTIVE_STATE: &str = "raft.collective_state";
 
 pub(super) const LINK_TYPE: &str = "raft.link.type";
@@ -71,38 +70,34 @@ pub(super) const GRANTED: &str = "raft.vote.granted";
 pub(super) const TERM: &str = "raft.term";
 pub(super) const ERROR_TYPE: &str = "error.type";
 
-/// A count, term, index or sequence: always i64, since a u64 would arrive as text where numbers are
-/// asked for.
+/// An integer attribute. Always `i64`, because a `u64` would be exported as a string.
 pub(super) fn count(key: &'static str, value: u64) -> KeyValue {
     KeyValue::new(key, i64::try_from(value).unwrap_or(i64::MAX))
 }
 
-/// As [`count`].
 pub(super) fn size(key: &'static str, value: usize) -> KeyValue {
     KeyValue::new(key, i64::try_from(value).unwrap_or(i64::MAX))
 }
 
-/// The name of a span that says what became of it: a list of traces shows nothing else.
+/// Appends the outcome to a span name, because a viewer's trace list shows only names.
 pub(super) fn outcome_name(span: &'static str, verdict: &'static str) -> String {
     format!("{span}.{verdict}")
 }
 
-/// A term.
 pub(super) fn term(value: Term) -> KeyValue {
     count(TERM, value.0)
 }
 
-/// The term of a span, and the election that it belongs to.
+/// The attributes `raft.term` and `raft.election.id`.
 pub(super) fn in_term(who: &Identity, term: Term) -> [KeyValue; 2] {
     [self::term(term), election_id(&who.cluster, &who.group, term)]
 }
 
-/// What finds all traces of one term, those of rivals included.
+/// The attribute that all traces of one term share, including those of rival candidates.
 pub(super) fn election_id(cluster: &ClusterId, group: &GroupId, term: Term) -> KeyValue {
     KeyValue::new("raft.election.id", event::election_id(cluster, group, term))
 }
 
-/// What came to its end, in one sentence.
 pub(super) fn summary(event: &Event) -> Option<KeyValue> {
     event.summary().map(|summary| KeyValue::new("raft.summary", summary))
 }
@@ -122,7 +117,6 @@ pub(super) fn attributes(event: &Event) -> Vec<KeyValue> {
     attributes
 }
 
-/// The attributes of an election timeout.
 pub(super) fn timeout(waited: &TimeoutWait) -> [KeyValue; 4] {
     [
         seconds("raft.timeout.min", waited.min),
@@ -132,32 +126,28 @@ pub(super) fn timeout(waited: &TimeoutWait) -> [KeyValue; 4] {
     ]
 }
 
-/// A duration, in seconds.
 pub(super) fn seconds(key: &'static str, value: Duration) -> KeyValue {
     KeyValue::new(key, value.as_secs_f64())
 }
 
-/// A text that is known at compile time.
+/// A static string attribute, such as an enum's code.
 pub(super) fn code(key: &'static str, value: &'static str) -> KeyValue {
     KeyValue::new(key, value)
 }
 
-/// A yes or no.
 pub(super) fn flag(key: &'static str, value: bool) -> KeyValue {
     KeyValue::new(key, Value::Bool(value))
 }
 
-/// A text.
 pub(super) fn text(key: &'static str, value: &str) -> KeyValue {
     KeyValue::new(key, value.to_owned())
 }
 
-/// A node.
 pub(super) fn node(key: &'static str, value: &NodeId) -> KeyValue {
     KeyValue::new(key, value.as_str().to_owned())
 }
 
-/// The span of a request at the asker.
+/// The name of a request's client span.
 pub(super) fn client(kind: RequestKind) -> &'static str {
     match kind {
         RequestKind::PreVote => "raft.pre_vote.request",
@@ -166,7 +156,7 @@ pub(super) fn client(kind: RequestKind) -> &'static str {
     }
 }
 
-/// The span of a request at the asked, before a verdict names it.
+/// The name of a request's server span, before the verdict is known.
 pub(super) fn server(kind: RequestKind) -> &'static str {
     match kind {
         RequestKind::PreVote => span::PRE_VOTE,
@@ -177,8 +167,7 @@ pub(super) fn server(kind: RequestKind) -> &'static str {
     }
 }
 
-/// The span of a request at the asked, once its verdict is known: who refused is seen in a viewer's
-/// tree at once.
+/// The name of a request's server span with the verdict, so that a viewer's tree shows who refused.
 pub(super) fn verdict(kind: RequestKind, granted: bool) -> &'static str {
     match (kind, granted) {
         (RequestKind::PreVote, true) => "raft.pre_vote.grant",
@@ -189,8 +178,8 @@ pub(super) fn verdict(kind: RequestKind, granted: bool) -> &'static str {
     }
 }
 
-/// The terms of a request. Nobody enters the one that a PreVote asks for: it may never be, and must
-/// not be found with its elections.
+/// The term attributes of a request. A PreVote's term is only proposed and may never begin, so it
+/// gets no election id.
 pub(super) fn request_terms(
     who: &Identity,
     now: Term,
@@ -203,12 +192,11 @@ pub(super) fn request_terms(
     }
 }
 
-/// Whether a request asks for a vote, a real one or not.
 pub(super) fn is_vote_request(kind: RequestKind) -> bool {
     matches!(kind, RequestKind::PreVote | RequestKind::RequestVote)
 }
 
-/// The attributes that say whether and why a request was granted: votes have their own.
+/// The attribute keys for a verdict and its reason. Votes have their own.
 pub(super) fn verdict_keys(kind: RequestKind) -> (&'static str, &'static str) {
     if is_vote_request(kind) { (GRANTED, REASON) } else { ("raft.rpc.accepted", "raft.rpc.reason") }
 }

@@ -10,7 +10,7 @@ use crate::event::Event;
 /// The state of a `Spans`, without keeping its spans open.
 pub(super) type WeakSpans = Weak<dyn Any + Send + Sync>;
 
-/// Who has recorded the newest event on this thread.
+/// The observers that recorded the newest event on this thread.
 #[derive(Default)]
 struct Recorders {
     /// The address of the event's identity, and its sequence number.
@@ -31,12 +31,11 @@ pub(super) fn note_spans(event: &Event, spans: WeakSpans) {
     recorders_of(event, |recorders| recorders.spans = Some(spans));
 }
 
-/// Notes that a `Metrics` has recorded this event.
 pub(super) fn note_metrics(event: &Event) {
     recorders_of(event, |recorders| recorders.metrics = true);
 }
 
-/// `None` while the thread ends.
+/// Accesses the recorders of `event`. Returns `None` during thread teardown.
 fn recorders_of<T>(event: &Event, access: impl FnOnce(&mut Recorders) -> T) -> Option<T> {
     let event = (Arc::as_ptr(&event.who).addr(), event.sequence);
     let accessed = RECORDERS.try_with(|recorders| {

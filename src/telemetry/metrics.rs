@@ -1,4 +1,4 @@
-//! Metrics: an observer that folds events into counters and histograms, and reads gauges.
+//! An observer that records events in counters and histograms, and exports gauges.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,18 +21,19 @@ use instruments::{Instruments, Provider};
 pub(super) use observed::Drops;
 use observed::WatchedNode;
 
-/// The metrics of one node: elections, votes, leaderships, heartbeats, leases, disk, driver.
+/// An observer that records a node's metrics of elections, heartbeats, leases, disk and driver.
 ///
-/// A handle: clones share one state. [`Spans`](super::Spans) includes it; use it alone if you want no
-/// traces.
+/// Clones share their state. [`Spans`](super::Spans) includes a `Metrics`; use this alone if you
+/// want no traces.
 ///
-/// Instruments come from the provider given to [`Metrics::with_provider`], else from the global one,
-/// which may be installed later: each event and each sampled heartbeat looks for it anew.
+/// Instruments come from the provider given to [`Metrics::with_provider`], or else from the global
+/// one. That may be installed later: it is looked up for each event and sampled heartbeat.
 ///
-/// Every measurement has the cluster and the node as attributes, and the group unless it is about the
-/// whole driver. None has a term, an election or an incarnation: their number has no bound.
+/// Every measurement has the cluster and the node as attributes, and the group unless it is about
+/// the whole driver. None has a term, an election or an incarnation, whose cardinality is
+/// unbounded.
 ///
-/// A node that is gone is exported once more, as stopped.
+/// A dropped node is exported once more, as stopped.
 #[derive(Debug, Clone, Default)]
 pub struct Metrics {
     shared: Arc<Shared>,
@@ -44,7 +45,7 @@ struct Shared {
     groups: Mutex<BTreeMap<GroupId, GroupMetrics>>,
 }
 
-/// One group, and the instruments that it was last measured with.
+/// One group's state, and the instruments cached for its most recent provider.
 struct GroupMetrics {
     fold: Fold,
     gauges: Option<Arc<Gauges>>,
@@ -55,13 +56,13 @@ struct GroupMetrics {
 }
 
 impl Metrics {
-    /// With the global provider.
+    /// Creates metrics that use the global meter provider.
     #[must_use]
     pub fn new() -> Metrics {
         Metrics::default()
     }
 
-    /// With another provider.
+    /// Creates metrics that use `provider`.
     #[must_use]
     pub fn with_provider(provider: impl MeterProvider + Send + Sync + 'static) -> Metrics {
         Metrics {
@@ -116,7 +117,6 @@ impl Metrics {
         }
     }
 
-    /// The counters of what the trace of that group leaves out.
     pub(super) fn drops(&self, group: &GroupId) -> Arc<Drops> {
         Arc::clone(&self.groups().entry(group.clone()).or_insert_with(GroupMetrics::new).drops)
     }
@@ -146,7 +146,7 @@ impl GroupMetrics {
         }
     }
 
-    /// Finds the gauges of the node. One that runs without the driver of this crate has none yet.
+    /// Creates and updates gauges for a node that runs without this crate's driver.
     fn ensure_gauges(&mut self, event: &Event) {
         let same = |gauges: &Arc<Gauges>| {
             gauges.who().node == event.who.node && gauges.who().cluster == event.who.cluster
@@ -165,8 +165,8 @@ impl GroupMetrics {
         }
     }
 
-    /// The instruments of that provider. They are made anew when the provider changes: an instrument
-    /// made before the SDK was installed stays dead for ever.
+    /// Returns the instruments of `provider`. They are recreated when the provider changes, because
+    /// an instrument created before the SDK was installed never records.
     fn instruments(&mut self, provider: Provider) -> Option<Arc<Instruments>> {
         if let Some((known, instruments)) = &self.cached
             && std::ptr::addr_eq(Arc::as_ptr(known), Arc::as_ptr(&provider))

@@ -1,5 +1,4 @@
-//! The exporter: one call, [`init`], for programs without a telemetry set-up of their own. It knows
-//! OpenTelemetry and its settings, and nothing of Raft.
+//! The built-in OTLP exporter, for programs that have no OpenTelemetry set-up of their own.
 
 mod error;
 mod export;

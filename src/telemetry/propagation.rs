@@ -1,4 +1,4 @@
-//! The `tracestate` that goes with the caller's `traceparent`.
+//! Reads the `tracestate` that accompanies the caller's `traceparent`.
 
 use opentelemetry::Context;
 use opentelemetry::trace::TraceContextExt;

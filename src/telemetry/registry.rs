@@ -1,6 +1,6 @@
-//! Every span, event of a span, link, attribute and metric, from one table: the code takes the
-//! metrics' names and units from here, tests compare what was exported and what the sources name
-//! with it, and the page below is made of it.
+//! Tables of every span, span event, link, attribute and metric. The instruments take their names
+//! and units from here, tests compare the tables with the exported telemetry and the sources, and
+//! the page below is generated from them.
 //!
 #![doc = include_str!("registry.md")]
 
@@ -18,57 +18,56 @@ pub use metrics::{DRIVER_ATTRIBUTES, GROUP_ATTRIBUTES, METRICS};
 pub use page::page;
 pub use spans::{ANY_SPAN_ATTRIBUTES, LINKED_SPAN_ATTRIBUTES, SPAN_ATTRIBUTES, SPANS};
 
-/// Which side of a request a span is.
+/// The OpenTelemetry kind of a span.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// None: something that the node does by itself.
+    /// An operation within the node.
     Internal,
-    /// Of the node that asks.
+    /// The sender's side of a request.
     Client,
-    /// Of the node that is asked.
+    /// The receiver's side of a request.
     Server,
 }
 
-/// What an attribute's value is when it is exported. Never an unsigned integer, which would arrive
-/// as text.
+/// The exported type of an attribute. None is unsigned, which would be exported as a string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Type {
     /// A signed integer of 64 bits.
     Int,
     /// A floating-point number of 64 bits.
     Double,
-    /// Yes or no.
+    /// A boolean.
     Bool,
-    /// Text.
+    /// A string.
     Text,
-    /// A list of texts.
+    /// An array of strings.
     Texts,
 }
 
-/// A span. Two with one name differ in kind.
+/// The definition of a span. Two definitions with the same name differ in kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Span {
-    /// Its name.
+    /// The span name.
     pub name: &'static str,
-    /// The attribute whose value ends its name, as in `raft.election.won`; empty if none does. A span
-    /// that never came to that has the name alone.
+    /// The attribute whose value is appended to the name, as in `raft.election.won`; empty if none
+    /// is. A span that ends without that attribute keeps the bare name.
     pub named_by: &'static str,
-    /// Its kind.
+    /// The span kind.
     pub kind: Kind,
-    /// What it is below; empty for the root of a trace.
+    /// A description of the parent span; empty for the root of a trace.
     pub parent: &'static str,
-    /// When it is emitted, and what it covers.
+    /// A description of when the span is emitted, and what it covers.
     pub when: &'static str,
-    /// Its attributes, beside [`SPAN_ATTRIBUTES`], [`ANY_SPAN_ATTRIBUTES`] and the mirrors of its
-    /// links.
+    /// The attributes, in addition to [`SPAN_ATTRIBUTES`], [`ANY_SPAN_ATTRIBUTES`] and the
+    /// [mirrors](Link::mirror) of its links.
     pub attributes: &'static [&'static str],
-    /// The types of its links. A root leaves them to its first child, and only mirrors them: Jaeger
-    /// takes a root whose only reference is a link for an orphan.
+    /// The types of its links. A root span has only the mirrors, and its first child has the links,
+    /// because Jaeger treats a root whose only reference is a link as an orphan.
     pub links: &'static [&'static str],
 }
 
 impl Span {
-    /// Whether a span with that name is one of these.
+    /// Whether an exported span name matches this definition, with or without a suffix.
     #[must_use]
     pub fn is_called(&self, name: &str) -> bool {
         let rest = name.strip_prefix(self.name);
@@ -78,14 +77,14 @@ impl Span {
     }
 }
 
-/// An event of a span: of the operation that it belongs to, else of a `raft.transition`.
+/// The definition of a span event. It is added to its operation's span, or to a `raft.transition`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SpanEvent {
-    /// Its name.
+    /// The event name.
     pub name: &'static str,
-    /// When it is emitted.
+    /// A description of when the event is emitted.
     pub when: &'static str,
-    /// Its attributes, beside [`EVENT_ATTRIBUTES`].
+    /// The attributes, in addition to [`EVENT_ATTRIBUTES`].
     pub attributes: &'static [&'static str],
 }
 
@@ -94,10 +93,9 @@ pub struct SpanEvent {
 pub struct LogLine {
     /// The name, also in the field `event`.
     pub name: &'static str,
-    /// The usual level: an answer to a candidate, a lapsed lease and an equivocation have a higher
-    /// one.
+    /// The usual level. Replies to candidates, lapsed leases and equivocations have a higher one.
     pub level: &'static str,
-    /// What happened.
+    /// A description of when the line is logged.
     pub when: &'static str,
 }
 
@@ -106,57 +104,56 @@ pub struct LogLine {
 pub struct Link {
     /// The value of `raft.link.type`.
     pub name: &'static str,
-    /// The attribute of the span that repeats the id of the other trace, for viewers that hide what
-    /// links say.
+    /// The span attribute that repeats the linked trace id, for viewers that hide link attributes.
     pub mirror: &'static str,
     /// The attributes of the link, beside `raft.link.type`.
     pub attributes: &'static [&'static str],
-    /// From what to what, and when.
+    /// A description of the spans that the link joins.
     pub when: &'static str,
 }
 
-/// An attribute of spans, events, links or metrics: one meaning and one type wherever it stands.
+/// The definition of an attribute, which has the same type and meaning wherever it appears.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Attribute {
-    /// Its name.
+    /// The attribute key.
     pub name: &'static str,
-    /// What its value is.
+    /// The type of the value.
     pub kind: Type,
-    /// Its unit, as UCUM writes it; empty where there is none.
+    /// The unit in UCUM notation; empty if there is none.
     pub unit: &'static str,
-    /// All its values, where they are a closed set.
+    /// The possible values if they are a closed set; otherwise empty.
     pub values: &'static [&'static str],
-    /// What it says, and when it is there.
+    /// The description.
     pub meaning: &'static str,
 }
 
-/// How a metric is measured.
+/// The kind of OpenTelemetry instrument that records a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Instrument {
-    /// Counts up.
+    /// A monotonic sum.
     Counter,
     /// A distribution.
     Histogram,
-    /// A number that goes up and down.
+    /// A current value.
     Gauge,
-    /// A number that goes up and down and can be added up.
+    /// A sum that can also decrease.
     UpDownCounter,
 }
 
-/// A metric.
+/// The definition of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Metric {
-    /// Its name.
+    /// The metric name.
     pub name: &'static str,
-    /// How it is measured.
+    /// The kind of instrument.
     pub instrument: Instrument,
-    /// Its unit, as UCUM writes it.
+    /// The unit, in UCUM notation.
     pub unit: &'static str,
-    /// The attributes that say whose it is: [`GROUP_ATTRIBUTES`] or [`DRIVER_ATTRIBUTES`].
+    /// The attributes that identify the source: [`GROUP_ATTRIBUTES`] or [`DRIVER_ATTRIBUTES`].
     pub owner: &'static [&'static str],
-    /// Its other attributes.
+    /// The attributes in addition to `owner`.
     pub attributes: &'static [&'static str],
-    /// What is measured, and when.
+    /// The description, which is exported with the metric.
     pub meaning: &'static str,
 }
 
@@ -164,7 +161,6 @@ pub struct Metric {
 #[deprecated(note = "use `GROUP_ATTRIBUTES`")]
 pub const METRIC_ATTRIBUTES: &[&str] = GROUP_ATTRIBUTES;
 
-/// What the table says of a metric.
 pub(super) fn entry(name: &str) -> &'static Metric {
     METRICS
         .iter()

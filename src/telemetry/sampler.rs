@@ -1,4 +1,4 @@
-//! Which traces are kept, for applications that build their own tracer provider.
+//! A sampler that keeps every election, for applications that build their own tracer provider.
 
 use opentelemetry::trace::{Link, SpanKind, TraceContextExt, TraceId, TraceState};
 use opentelemetry::{Context, KeyValue};
@@ -6,11 +6,10 @@ use opentelemetry_sdk::trace::{Sampler, SamplingDecision, SamplingResult, Should
 
 use super::keys::span;
 
-/// Keeps every election whatever the rest of the application keeps, and leaves all other spans to
-/// another sampler.
+/// A sampler that keeps every election span, and delegates all other spans to another sampler.
 ///
-/// Elections are rare, and a missing one is always the one you need. A voter tells its part of an
-/// election if the candidate does, so that no trace is a fragment: give each member this sampler.
+/// Elections are rare, so keeping them all is cheap. Give every member this sampler, or traces will
+/// lack that member's spans.
 ///
 /// It keeps every span whose name begins with `raft.`, even below a parent that is not sampled, so
 /// `hustings why` answers as it does without sampling. Only routine heartbeats can be thinned out
@@ -33,7 +32,7 @@ pub struct ElectionSampler<S> {
 }
 
 impl<S: ShouldSample + Clone + 'static> ElectionSampler<S> {
-    /// Leaves all spans that are no elections to `others`.
+    /// Creates a sampler that delegates all spans outside `raft.*` to `others`.
     pub fn new(others: S) -> Self {
         ElectionSampler { others, heartbeats: Sampler::AlwaysOn }
     }

@@ -1,4 +1,4 @@
-//! Finds set-ups that lose elections, warns of each once in a process, and keeps the answer for
+//! Detects telemetry set-ups that lose election spans, warns of each once per process, and supplies
 //! [`Status::telemetry`](crate::status::Status::telemetry).
 
 use std::mem::ManuallyDrop;
@@ -17,21 +17,20 @@ use crate::types::TraceContext;
 pub(super) static EXPORT_PROBLEM: OnceLock<fn(are_recorded: bool) -> Option<String>> =
     OnceLock::new();
 
-/// What became of the spans of one node.
+/// Tracks whether one node's spans are recorded.
 #[derive(Debug)]
 pub(super) struct SetupCheck {
     origin: Origin,
     finding: Mutex<Finding>,
 }
 
-/// Who chose the tracer provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// Nobody: the global one, by default.
+    /// The global provider, by default.
     Default,
     /// The application asked for the global one.
     Global,
-    /// The application gave one.
+    /// The application passed a provider.
     Given,
     /// `telemetry::init`, which reports its own settings.
     Init,
@@ -54,7 +53,7 @@ impl SetupCheck {
         SetupCheck { origin, finding: Mutex::new(Finding::NoSpanYet) }
     }
 
-    /// Takes the context that the provider gave to the first span of a trace.
+    /// Updates the finding from the context that the provider gave to a root span.
     pub(super) fn record_root(&self, root: TraceContext) {
         let mut finding = self.finding.lock().unwrap_or_else(PoisonError::into_inner);
         *finding = match *finding {
@@ -65,8 +64,8 @@ impl SetupCheck {
         };
     }
 
-    /// Logs what the election that has just begun or ended is missing. Not done earlier, since
-    /// providers may be installed after the elector has started.
+    /// Logs set-up problems. Called when an election starts or the leader changes, and no earlier,
+    /// because providers may be installed after the elector starts.
     pub(super) fn warn(&self, lacks_meter_provider: impl FnOnce() -> bool) {
         static WARNED: [AtomicBool; 3] = [const { AtomicBool::new(false) }; 3];
         let is_first = |kind: usize| !WARNED[kind].swap(true, Ordering::Relaxed);
@@ -116,7 +115,7 @@ impl TelemetryProbe for SetupCheck {
     }
 }
 
-/// What keeps the exporter of `telemetry::init` from delivering, if the spans go there.
+/// Returns why the exporter of `telemetry::init` is not delivering, if the spans go there.
 fn exporter_problem(origin: Origin, finding: Finding) -> Option<String> {
     let export_problem = EXPORT_PROBLEM.get().filter(|_| origin != Origin::Given)?;
     export_problem(origin != Origin::Init && finding != Finding::NoProvider)
@@ -130,7 +129,7 @@ fn no_provider() -> String {
     )
 }
 
-/// A warning where OpenTelemetry is evidently in use, and otherwise a hint.
+/// Logs at WARN if OpenTelemetry is evidently in use, and otherwise at INFO.
 fn log_missing_provider(origin: Origin) {
     let problem = exporter_problem(origin, Finding::NoProvider);
     let sign = sign_of_opentelemetry(origin, problem.is_some());
@@ -178,7 +177,7 @@ pub(crate) fn has_batch_processor() -> bool {
         .any(|name| name.starts_with(b"OpenTelemetry.T"))
 }
 
-/// The layer answers only questions about a span. This one is never closed, and so never exported.
+/// Detects the layer with a probe span, which is never closed and so never exported.
 fn has_layer() -> bool {
     let span =
         ManuallyDrop::new(tracing::info_span!(target: TARGET, parent: None, "hustings.probe"));

@@ -1,4 +1,4 @@
-//! Spans: an observer that folds the events of one node into traces, for all of its groups.
+//! An observer that turns the events of one node into traces, for all of its groups.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -47,17 +47,15 @@ use tree::{Clocks, Tree};
 /// An elector has one by default. Build one for another provider or other settings, and give it to
 /// [`ElectorBuilder::telemetry`](crate::ElectorBuilder::telemetry).
 ///
-/// A handle: clones share one state, so that one can be the node's observer and another its
-/// propagator. Each node needs one of its own; a node that is in many groups needs one for all of
-/// them.
+/// Clones share their state, so that one can be the node's observer and another its propagator.
+/// Each node needs its own `Spans`, which serves all of its groups.
 ///
-/// Spans go to the provider given to [`SpansBuilder::provider`], else to the global one, which may be
-/// installed later: each trace looks for it anew. Without a provider, contexts are
-/// [`TraceContext::NONE`], events are logged all the same, and one log line says that the provider is
-/// missing.
+/// Spans go to the provider given to [`SpansBuilder::provider`], or else to the global one. That
+/// may be installed later: it is looked up for each trace. Without a provider, contexts are
+/// [`TraceContext::NONE`], events are still logged, and one log line reports the missing provider.
 ///
-/// Memory is bounded: at most 1024 spans of a group are open, and a span without news for ten minutes
-/// ends. Dropping the last handle ends all open spans, each at its last news.
+/// Memory is bounded: a group has at most 1024 open spans, and a span ends after ten minutes
+/// without activity. Dropping the last clone ends each open span at its last activity.
 ///
 /// ```
 /// use hustings::observer::{Observer, Propagator};
@@ -72,7 +70,7 @@ pub struct Spans {
     shared: Arc<Shared>,
 }
 
-/// Makes [`Spans`].
+/// A builder for [`Spans`], from [`Spans::builder`].
 #[must_use]
 pub struct SpansBuilder {
     source: Source,
@@ -86,11 +84,11 @@ pub struct SpansBuilder {
     writes_log: bool,
 }
 
-/// How far back a span may begin: a viewer's search misses what began long ago. The true durations
-/// are attributes.
+/// The limit on backdating a span's start, because a viewer's search misses spans that began long
+/// ago. The true durations are attributes.
 const BACK_DATED_MAX: Duration = Duration::from_secs(3600);
 
-/// How many elections a group traces from their start in a minute, unless told otherwise.
+/// The default of [`SpansBuilder::elections_per_minute`].
 pub const ELECTIONS_PER_MINUTE: u32 = 30;
 
 #[derive(Debug)]
@@ -108,7 +106,6 @@ struct Shared {
     log: Mutex<Log>,
 }
 
-/// The settings of the spans.
 #[derive(Debug)]
 struct Setup {
     addresses: BTreeMap<String, Address>,
@@ -150,13 +147,13 @@ impl Default for Spans {
 }
 
 impl Spans {
-    /// With the global provider, the real clocks, and no addresses.
+    /// Creates `Spans` with the global providers, the system clocks and no peer addresses.
     #[must_use]
     pub fn new() -> Spans {
         Spans::builder().build()
     }
 
-    /// With something else.
+    /// Returns a builder with the defaults of [`Spans::new`].
     pub fn builder() -> SpansBuilder {
         SpansBuilder {
             source: Source::Global,
@@ -197,20 +194,19 @@ impl Spans {
         }
     }
 
-    /// The context of this node's newest election in the group; [`TraceContext::NONE`] if it has never
-    /// campaigned.
+    /// The context of this node's newest election in the group, or [`TraceContext::NONE`].
     #[must_use]
     pub fn election(&self, group: &GroupId) -> TraceContext {
         self.groups().get(group).map_or(TraceContext::NONE, Group::newest_election)
     }
 
-    /// The context of a request that is under way; [`TraceContext::NONE`] if there is no such.
+    /// The context of a request in flight; [`TraceContext::NONE`] if it is unknown.
     #[must_use]
     pub fn request(&self, group: &GroupId, id: RequestId) -> TraceContext {
         self.groups().get(group).map_or(TraceContext::NONE, |group| group.request(id))
     }
 
-    /// Does it to the group, if an event of it has been seen.
+    /// Runs `action` on the group, unless no event of it has been seen.
     fn with_group(&self, id: &GroupId, action: impl FnOnce(&mut Group)) {
         if let Some(group) = self.groups().get_mut(id) {
             action(group);
@@ -310,8 +306,8 @@ impl Propagator for Spans {
 }
 
 impl SpansBuilder {
-    /// Where the spans go, instead of to the global provider. A provider per node, with
-    /// `service.name` the node's name, makes a viewer show who voted; `telemetry::init` does that.
+    /// Sends spans to `provider` instead of the global one. With a provider per node whose
+    /// `service.name` names the node, a viewer shows who voted; `telemetry::init` sets that up.
     pub fn provider<P, T, S>(mut self, provider: P) -> Self
     where
         P: TracerProvider<Tracer = T> + Send + Sync + 'static,
@@ -322,7 +318,7 @@ impl SpansBuilder {
         self
     }
 
-    /// A provider for each start of a node.
+    /// Sets a function that selects the provider for each incarnation of a node.
     #[cfg(feature = "otlp")]
     pub(super) fn providers(
         mut self,
@@ -332,22 +328,21 @@ impl SpansBuilder {
         self
     }
 
-    /// What stands before a node's name in its `service.name`.
+    /// Sets the prefix of a node's name in its `service.name`.
     #[cfg(feature = "otlp")]
     pub(super) fn service_prefix(mut self, prefix: String) -> Self {
         self.service_prefix = prefix;
         self
     }
 
-    /// How points in protocol time become wall-clock time: asked once for each trace. For tests and
-    /// the simulator, whose time is made up; by default both clocks are read.
+    /// Sets the mapping from protocol time to wall-clock time, for tests and simulations with
+    /// virtual time. It is called once per trace. The default reads both system clocks.
     pub fn anchor(mut self, anchor: impl Fn() -> Anchor + Send + Sync + 'static) -> Self {
         self.clocks = Arc::new(anchor);
         self
     }
 
-    /// The addresses of the members, for `server.address` and `server.port` of requests.
-    /// `host:port`, or a URL.
+    /// Adds the members' addresses (`host:port` or a URL), for `server.address` and `server.port`.
     pub fn peers<N: Into<String>, A: AsRef<str>>(
         mut self,
         peers: impl IntoIterator<Item = (N, A)>,
@@ -360,50 +355,49 @@ impl SpansBuilder {
         self
     }
 
-    /// The value of `rpc.system.name`: `grpc` for the gRPC transport. By default `hustings`.
+    /// Sets `rpc.system.name`, such as `grpc`. The default is `hustings`.
     pub fn rpc_system(mut self, name: impl Into<String>) -> Self {
         self.rpc_system = name.into();
         self
     }
 
-    /// How many elections a group traces from their start in a minute, and twice that at once: a
-    /// node that is cut off campaigns several times a second, for as long as it lasts. One beyond
-    /// that is exported once it comes to a vote, is won, or fails in another way than those since
-    /// the last leader; so the election that ends an outage is never the one that is missing. What is
-    /// left out only repeats what was told; it is counted, in `raft.telemetry.dropped` and in
-    /// `raft.elections.suppressed` of the next election that is exported, and its log lines are
-    /// written all the same. The same rate holds for votes, and for the elections of each other
-    /// node. Default [`ELECTIONS_PER_MINUTE`](crate::telemetry::ELECTIONS_PER_MINUTE); 0 is no limit.
+    /// Limits the elections per minute that a group traces from their start, with bursts of twice
+    /// that. An isolated node campaigns several times a second. The default is
+    /// [`ELECTIONS_PER_MINUTE`]; 0 means no limit.
+    ///
+    /// An election over the limit is still exported if it is won, fails in a way not seen since the
+    /// last leader, or reaches a vote. So the election that ends an outage is never missing.
+    /// Dropped elections are logged, and counted in `raft.telemetry.dropped` and in the next
+    /// exported one's `raft.elections.suppressed`. The same rate applies separately to elections
+    /// that reach a vote, and to those of each other node.
     pub fn elections_per_minute(mut self, elections: u32) -> Self {
         self.elections_per_minute = elections;
         self
     }
 
-    /// Measures with that, instead of through the global meter provider.
+    /// Records metrics with `metrics` instead of the global meter provider.
     pub fn metrics(mut self, metrics: Metrics) -> Self {
         self.metrics = Some(metrics);
         self
     }
 
-    /// Measures nothing.
+    /// Disables metrics.
     pub fn without_metrics(mut self) -> Self {
         self.metrics = None;
         self
     }
 
-    /// Marks the spans as an elector's default.
     pub(super) fn implicit(mut self) -> Self {
         self.is_implicit = true;
         self
     }
 
-    /// Whether events are logged, too.
     pub(crate) fn writes_log(mut self, writes_log: bool) -> Self {
         self.writes_log = writes_log;
         self
     }
 
-    /// The finished handle.
+    /// Builds the [`Spans`].
     #[must_use]
     pub fn build(self) -> Spans {
         let origin = match self.source {
@@ -442,7 +436,7 @@ impl fmt::Debug for SpansBuilder {
 }
 
 impl Address {
-    /// Whatever a member list may hold; never fails, since it only decorates.
+    /// Parses `host:port` or a URL. It never fails, because the result is only used in attributes.
     fn parse(text: &str) -> Address {
         let authority = text.split_once("://").map_or(text, |(_, rest)| rest);
         let authority = authority.split(['/', '?']).next().unwrap_or(authority);

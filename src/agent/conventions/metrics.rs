@@ -24,7 +24,7 @@ pub const METRICS: &[Metric] = &[
     TASK,
 ];
 
-/// The conventions' buckets for whatever is asked of others, in seconds.
+/// The conventions' buckets for model, tool and agent calls, in seconds.
 const REQUEST_BUCKETS: &[f64] =
     &[0.01, 0.02, 0.04, 0.08, 0.16, 0.32, 0.64, 1.28, 2.56, 5.12, 10.24, 20.48, 40.96, 81.92];
 /// For agents and workflows at work, in seconds: up to 24 hours, as the conventions ask.
@@ -32,7 +32,6 @@ const WORK_BUCKETS: &[f64] = &[
     0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 6.4, 12.8, 25.6, 51.2, 102.4, 204.8, 409.6, 900.0, 1800.0,
     3600.0, 7200.0, 14400.0, 28800.0, 86400.0,
 ];
-/// From what only programs notice to what people wait for, in seconds.
 const WAIT_BUCKETS: &[f64] = &[
     0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0,
     300.0, 1800.0, 7200.0,

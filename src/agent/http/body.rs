@@ -1,5 +1,4 @@
-//! A request body that fails once its leader is superseded, so that no handler waits for a frozen
-//! sender.
+//! A request body that fails once its leader is superseded, so no handler awaits a frozen sender.
 
 use std::any::Any;
 use std::pin::Pin;

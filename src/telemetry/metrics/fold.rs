@@ -1,4 +1,4 @@
-//! Folds events and sampled heartbeats into the instruments.
+//! Records events and sampled heartbeats in the counters and histograms.
 
 use std::sync::Arc;
 
@@ -14,15 +14,14 @@ use crate::telemetry::downtime::Downtime;
 use crate::telemetry::keys;
 use crate::types::{NodeId, Term, Time};
 
-/// The state of one group's measurements.
+/// The state that one group's measurements need between events.
 #[derive(Debug, Default)]
 pub(super) struct Fold {
     attributes: Vec<KeyValue>,
     /// When the node started, while no leader has been known since.
     started: Option<Time>,
-    /// Runs while no leader is known.
     leaderless: Arc<Stopwatch>,
-    /// As leader: since when nobody has worked, until somebody does.
+    /// On a leader: the start of the downtime, until work starts.
     workless_since: Option<Time>,
     downtime: Downtime,
     /// The newest leader that was counted.
@@ -38,8 +37,8 @@ impl Fold {
         self.attributes = group_attributes(who);
     }
 
-    /// Has every counter of a closed set begin at zero: what first appears with its first increase
-    /// has none for a backend that compares.
+    /// Adds 0 to each counter with a closed attribute set. Otherwise a backend that compares
+    /// samples misses the first increase.
     pub(super) fn init_counters(&self, to: &Instruments) {
         to.leader_changes.add(0, &self.attributes);
         for outcome in Outcome::ALL {
@@ -62,7 +61,7 @@ impl Fold {
         to.handovers.add(1, &self.with([keys::code("raft.handover.reason", reason.code())]));
     }
 
-    /// Records the times that last: without a leader, and without work.
+    /// Records the time without a leader, without an exclusive lease and without work.
     fn record_gaps(&mut self, event: &Event, to: &Instruments) {
         match &event.kind {
             EventKind::Started { record, .. } => {
@@ -125,7 +124,7 @@ impl Fold {
                 to.leaderless
                     .record(event.at.since(*leaderless_since).as_secs_f64(), &self.attributes);
             }
-            // Its own leadership counts once it is established.
+            // This node's own leadership counts once it is established.
             EventKind::Established { time_to_leadership, leaderless, .. } => {
                 self.count_leader(event, to);
                 to.time_to_leadership.record(time_to_leadership.as_secs_f64(), &self.attributes);
@@ -164,7 +163,7 @@ impl Fold {
         }
     }
 
-    /// A leader that is heard again in its term is not another one.
+    /// Counts a leader change, unless the same leader was regained in the same term.
     fn count_leader(&mut self, event: &Event, to: &Instruments) {
         let leader = event.leader.clone().map(|leader| (leader, event.term));
         if self.leader != leader {

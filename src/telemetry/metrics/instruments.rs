@@ -8,26 +8,24 @@ use super::observed::{self, Nodes};
 use crate::telemetry::registry::entry;
 use crate::telemetry::scope;
 
-/// A meter provider of whatever make.
 pub(super) type Provider = Arc<dyn MeterProvider + Send + Sync>;
 
-/// Buckets for short durations, in seconds.
+/// Histogram bucket bounds, in seconds.
 const RTT_BUCKETS: &[f64] =
     &[0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5];
-/// Buckets for durations that people notice, in seconds.
+/// In seconds, for elections and outages.
 const WAIT_BUCKETS: &[f64] = &[
     0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.2, 0.3, 0.4, 0.5, 0.75, 1.0, 2.5, 5.0, 10.0,
     30.0, 60.0, 120.0, 300.0, 600.0, 1800.0, 3600.0,
 ];
-/// Buckets for writes, in seconds: fine where a slow disk begins to cost elections.
+/// In seconds, and dense where a slow disk begins to cost elections.
 const WRITE_BUCKETS: &[f64] = &[
     0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.15, 0.2, 0.3, 0.4,
     0.5, 1.0, 2.5, 10.0,
 ];
-/// Buckets for leaderships, in seconds: a second to a month.
+/// In seconds: a second to a month.
 const LEADERSHIP_BUCKETS: &[f64] =
     &[1.0, 10.0, 60.0, 600.0, 3600.0, 21600.0, 86400.0, 604_800.0, 2_592_000.0];
-/// Buckets for the rounds of an election.
 const ROUND_BUCKETS: &[f64] = &[1.0, 2.0, 3.0, 4.0, 5.0, 6.0, 8.0, 12.0, 16.0];
 
 /// The instruments of one provider.
@@ -54,11 +52,11 @@ pub(super) struct Instruments {
 
 type WeakProvider = Weak<dyn MeterProvider + Send + Sync>;
 
-/// One set for each provider that lives: an observable instrument cannot be removed.
+/// One set per live provider, because an observable instrument cannot be removed.
 static SETS: Mutex<Vec<(WeakProvider, Arc<Instruments>)>> = Mutex::new(Vec::new());
 
 impl Instruments {
-    /// Those of that provider.
+    /// Returns the instruments of `provider`, and creates them on first use.
     pub(super) fn of(provider: &Provider) -> Arc<Instruments> {
         let mut sets = SETS.lock().unwrap_or_else(PoisonError::into_inner);
         sets.retain(|(known, _)| known.strong_count() > 0);

@@ -1,4 +1,4 @@
-//! The instruments that are read when metrics are exported, and the nodes that they read.
+//! Observable instruments, whose callbacks read each node's gauges when metrics are exported.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,7 +17,7 @@ use crate::telemetry::keys;
 use crate::telemetry::registry::entry;
 use crate::types::Time;
 
-/// What was left out of the trace of one group.
+/// Counts of one group's dropped telemetry, for `raft.telemetry.dropped`.
 #[derive(Debug, Default)]
 pub(in crate::telemetry) struct Drops {
     pub(in crate::telemetry) elections: AtomicU64,
@@ -34,7 +34,7 @@ impl Drops {
     }
 }
 
-/// A node that is read, from its gauges and from what its events told.
+/// The state of one node that the callbacks read.
 #[derive(Debug, Clone)]
 pub(super) struct WatchedNode {
     pub(super) gauges: Arc<Gauges>,
@@ -52,24 +52,23 @@ pub(super) struct Nodes {
 struct Entry {
     node: WatchedNode,
     attributes: Vec<KeyValue>,
-    /// It is gone, and this was read.
+    /// The node was dropped, and has been exported as stopped.
     is_retired: bool,
 }
 
-/// The attributes of every measurement of a group.
 pub(super) fn group_attributes(who: &Identity) -> Vec<KeyValue> {
     let group = keys::text("raft.group.id", who.group.as_str());
     [driver_attributes(who), vec![group]].concat()
 }
 
-/// The attributes of what all groups of a driver have in common.
+/// The attributes of measurements that all groups of a driver share.
 fn driver_attributes(who: &Identity) -> Vec<KeyValue> {
     let cluster = keys::text("raft.cluster.id", who.cluster.as_str());
     vec![cluster, keys::node("raft.node.id", &who.node)]
 }
 
 impl Nodes {
-    /// Reads that node from now on, in place of an earlier start of it.
+    /// Adds the node, and replaces an earlier incarnation of it.
     pub(super) fn watch(&self, node: WatchedNode) {
         let attributes = group_attributes(node.gauges.who());
         let mut list = self.list();
@@ -77,8 +76,8 @@ impl Nodes {
         list.push(Entry { node, attributes, is_retired: false });
     }
 
-    /// A node that is gone is read once more, as stopped: what was exported last is what a backend
-    /// goes on showing.
+    /// Marks dropped nodes as stopped, and removes them one export later. Backends keep showing the
+    /// last exported value.
     fn retire_dropped(&self) {
         let mut list = self.list();
         list.retain(|entry| !entry.is_retired);
@@ -93,7 +92,7 @@ impl Nodes {
         self.list.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads every node.
+    /// Returns a callback that reads every node.
     fn reader<T>(
         &self,
         read: impl Fn(&WatchedNode, &mut Report<'_, T>) + Send + Sync + 'static,
@@ -106,7 +105,7 @@ impl Nodes {
         }
     }
 
-    /// Reads every driver once, whatever the number of its groups.
+    /// Returns a callback that reads each driver once, however many groups it has.
     fn driver_reader<T>(
         &self,
         read: impl Fn(&DriverGauges, &mut Report<'_, T>) + Send + Sync + 'static,
@@ -125,7 +124,7 @@ impl Nodes {
     }
 }
 
-/// Where the values of one node go.
+/// An instrument, with the attributes of the node that is being read.
 struct Report<'a, T> {
     instrument: &'a dyn AsyncInstrument<T>,
     attributes: &'a [KeyValue],
@@ -146,13 +145,12 @@ impl Report<'_, f64> {
         self.put(duration.as_secs_f64());
     }
 
-    /// The time since then; zero if there is no such moment.
+    /// Reports the time since `since`, or zero for `None`.
     fn put_age(&mut self, since: Option<Time>) {
         self.put_seconds(since.map_or(Duration::ZERO, |since| clock::now().since(since)));
     }
 }
 
-/// Has the meter read the nodes.
 pub(super) fn observe(meter: &Meter, nodes: &Nodes) {
     observe_state(meter, nodes);
     observe_heartbeats(meter, nodes);
@@ -163,7 +161,7 @@ pub(super) fn observe(meter: &Meter, nodes: &Nodes) {
     observe_driver(meter, nodes);
 }
 
-/// The role and the term. Comes first, and lets go of nodes that are no more.
+/// Registers the role and the term. Must come first, because its callback retires dropped nodes.
 fn observe_state(meter: &Meter, nodes: &Nodes) {
     let status = entry("raft.node.status");
     let gone = nodes.clone();
@@ -217,7 +215,6 @@ fn observe_heartbeats(meter: &Meter, nodes: &Nodes) {
     );
 }
 
-/// Who is in contact with whom.
 fn observe_contact(meter: &Meter, nodes: &Nodes) {
     gauge(
         meter,
@@ -264,7 +261,6 @@ fn observe_contact(meter: &Meter, nodes: &Nodes) {
     );
 }
 
-/// What a leader has, and what it does with it.
 fn observe_leadership(meter: &Meter, nodes: &Nodes) {
     gauge(
         meter,
@@ -284,7 +280,6 @@ fn observe_leadership(meter: &Meter, nodes: &Nodes) {
     );
 }
 
-/// The lifecycle of the work.
 fn observe_work(meter: &Meter, nodes: &Nodes) {
     gauge(
         meter,
@@ -326,7 +321,7 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
     );
 }
 
-/// The time without a leader, and what is missing in the trace.
+/// Registers the time without a leader, and the dropped telemetry.
 fn observe_losses(meter: &Meter, nodes: &Nodes) {
     seconds(
         meter,
@@ -347,7 +342,7 @@ fn observe_losses(meter: &Meter, nodes: &Nodes) {
     );
 }
 
-/// What coordination costs, and how far observers are behind.
+/// Registers the driver's load, its certificate and its observers' backlog.
 fn observe_driver(meter: &Meter, nodes: &Nodes) {
     gauge(
         meter,

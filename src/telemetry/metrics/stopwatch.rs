@@ -1,11 +1,11 @@
-//! Adds up a time, also while it lasts.
+//! A stopwatch that sums intervals, including the one that is running.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::types::Time;
 
-/// A time that comes and goes, such as the one without a leader. What it reads never falls.
+/// The total time spent in a state, such as without a leader. Readings never decrease.
 #[derive(Debug, Default)]
 pub(super) struct Stopwatch {
     state: Mutex<State>,
@@ -19,7 +19,7 @@ struct State {
 }
 
 impl Stopwatch {
-    /// Runs from then on, unless it does already.
+    /// Starts an interval at `at`, unless one is running.
     pub(super) fn start(&self, at: Time) {
         self.state().since.get_or_insert(at);
     }
@@ -31,11 +31,10 @@ impl Stopwatch {
         }
     }
 
-    /// The sum so far.
     pub(super) fn read(&self, now: Time) -> Duration {
         let mut state = self.state();
         let running = state.since.map_or(Duration::ZERO, |since| now.since(since));
-        // What is told late would take back a part of what was read.
+        // A backdated `stop` must not lower a total that was already exported.
         state.read = state.read.max(state.ended + running);
         state.read
     }

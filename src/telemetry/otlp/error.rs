@@ -4,20 +4,20 @@ use std::fmt;
 
 use super::settings::InvalidSetting;
 
-/// Why exporting could not be set up. Nothing was installed.
+/// An error from [`init`](super::init()). Nothing was installed.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum InitError {
-    /// A setting leaves no way to export: an address that is none, a certificate that cannot be
-    /// read, `https` without the feature `otlp-tls`. Values in whose place a default will do are
-    /// among [`Resolved::notes`](super::Resolved::notes) and no error.
+    /// A setting makes exporting impossible: an invalid address, an unreadable certificate, or
+    /// `https` without the feature `otlp-tls`. A value that has a fallback is not an error: see
+    /// [`Resolved::notes`](super::Resolved::notes).
     #[error("{name}={value} {reason}")]
     Setting {
         /// The variable, or `endpoint` where it was an argument.
         name: String,
-        /// Its value, without credentials.
+        /// The value, without credentials.
         value: String,
-        /// What is wrong, and what works.
+        /// The problem, and how to fix it.
         reason: String,
     },
     /// The exporter cannot be built for this endpoint.
@@ -25,7 +25,7 @@ pub enum InitError {
     Exporter {
         /// The endpoint.
         endpoint: String,
-        /// Why.
+        /// The cause.
         reason: String,
     },
     /// The thread that exports cannot be started.
@@ -33,7 +33,7 @@ pub enum InitError {
     Thread(#[from] std::io::Error),
 }
 
-/// What a program prints whose `main` returns an error: the sentence.
+/// Prints like `Display`, because a `main` that returns an error prints its `Debug`.
 impl fmt::Debug for InitError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -41,7 +41,7 @@ impl fmt::Debug for InitError {
 }
 
 impl InitError {
-    /// A stable name for programs.
+    /// Returns a stable name for the variant, such as `setting`.
     #[must_use]
     pub fn code(&self) -> &'static str {
         match self {

@@ -1,4 +1,4 @@
-//! Exports spans and metrics over gRPC or HTTP, from a thread that nothing waits for.
+//! Exports spans and metrics over gRPC or HTTP, from a background thread.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -34,13 +34,13 @@ pub(super) struct Destination {
     pub(super) reporter: Reporter,
     /// Cancelled when the shutdown begins: metrics then get their last attempt.
     pub(super) closing: CancellationToken,
-    /// The delta points of the exports that are under way.
+    /// The number of delta points in exports that are in flight.
     pub(super) pending: AtomicU64,
     transport: Transport,
 }
 
 impl Destination {
-    /// `signal` is its name in log lines.
+    /// `signal` is the signal's name in log lines.
     pub(super) fn of(
         signal: &'static str,
         route: Route,
@@ -51,13 +51,13 @@ impl Destination {
     }
 }
 
-/// The runtime that the exporters' connections live in: a thread of its own, so that spans are
-/// exported whatever the application's runtime does, or without one.
+/// The runtime of the exporter's connections. It has its own thread, so that exports work whether
+/// the application's runtime is busy or absent.
 #[derive(Debug)]
 pub(super) struct ExportRuntime {
     handle: Handle,
-    /// Whether the runtime is gone. Held while something is polled in it: its timers panic
-    /// afterwards.
+    /// Whether the runtime has shut down. Read-locked while another thread polls a future in it,
+    /// because its timers panic after the shutdown.
     closed: Arc<RwLock<bool>>,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,

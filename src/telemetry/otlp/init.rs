@@ -22,20 +22,21 @@ use crate::logging::{self, StderrLine};
 use crate::telemetry::TARGET;
 use crate::telemetry::spans::SpansBuilder;
 
-/// The settings of [`init`]. The name of the service is enough.
+/// The settings of [`init`]. Only the service name is required.
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct Init {
     service: Service,
     endpoint: Option<Secret<String>>,
-    /// In place of the variables `OTEL_EXPORTER_OTLP_*` with these ends.
+    /// Overrides of the variables `OTEL_EXPORTER_OTLP_*`, by suffix.
     settings: Secret<BTreeMap<&'static str, String>>,
     subscriber: bool,
     default_endpoint: bool,
 }
 
 impl Init {
-    /// For that service. `OTEL_SERVICE_NAME` has the last word, on elections too.
+    /// Creates settings for the named service. `OTEL_SERVICE_NAME` overrides the name, also on
+    /// election spans.
     pub fn new(service: impl Into<String>) -> Init {
         Init {
             service: Service::new(&service.into()),
@@ -46,56 +47,55 @@ impl Init {
         }
     }
 
-    /// Which replica of the service this is: its `service.instance.id`, such as the name of its pod.
-    /// Host and process unless set; `OTEL_RESOURCE_ATTRIBUTES` has the last word.
+    /// Sets `service.instance.id`, such as the pod name. The default is `<host>:<pid>`.
+    /// `OTEL_RESOURCE_ATTRIBUTES` overrides it.
     pub fn instance(mut self, id: impl Into<String>) -> Init {
         self.service.instance = Some(id.into());
         self
     }
 
-    /// The version of the application, as `service.version` on whatever is exported:
-    /// `env!("CARGO_PKG_VERSION")`. `OTEL_RESOURCE_ATTRIBUTES` has the last word.
+    /// Sets `service.version`, usually to `env!("CARGO_PKG_VERSION")`. `OTEL_RESOURCE_ATTRIBUTES`
+    /// overrides it.
     pub fn version(mut self, version: impl Into<String>) -> Init {
         self.service.version = Some(version.into());
         self
     }
 
-    /// Another attribute of the application's resource, beside those of `OTEL_RESOURCE_ATTRIBUTES`: who
-    /// an agent is (`agent::Agent::resource`).
+    /// Adds an attribute to the application's resource, such as one from `agent::Agent::resource`.
     pub fn attribute(mut self, key: &'static str, value: impl Into<String>) -> Init {
         self.service.more.push((key, value.into()));
         self
     }
 
-    /// Exports there, whatever the environment says: `http://host:4317`. By HTTP the paths of the
-    /// signals are appended. `user:password@` before the host is sent as Basic authorization.
+    /// Sets the collector's address, such as `http://host:4317`, overriding the environment. Over
+    /// HTTP each signal's path is appended. `user:password@` is sent as Basic authorization.
     pub fn endpoint(mut self, endpoint: impl Into<String>) -> Init {
         self.endpoint = Some(Secret(endpoint.into()));
         self
     }
 
-    /// Speaks OTLP over HTTP, whatever `OTEL_EXPORTER_OTLP_PROTOCOL` says.
+    /// Uses OTLP over HTTP (protobuf), overriding `OTEL_EXPORTER_OTLP_PROTOCOL`.
     pub fn over_http(mut self) -> Init {
         self.settings.0.insert("PROTOCOL", "http/protobuf".to_owned());
         self
     }
 
-    /// Trusts the certificates in that PEM file, and no others, whatever
-    /// `OTEL_EXPORTER_OTLP_CERTIFICATE` says.
+    /// Trusts only the CA certificates in this PEM file, overriding
+    /// `OTEL_EXPORTER_OTLP_CERTIFICATE`.
     pub fn trust(mut self, file: impl Into<String>) -> Init {
         self.settings.0.insert("CERTIFICATE", file.into());
         self
     }
 
-    /// Shows that certificate, with that key, to a collector that asks for one, whatever
-    /// `OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE` and `_CLIENT_KEY` say. PEM files.
+    /// Sets the PEM files of the client certificate and key for mutual TLS, overriding
+    /// `OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE` and `_CLIENT_KEY`.
     pub fn identity(mut self, certificate: impl Into<String>, key: impl Into<String>) -> Init {
         self.settings.0.insert("CLIENT_CERTIFICATE", certificate.into());
         self.settings.0.insert("CLIENT_KEY", key.into());
         self
     }
 
-    /// Leaves `tracing` alone: the application installs a subscriber of its own.
+    /// Installs no `tracing` subscriber, for applications that install their own.
     pub fn without_subscriber(mut self) -> Init {
         self.subscriber = false;
         self
@@ -112,7 +112,7 @@ impl Init {
 }
 
 impl Init {
-    /// A variable, as set here or else by the environment.
+    /// Returns a variable's value: the override in these settings, or else the environment's.
     fn variable(&self, name: &str) -> Option<String> {
         if let Some(suffix) = name.strip_prefix("OTEL_EXPORTER_OTLP_") {
             if let Some(value) = self.settings.0.get(suffix) {
@@ -133,24 +133,23 @@ impl<S: Into<String>> From<S> for Init {
     }
 }
 
-/// Exports as long as it lives. [`Exporter::shutdown`], or dropping it, exports what is left, and waits
-/// for at most three seconds.
+/// The guard that [`init`] returns; keep it until the program ends. [`Exporter::shutdown`], or
+/// dropping it, flushes the remaining telemetry and waits at most three seconds.
 pub struct Exporter {
     resolved: Resolved,
     live: Option<Arc<Live>>,
 }
 
-/// Sets up exporting by OTLP, over gRPC or HTTP, from a thread of its own, within a runtime or
-/// without one.
+/// Sets up OTLP export over gRPC or HTTP. It runs on its own thread, and needs no async runtime.
 ///
-/// Reads `OTEL_EXPORTER_OTLP_ENDPOINT`, `_PROTOCOL` (`grpc`, which is the default, `http/protobuf` or
-/// `http/json`), `_TIMEOUT`, `_HEADERS`, `_COMPRESSION` (`gzip`, `none`), `_CERTIFICATE`,
-/// `_CLIENT_CERTIFICATE`, `_CLIENT_KEY`, `_INSECURE`, each with `_TRACES_` and `_METRICS_` before
-/// the general one; `OTEL_SDK_DISABLED`, `OTEL_TRACES_EXPORTER`, `OTEL_METRICS_EXPORTER`,
+/// Reads `OTEL_EXPORTER_OTLP_ENDPOINT`, `_PROTOCOL` (`grpc`, which is the default, `http/protobuf`
+/// or `http/json`), `_TIMEOUT`, `_HEADERS`, `_COMPRESSION` (`gzip`, `none`), `_CERTIFICATE`,
+/// `_CLIENT_CERTIFICATE`, `_CLIENT_KEY` and `_INSECURE`, whose `_TRACES_` and `_METRICS_` forms
+/// take precedence; `OTEL_SDK_DISABLED`, `OTEL_TRACES_EXPORTER`, `OTEL_METRICS_EXPORTER`,
 /// `OTEL_PROPAGATORS`, `OTEL_SERVICE_NAME`, `OTEL_RESOURCE_ATTRIBUTES`, `OTEL_BSP_*`,
 /// `OTEL_*_LIMIT`, `OTEL_TRACES_SAMPLER`, `OTEL_METRIC_EXPORT_INTERVAL` (10 s if unset) and
-/// `OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE`. An empty variable is unset, and the letter
-/// case of keywords does not matter. [`Exporter::resolved`] says what came of them, a log line too.
+/// `OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE`. Empty variables count as unset, and
+/// keywords are case-insensitive. The result is logged, and returned by [`Exporter::resolved`].
 ///
 /// OTLP over HTTP follows `HTTP_PROXY`, `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY`. OTLP over gRPC
 /// connects directly, and warns if a proxy is set for the collector.
@@ -161,16 +160,15 @@ pub struct Exporter {
 /// `https` addresses need the feature `otlp-tls`. Without `OTEL_EXPORTER_OTLP_CERTIFICATE` the
 /// system's certificates are trusted; files are read once, here.
 ///
-/// It installs the global tracer and meter providers of what is exported, the propagators, and,
-/// unless there is one already or [`Init::without_subscriber`] was asked for, a `tracing`
-/// subscriber: the application's spans are exported, those of the exporter's own machinery are not,
-/// and log lines go to standard error: those that `RUST_LOG` chooses, or else WARN and ERROR.
-/// [`Exporter::spans_for`] gives each node's election spans a provider of their own.
+/// Installs the global providers of the exported signals, the propagators and a `tracing`
+/// subscriber, unless one exists or [`Init::without_subscriber`] was called. The subscriber exports
+/// the application's spans, but not the exporter's own. It logs to standard error as `RUST_LOG`
+/// selects, by default WARN and ERROR. [`Exporter::spans_for`] gives each node its own provider.
 ///
-/// A collector that is away, slow or silent delays nothing. Spans wait in a queue of 8 MiB and are
-/// retried. When it is full, heartbeats and the application's spans are dropped first, then signs of
-/// life, and elections last. Delta metrics are retried too. Every loss is logged, and counted in
-/// `raft.telemetry.dropped`.
+/// An unreachable or slow collector never blocks the application. Spans wait in a queue of 8 MiB
+/// and are retried. When it is full, heartbeats and the application's spans are dropped first, then
+/// `raft.alive` spans, and elections last. Delta metrics are retried too. Every loss is logged, and
+/// counted in `raft.telemetry.dropped`.
 ///
 /// # Errors
 /// [`InitError`]; nothing was installed.
@@ -192,22 +190,21 @@ pub fn init(service: impl Into<Init>) -> Result<Exporter, InitError> {
 }
 
 impl Exporter {
-    /// What was made of the environment: a line for a start-up log.
+    /// Returns the settings in effect. Their `Display` suits a start-up log.
     #[must_use]
     pub fn resolved(&self) -> &Resolved {
         &self.resolved
     }
 
-    /// The spans and metrics of that node's elections, exported under providers of their own:
-    /// `service.name` is `<cluster>/<node>`, so that a viewer shows who voted, and
-    /// `service.instance.id`, too. If all replicas shall share one name, as the conventions ask, set
-    /// `OTEL_SERVICE_NAME`. The builder takes the peers' addresses too.
+    /// Returns a builder for a node's spans and metrics, with providers for that node alone. Their
+    /// `service.name` and `service.instance.id` are `<cluster>/<node>`, so that a viewer shows who
+    /// voted. Set `OTEL_SERVICE_NAME` to give all replicas one name, as the conventions ask.
     pub fn spans_for(&self, cluster: &str, node: &str) -> SpansBuilder {
         Providers::spans_for(self.providers(), cluster, node)
     }
 
-    /// Sends what is left, and waits at most three seconds for it. Returns whether everything has
-    /// left; a warning says how many spans have not. Spans that are still open are lost: stop the nodes first.
+    /// Flushes for at most three seconds, and returns whether everything was delivered. A warning
+    /// gives the number of lost spans. Spans that are still open are lost, so stop the nodes first.
     pub fn shutdown(mut self) -> bool {
         self.close()
     }
@@ -224,7 +221,7 @@ impl Exporter {
     }
 
     fn install(&mut self, subscriber: bool) {
-        // Where nothing is exported, contexts still travel, and log lines are still written.
+        // Even without an export, propagate contexts and write log lines.
         let providers = self.providers();
         let traces = providers.as_ref().and_then(|all| all.traces.as_ref()).map(|(_, own)| own);
         let meters = providers.as_ref().and_then(|all| all.meters.as_ref()).map(|(_, own)| own);
@@ -248,7 +245,7 @@ impl Exporter {
         let exported = tracer.map(|tracer| {
             tracing_opentelemetry::layer().with_tracer(tracer).with_filter(export_filter())
         });
-        // They are measured where they are not exported, too.
+        // Enable agent spans for their metrics, even if traces are not exported.
         let measured = meters.map(|_| layer::Identity::new().with_filter(agent_targets()));
         let filter =
             EnvFilter::builder().with_default_directive(LevelFilter::WARN.into()).from_env_lossy();
@@ -271,8 +268,8 @@ impl Exporter {
     }
 }
 
-/// What the bridge exports. A call of the exporter would trace its own HTTP/2 frames: one span
-/// became 1,500. Election spans do not come by the bridge, and those of agents do.
+/// Selects the `tracing` spans to export. Without it the exporter traces its own HTTP/2 frames: one
+/// span caused 1,500 more. Election spans bypass `tracing`, but agent spans need it.
 fn export_filter() -> Targets {
     let noisy = [
         "h2",
@@ -291,7 +288,6 @@ fn export_filter() -> Targets {
         .with_targets(agent_targets())
 }
 
-/// The spans of agents.
 fn agent_targets() -> Targets {
     Targets::new().with_target("hustings::agent", LevelFilter::INFO)
 }

@@ -10,7 +10,7 @@ use crate::telemetry::setup_check::EXPORT_PROBLEM;
 /// Oldest first. The last one that exports spans has installed the global provider.
 static STARTED: Mutex<Vec<Weak<Live>>> = Mutex::new(Vec::new());
 
-/// An exporter until its shutdown.
+/// An exporter that has not been shut down.
 pub(super) struct Live {
     pub(super) providers: Option<Arc<Providers>>,
     off: Option<Off>,
@@ -37,9 +37,8 @@ impl Live {
     }
 }
 
-/// Why spans do not arrive at present, in one line without credentials. `None` if they do, or if
-/// `init` was never called. If spans are recorded although every exporter is gone, they are another
-/// provider's.
+/// Returns why spans are not arriving, in one line without credentials; `None` if they are. Spans
+/// that are recorded (`are_recorded`) after every exporter is gone belong to another provider.
 fn export_problem(are_recorded: bool) -> Option<String> {
     let started = started().clone();
     let live: Vec<_> = started.iter().filter_map(Weak::upgrade).collect();
@@ -51,8 +50,8 @@ fn export_problem(are_recorded: bool) -> Option<String> {
     live.iter().rev().find_map(|live| live.problem())
 }
 
-/// What [`Exporter::spans_for`](super::Exporter::spans_for) gives for the newest live exporter of spans.
-/// One that only lacks their endpoint counts, so that a member's metrics keep their resource.
+/// Returns [`Exporter::spans_for`](super::Exporter::spans_for) of the newest live span exporter.
+/// One that only lacks a traces endpoint counts, so that a member's metrics keep their resource.
 pub(crate) fn default_spans(cluster: &str, node: &str) -> Option<SpansBuilder> {
     let started = started().clone();
     let all = started.iter().rev().filter_map(Weak::upgrade);

@@ -1,13 +1,13 @@
-//! What is told while exports fail: the SDK logs nothing of it.
+//! Rate-limits the warnings about failing exports, which the SDK does not log.
 
 use std::fmt;
 use std::time::{Duration, Instant};
 
-/// After a warning at least so long passes until the next; twice as long each time.
+/// The first interval between two warnings. It doubles with each warning.
 const WARNING_INTERVAL_MIN: Duration = Duration::from_secs(60);
 const WARNING_INTERVAL_MAX: Duration = Duration::from_secs(3600);
 
-/// The exports of one signal to one collector that failed since the last success that was told.
+/// The failed exports of one signal to one collector since the last logged recovery.
 #[derive(Debug, Default)]
 pub(super) struct Outage {
     since: Option<Instant>,
@@ -20,11 +20,11 @@ pub(super) struct Outage {
 struct Warning {
     at: Instant,
     interval: Duration,
-    /// Whether the success that followed was told.
+    /// Whether the recovery after this warning was logged.
     is_resolved: bool,
 }
 
-/// How long exports have failed, and what that cost.
+/// The duration of an outage, and the number of items lost in it.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Summary {
     pub(super) lasted: Duration,
@@ -39,14 +39,14 @@ impl fmt::Display for Summary {
 }
 
 impl Outage {
-    /// An export of that many items failed. Returns what to warn of, if it is time for it.
+    /// Records a failed export that lost `items`. Returns a summary if a warning is due.
     pub(super) fn fail(&mut self, now: Instant, items: u64) -> Option<Summary> {
         let since = *self.since.get_or_insert(now);
         self.lost += items;
         let lasted = now.duration_since(since);
         let interval = match self.warning {
             Some(warning) if now.duration_since(warning.at) < warning.interval => return None,
-            // A collector that was well for that long starts anew.
+            // The interval doubles, or resets if no warning was due for twice that long.
             Some(warning) if now.duration_since(warning.at) < warning.interval * 2 => {
                 warning.interval * 2
             }
@@ -60,13 +60,13 @@ impl Outage {
         Some(Summary { lasted, lost: self.lost })
     }
 
-    /// Items were lost, which belongs to the outage if there is one.
+    /// Adds lost items to the current outage, if there is one.
     pub(super) fn add(&mut self, items: u64) {
         self.lost += if self.since.is_some() { items } else { 0 };
     }
 
-    /// An export succeeded. Returns what is over, if it was warned of. Failures that nobody was
-    /// told of yet stay for the next warning.
+    /// Records a successful export. Returns a summary of the outage if it was warned of. Failures
+    /// that have not been logged yet are kept for the next warning.
     pub(super) fn succeed(&mut self, now: Instant) -> Option<Summary> {
         let warning = self.warning.as_mut().filter(|warning| !warning.is_resolved)?;
         warning.is_resolved = true;

@@ -20,7 +20,7 @@ use crate::message::Identity;
 use crate::telemetry::Metrics;
 use crate::telemetry::spans::{Provider, Spans, SpansBuilder};
 
-/// How long a shutdown waits for the last spans and metrics to leave.
+/// How long a shutdown waits for the last spans and metrics to be delivered.
 const SHUTDOWN_LIMIT: Duration = Duration::from_secs(3);
 /// Spans go first for at most this long, so that the last metrics count those that are rejected.
 const SPANS_FIRST: Duration = Duration::from_millis(500);
@@ -33,7 +33,7 @@ pub(super) struct Providers {
     runtime: ExportRuntime,
 }
 
-/// By cluster and node.
+/// The providers of each node, keyed by cluster and node name.
 #[derive(Default)]
 struct Nodes {
     closed: bool,
@@ -68,7 +68,7 @@ impl Providers {
         Ok(Some(Arc::new(Providers { settings, nodes, traces, meters, runtime })))
     }
 
-    /// The spans and metrics of a node, under its own providers.
+    /// Returns a builder that uses the node's own providers.
     pub(super) fn spans_for(
         providers: Option<Arc<Providers>>,
         cluster: &str,
@@ -151,7 +151,8 @@ impl Providers {
     }
 }
 
-/// Without the SDK's detector of `OTEL_RESOURCE_ATTRIBUTES`, which does not percent-decode.
+/// Builds a resource. The SDK's detector of `OTEL_RESOURCE_ATTRIBUTES` is not used, because it does
+/// not percent-decode.
 fn resource(settings: &Resolved, attributes: Attributes) -> Resource {
     let of_environment = settings.service.of_environment.iter().cloned();
     Resource::builder_empty()
@@ -161,7 +162,7 @@ fn resource(settings: &Resolved, attributes: Attributes) -> Resource {
         .build()
 }
 
-/// `planner-0:1`: tells a person which replica it is, and two on one machine apart.
+/// Returns `<host>:<pid>`, which is readable and distinguishes replicas on one machine.
 fn process_instance_id() -> String {
     format!("{}:{}", host(), std::process::id())
 }

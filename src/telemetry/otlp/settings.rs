@@ -1,4 +1,4 @@
-//! What the `OTEL_*` variables ask for, those included that the Rust SDK does not read.
+//! Resolves the `OTEL_*` variables, including those that the Rust SDK does not read.
 
 use std::fmt;
 use std::time::Duration;
@@ -20,31 +20,29 @@ pub(super) use service::{Attributes, Service};
 pub(super) use signal::{Protocol, Signal};
 pub(super) use tracing::Tracing;
 
-/// Milliseconds between two exports of metrics, unless the environment says otherwise. Not the
-/// usual minute: an alert would learn too late that nobody leads.
+/// The default interval between metric exports, in milliseconds. With the usual minute, an alert on
+/// a missing leader would fire too late.
 const METRICS_EVERY: u64 = 10_000;
 
-/// What [`init`](super::init) made of its argument and of the environment. Shows as a line or a
-/// few, for a start-up log.
+/// The exporter's settings, resolved from the argument of [`init`](super::init()) and the
+/// environment. `Display` summarizes them for a start-up log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resolved {
-    /// How spans leave; `None` where none are exported.
+    /// `None` if spans are not exported.
     pub(super) traces: Option<Route>,
-    /// How metrics leave; `None` where none are exported.
+    /// `None` if metrics are not exported.
     pub(super) metrics: Option<Route>,
     pub(super) service: Service,
     pub(super) propagators: Vec<Propagation>,
-    /// Why no spans are exported.
     pub(super) off: Option<Off>,
     pub(super) tracing: Tracing,
     pub(super) temporality: Temporality,
-    /// Milliseconds between two exports of metrics, where it is said.
+    /// The interval between metric exports in milliseconds, if it is set.
     interval: Option<u64>,
-    /// What was asked for and cannot be had, and why nothing is exported.
+    /// Notes on ignored settings and disabled exports.
     pub(super) notes: Vec<String>,
 }
 
-/// Why no spans are exported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Off {
     /// This setting switches the export off.
@@ -53,7 +51,6 @@ pub(super) enum Off {
     NoEndpoint,
 }
 
-/// The propagators that are built in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Propagation {
     TraceContext,
@@ -61,15 +58,14 @@ pub(super) enum Propagation {
 }
 
 impl Resolved {
-    /// Where spans go: an address, by HTTP with the whole path, without credentials or query.
-    /// `None` where none are exported.
+    /// Returns the address that spans go to, without credentials or query; over HTTP with its full
+    /// path. `None` if spans are not exported.
     #[must_use]
     pub fn endpoint(&self) -> Option<&str> {
         self.traces.as_ref().map(|route| route.endpoint.as_str())
     }
 
-    /// Where metrics go: an address, by HTTP with the whole path, without credentials or query.
-    /// `None` where none are exported.
+    /// Like [`endpoint`](Self::endpoint), for metrics.
     #[must_use]
     pub fn metrics_endpoint(&self) -> Option<&str> {
         self.metrics.as_ref().map(|route| route.endpoint.as_str())
@@ -79,15 +75,15 @@ impl Resolved {
         Duration::from_millis(self.interval.unwrap_or(METRICS_EVERY))
     }
 
-    /// The `service.name` of the application's own spans. Elections bear `<cluster>/<node>`, unless
-    /// the environment has named the service.
+    /// Returns the `service.name` of the application's own spans. Election spans use
+    /// `<cluster>/<node>`, unless the environment names the service.
     #[must_use]
     pub fn service(&self) -> &str {
         &self.service.name
     }
 
-    /// What was asked for and cannot be had: each names the variable, its value, and what works
-    /// instead.
+    /// Returns notes on settings that are invalid, unsupported or disable an export. A note on an
+    /// invalid value names the fallback.
     pub fn notes(&self) -> impl Iterator<Item = &str> {
         self.notes.iter().map(String::as_str)
     }
@@ -157,7 +153,7 @@ impl Resolved {
     }
 }
 
-/// Whether a signal is exported; the other exporters that were asked for cannot be had.
+/// Returns whether a signal is exported. Exporters other than OTLP are noted as unsupported.
 fn exports(signal: Signal, env: &mut Environment<'_>) -> bool {
     let name = format!("OTEL_{}_EXPORTER", signal.name());
     let exporters = env.get(&name).unwrap_or_else(|| "otlp".to_owned());

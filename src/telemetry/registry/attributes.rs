@@ -1,4 +1,4 @@
-//! The attributes.
+//! The table of attributes.
 
 use super::{Attribute, Type};
 use crate::observer::{HandoverReason, WorkState};
@@ -35,7 +35,7 @@ const fn texts(
     Attribute { name, kind: Type::Texts, unit: "", values, meaning }
 }
 
-/// Why a request was refused, or that it was not, or that nobody knows.
+/// The values of a verdict's reason: `ok`, each refusal, and `unanswered`.
 const REASONS: &[&str] = &[
     "ok",
     "stale_term",
@@ -78,7 +78,7 @@ const OUTCOMES: &[&str] = &[
 /// Every attribute.
 // tidy: a table
 pub const ATTRIBUTES: &[Attribute] = &[
-    // Whose it is.
+    // The reporting node.
     text("raft.cluster.id", "the cluster name"),
     text("raft.cluster.hash", "distinguishes clusters that were bootstrapped with the same name"),
     text("raft.group.id", "the group name"),
@@ -91,7 +91,7 @@ pub const ATTRIBUTES: &[Attribute] = &[
         "{event}",
         "orders the events of one incarnation, independently of the wall clock",
     ),
-    // The other side.
+    // The peer.
     text("raft.peer.id", "the peer's node name"),
     int("raft.peer.incarnation", "", "the peer's incarnation"),
     int("raft.peer.term", "{term}", "the term in the peer's reply"),
@@ -442,7 +442,7 @@ pub const ATTRIBUTES: &[Attribute] = &[
         ],
         "the kind of alarm",
     ),
-    // What had to be left out.
+    // Dropped telemetry.
     flag(
         "raft.span.abandoned",
         "set if the span was closed at its last known event, after a long silence or because its \
@@ -468,7 +468,7 @@ pub const ATTRIBUTES: &[Attribute] = &[
     text("raft.link.elected_by", "the trace id of the `elected_by` link"),
     text("raft.link.leaderless", "the trace id of the `leaderless` link"),
     text("raft.link.authorized_by", "the trace id of the `authorized_by` link"),
-    // Of metrics alone.
+    // On metrics only.
     one_of("network.io.direction", &["transmit", "receive"], "the direction of the traffic"),
     one_of(
         "raft.telemetry.item",

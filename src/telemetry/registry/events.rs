@@ -1,4 +1,4 @@
-//! The events of spans: those of the table of events, and a few that sum up or add something.
+//! The tables of span events and log lines, derived from the table of core events.
 
 use super::{LogLine, SpanEvent};
 use crate::event::FACTS;
@@ -6,7 +6,7 @@ use crate::event::FACTS;
 /// The attributes of every event.
 pub const EVENT_ATTRIBUTES: &[&str] = &["raft.event.sequence"];
 
-/// Events of spans that are no event of the Raft machine.
+/// Span events that have no counterpart among the core's events.
 const MORE: &[SpanEvent] = &[
     SpanEvent {
         name: "raft.timeout.fired",
@@ -45,7 +45,7 @@ const MORE: &[SpanEvent] = &[
     },
 ];
 
-/// Every event of a span.
+/// Returns the definitions of all span events.
 pub fn events() -> impl Iterator<Item = SpanEvent> {
     let in_spans = FACTS.iter().filter(|facts| facts.in_spans);
     let in_spans = in_spans.map(|facts| {
@@ -55,7 +55,7 @@ pub fn events() -> impl Iterator<Item = SpanEvent> {
     MORE.iter().copied().chain(in_spans)
 }
 
-/// Every log line of an event.
+/// Returns the definitions of all events' log lines.
 pub fn log_lines() -> impl Iterator<Item = LogLine> {
     FACTS.iter().map(|facts| LogLine { name: facts.name, level: facts.level, when: facts.when })
 }

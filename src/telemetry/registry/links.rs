@@ -1,9 +1,9 @@
-//! The links.
+//! The table of link types.
 
 use super::Link;
 
-/// Every type of link. A link joins two traces, never two spans of one: what is only later is no
-/// child.
+/// Every type of link. A link joins two traces, never two spans of one: an operation that merely
+/// follows another is linked to it, and is not its child.
 pub const LINKS: &[Link] = &[
     Link {
         name: "previous_election",

@@ -1,4 +1,4 @@
-//! The metrics.
+//! The table of metrics.
 
 use super::{Instrument, Metric};
 
@@ -12,8 +12,8 @@ const fn metric(
     Metric { name, instrument, unit, owner: GROUP_ATTRIBUTES, attributes, meaning }
 }
 
-/// The same for all groups of a driver, and so without the group: a sum over groups would count it
-/// several times.
+/// Marks a metric that all groups of a driver share. It has no group attribute, because a sum over
+/// groups would count it several times.
 const fn of_driver(metric: Metric) -> Metric {
     Metric { owner: DRIVER_ATTRIBUTES, ..metric }
 }
@@ -336,8 +336,8 @@ pub const METRICS: &[Metric] = {
     ]
 };
 
-/// Whose a metric of a group is.
+/// The attributes that identify the source of a per-group metric.
 pub const GROUP_ATTRIBUTES: &[&str] = &["raft.cluster.id", "raft.group.id", "raft.node.id"];
 
-/// Whose a metric of a driver is.
+/// The attributes that identify the source of a metric that all groups of a node share.
 pub const DRIVER_ATTRIBUTES: &[&str] = &["raft.cluster.id", "raft.node.id"];

@@ -1,4 +1,4 @@
-//! The table as a page.
+//! Renders the registry as Markdown.
 
 use std::fmt::Write as _;
 
@@ -8,7 +8,7 @@ use super::{
     SPANS, Type, log_lines,
 };
 
-/// The table as Markdown: `registry.md` beside the sources is this text.
+/// Returns the registry as a Markdown page. `registry.md` is generated from this.
 #[must_use]
 pub fn page() -> String {
     let mut page = String::from(
@@ -27,7 +27,7 @@ pub fn page() -> String {
 }
 
 impl Kind {
-    /// As OpenTelemetry writes it.
+    /// Returns OpenTelemetry's name for the kind, such as `CLIENT`.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {
@@ -39,7 +39,7 @@ impl Kind {
 }
 
 impl Type {
-    /// As OpenTelemetry writes it.
+    /// Returns OpenTelemetry's name for the type, such as `string[]`.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {
@@ -53,7 +53,7 @@ impl Type {
 }
 
 impl Instrument {
-    /// As OpenTelemetry writes it.
+    /// Returns OpenTelemetry's name for the instrument, such as `counter`.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {

@@ -1,4 +1,4 @@
-//! The spans.
+//! The table of spans.
 
 mod reports;
 
@@ -17,7 +17,7 @@ pub const SPAN_ATTRIBUTES: &[&str] = &[
     "raft.term",
 ];
 
-/// The attributes that any span may have, when something had to be left out.
+/// The attributes that any span has if it was abandoned or lost events.
 pub const ANY_SPAN_ATTRIBUTES: &[&str] = &["raft.span.abandoned", "raft.events.dropped"];
 
 /// The attributes of a span of the application that was given to `Leadership::link`.
@@ -37,7 +37,7 @@ const fn span(
     Span { name, named_by: "", kind, parent, when, attributes, links }
 }
 
-/// A span whose name ends with what became of it.
+/// Marks a span whose name ends with the value of the attribute `named_by`.
 const fn verdict(named_by: &'static str, span: Span) -> Span {
     Span { named_by, ..span }
 }
@@ -72,7 +72,7 @@ const VOTE_REQUEST: [&str; 15] = [
     "raft.rpc.retries",
 ];
 
-/// Nobody enters the term that a pre-vote asks about: it belongs to no election.
+/// Replaces the election id with `raft.term.asked`, because a pre-vote only proposes a term.
 const fn pre_vote<const N: usize>(mut of_vote: [&'static str; N]) -> [&'static str; N] {
     of_vote[0] = "raft.term.asked";
     of_vote

@@ -1,5 +1,4 @@
-//! What the application adds: who gave a command, and the state of the whole group with the status
-//! that it set.
+//! Records the application's input: the caller of a command, and the group state with its status.
 
 use opentelemetry::trace::SpanKind;
 use opentelemetry::{Array, KeyValue, StringValue, Value};
@@ -9,8 +8,7 @@ use crate::observer::{CollectiveState, UserCommand, UserCommandKind};
 use crate::telemetry::keys::{self, link, span};
 use crate::types::{Time, TraceContext};
 
-/// The newest command of the user. What follows from it is reported at one instant: that of the
-/// next event.
+/// The application's newest command. All events that it causes have the time of the next event.
 #[derive(Debug, Default)]
 pub(super) struct Command {
     newest: Option<(UserCommandKind, TraceContext)>,
@@ -22,22 +20,21 @@ impl Command {
         *self = Command { newest: Some((command.kind, command.context)), at: None };
     }
 
-    /// Forgets a command from which nothing followed at the instant after it.
+    /// Forgets the command once the instant of its events is over.
     pub(super) fn settle(&mut self, now: Time) {
         if self.newest.is_some() && *self.at.get_or_insert(now) != now {
             *self = Command::default();
         }
     }
 
-    /// A link to the caller of that command, if this follows from it.
+    /// Takes a link to the command's caller, if the newest command is of this kind.
     pub(super) fn caller(&mut self, kind: UserCommandKind) -> Option<(&'static str, TraceContext)> {
         let (_, context) = self.newest.take_if(|(newest, _)| *newest == kind)?;
         context.is_valid().then_some((link::TRIGGERED_BY, context))
     }
 }
 
-/// Exports the state of the group: as an event of the election that has just been won, else of a
-/// transition.
+/// Exports the group state as an event of the open election, or else of a new transition span.
 pub(super) fn record_state(trace: &mut Trace, state: &CollectiveState) {
     let mut attributes = describe(state);
     attributes.push(trace.sequence());

@@ -1,34 +1,32 @@
-//! How many elections a group may trace from their start: token buckets on the time of its events.
+//! Rate-limits traced elections with token buckets, which run on event time.
 
 use std::collections::BTreeMap;
 
 use crate::types::{NodeId, Time};
 
-/// What a rate is given for.
 const NANOS_PER_MINUTE: u64 = 60_000_000_000;
 
-/// How many candidates have a budget of their own. Whoever comes later shares one: a stranger may
-/// go by any number of names.
+/// The number of candidates with their own budget. Further ones share one, because an
+/// unauthenticated client can use any number of names.
 const CANDIDATES_MAX: usize = 32;
 
-/// What may be spent, apart for each purpose: a member that is cut off and campaigns without end
-/// takes nothing from the others.
+/// A budget per purpose, so that an endlessly campaigning member does not drain the others.
 #[derive(Debug, Default)]
 pub(super) struct Budgets {
     per_minute: u32,
     /// This node's own elections.
     pub(super) elections: Budget,
-    /// Those of its elections that come to a vote.
+    /// This node's elections that reach a vote.
     pub(super) votes: Budget,
-    /// The elections of others, in which it is asked.
+    /// Other nodes' elections in which this node is a voter.
     candidates: BTreeMap<NodeId, Budget>,
     others: Budget,
 }
 
-/// A token for each trace that begins. Twice a minute's worth may be spent at once.
+/// A token bucket: each new trace takes a token. It holds two minutes' worth.
 #[derive(Debug, Default)]
 pub(super) struct Budget {
-    /// Between two tokens, in nanoseconds; 0 is no limit.
+    /// The nanoseconds between two tokens; 0 means no limit.
     interval: u64,
     /// When the bucket would be full.
     full_at: Time,
@@ -46,7 +44,6 @@ impl Budgets {
         }
     }
 
-    /// Takes a token for an election of that node.
     pub(super) fn take_for(&mut self, candidate: &NodeId, now: Time) -> bool {
         if !self.candidates.contains_key(candidate) && self.candidates.len() < CANDIDATES_MAX {
             self.candidates.insert(candidate.clone(), Budget::new(self.per_minute));
@@ -61,7 +58,6 @@ impl Budget {
         Budget { interval, ..Budget::default() }
     }
 
-    /// Takes a token, if there is one.
     pub(super) fn take(&mut self, now: Time) -> bool {
         let is_available = self.has_token(now);
         if is_available {

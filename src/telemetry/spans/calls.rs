@@ -1,4 +1,4 @@
-//! The requests of other nodes: SERVER spans, named by their verdict once it is known.
+//! Records inbound requests as SERVER spans, which are renamed by their verdict.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use crate::types::{NodeId, Term, Time, TraceContext};
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     open: BTreeMap<CallId, Call>,
-    /// The newest answered call: an election that it ordered still links to it.
+    /// The newest answered call, so that an election that it triggered can still link to it.
     answered: Option<(CallId, TraceContext)>,
 }
 
@@ -29,7 +29,6 @@ struct Call {
     kind: RequestKind,
 }
 
-/// A request that came.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Received<'a> {
     pub(super) id: RequestId,
@@ -40,7 +39,6 @@ pub(super) struct Received<'a> {
     pub(super) context: TraceContext,
 }
 
-/// The answer to a call.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Answer<'a> {
     pub(super) kind: RequestKind,
@@ -97,7 +95,7 @@ impl Calls {
         trace.tree.log_context(key)
     }
 
-    /// Returns `None` for a call that is not known.
+    /// Ends the call's span with its verdict. Returns `None` for an unknown call.
     pub(super) fn answer(
         &mut self,
         trace: &mut Trace,
@@ -131,9 +129,8 @@ impl Calls {
         Some(log_context)
     }
 
-    /// Ends older calls of the same node and kind when a newer one waits for the disk: nobody waits
-    /// for their answers any more, and no event says so. Whether a call waits is known when its
-    /// instant is over.
+    /// Ends older calls of the same sender and kind when a newer one waits for the disk. They are
+    /// superseded, but no event says so. A call is known to wait once its instant is over.
     pub(super) fn settle(&mut self, trace: &mut Trace, now: Time) {
         let Some((at, key)) = trace.open.call.take_if(|(at, _)| *at != now) else { return };
         let Some(newer) = self.open.values().find(|call| call.key == key) else { return };
@@ -146,7 +143,7 @@ impl Calls {
         }
     }
 
-    /// The node leaves: no call will be answered.
+    /// Ends all calls as unanswered, when the node stops.
     pub(super) fn drop_all(&mut self, trace: &mut Trace, at: Time) {
         for call in self.open.keys().copied().collect::<Vec<_>>() {
             self.drop(trace, call, at);
@@ -166,9 +163,9 @@ impl Calls {
     }
 }
 
-/// Whether the voter records its part of an election. It does if the candidate does, so that no
-/// trace lacks a part. Each trace costs the candidate a token once: one that campaigns without end
-/// must not flood the backend.
+/// Whether the voter records its part of an election. It follows the candidate's sampling, so that
+/// traces are complete. Each new trace costs the candidate one token, so that endless campaigning
+/// cannot flood the backend.
 fn is_traced(trace: &mut Trace, candidate: &NodeId, context: TraceContext, now: Time) -> bool {
     if context.is_valid() && !context.is_sampled() {
         return false;
@@ -176,7 +173,7 @@ fn is_traced(trace: &mut Trace, candidate: &NodeId, context: TraceContext, now: 
     trace.tree.is_recent_trace(context) || trace.budgets.take_for(candidate, now)
 }
 
-/// Says for whom the voter kept its vote.
+/// Adds the candidate or leader because of which the voter refused.
 fn explain_refusal(trace: &mut Trace, key: Key, event: &Event, verdict: &Verdict) {
     match (verdict, &event.leader, &event.voted_for) {
         (Verdict::Refused(Reason::AlreadyVoted), _, Some(other)) => {

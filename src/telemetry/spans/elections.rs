@@ -1,4 +1,4 @@
-//! The elections of this node: `raft.election`, its rounds, and `raft.establish`.
+//! Records this node's elections: `raft.election`, its rounds, and `raft.establish`.
 
 use std::collections::BTreeSet;
 
@@ -17,33 +17,32 @@ use crate::types::{NodeId, Term, Time, TraceContext};
 /// The election that this node campaigns in. Its spans are `election`, `round` and `establish` of
 /// [`Operations`](super::trace::Operations).
 ///
-/// Each is traced from its start while the budget lasts. One beyond it is held back and judged by
-/// what becomes of it: it is exported once it comes to a vote, is won, or ends as none before it did
-/// since there was a leader. What is left out only repeats what was told.
+/// While the budget lasts, an election is traced from its start. Otherwise it is held in memory,
+/// and exported only if it reaches a vote, is won, or has an outcome not seen since the last
+/// leader.
 #[derive(Debug, Default)]
 pub(super) struct Elections {
     current: Option<Election>,
-    /// How elections have ended since there was a leader.
+    /// The outcomes seen since a leader was last known.
     seen_outcomes: BTreeSet<OutcomeKey>,
-    /// How many were left out since the last one that was exported.
+    /// The number of elections dropped since the last exported one.
     suppressed: u64,
 }
 
-/// An outcome, and the newest reason of a voter against the candidate.
+/// An outcome, and the reason of the newest refusal.
 type OutcomeKey = (&'static str, Option<&'static str>);
 
 #[derive(Debug)]
 struct Election {
-    /// Its term, which is known at its end: that of a vote, or the one that a pre-vote asked about.
+    /// The term attributes of the newest round. They are set on the span when it ends.
     terms: [KeyValue; 2],
     votes: Option<Votes>,
     refusal: Option<&'static str>,
-    /// It was not won, and stays open through this instant for what follows from that: the role
-    /// changes back.
+    /// The time of the outcome. A lost election stays open through that instant, to take the change
+    /// back to follower.
     ended: Option<Time>,
 }
 
-/// The votes of a round.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Votes {
     pub(super) granted: usize,
@@ -62,12 +61,11 @@ impl Votes {
 }
 
 impl Elections {
-    /// Whether the present election is held back, or was left out.
     pub(super) fn are_held(&self, trace: &Trace) -> bool {
         trace.open.election.is_some_and(|root| trace.tree.is_held(root))
     }
 
-    /// Exports the present election if it is held back.
+    /// Exports the current election if it is held in memory.
     fn export_held(&self, trace: &mut Trace) {
         if self.are_held(trace) {
             trace.tree.export_held();
@@ -106,7 +104,7 @@ impl Elections {
         trace.tree.log_context(root)
     }
 
-    /// Ends the election before, if it is still open.
+    /// Ends the current election's span, if it is open.
     pub(super) fn supersede(&mut self, trace: &mut Trace, at: Time) {
         self.current = None;
         self.suppressed += u64::from(self.are_held(trace));
@@ -145,7 +143,6 @@ impl Elections {
         trace.tree.log_context(key)
     }
 
-    /// A vote that counts.
     pub(super) fn receive_vote(
         &mut self,
         trace: &mut Trace,
@@ -192,7 +189,7 @@ impl Elections {
         log_context
     }
 
-    /// The node leads, and its no-op has to be committed.
+    /// Records the win, and opens `raft.establish` for the commit of the no-op.
     pub(super) fn elect(&mut self, trace: &mut Trace, event: &Event) -> TraceContext {
         self.export_held(trace);
         let Some(root) = trace.open.election else { return trace.add_event(event) };
@@ -205,7 +202,7 @@ impl Elections {
         log_context
     }
 
-    /// The no-op is committed.
+    /// Ends `raft.establish`, and adds `durations` to the election.
     pub(super) fn establish(
         &mut self,
         trace: &mut Trace,
@@ -260,13 +257,12 @@ impl Elections {
         log_context
     }
 
-    /// A leader is known: whatever happens from now on is news.
+    /// Called when a leader is known, so that each outcome is exported again.
     pub(super) fn clear_seen_outcomes(&mut self) {
         self.seen_outcomes.clear();
     }
 
-    /// The node is a candidate no longer, which is the last that belongs to a lost election. Nobody
-    /// may wait for another event: there may be none for days.
+    /// Ends a lost election at the role change, its last event. The next event may be days away.
     pub(super) fn end_candidacy(&mut self, trace: &mut Trace, now: Time) {
         if self.current.as_ref().is_some_and(|election| election.ended == Some(now)) {
             self.supersede(trace, now);
@@ -281,7 +277,7 @@ impl Elections {
         }
     }
 
-    /// Forgets an election that was given up.
+    /// Forgets an election whose span was abandoned.
     pub(super) fn sweep(&mut self, trace: &mut Trace) {
         if trace.open.election.is_some_and(|root| !trace.tree.is_open(root)) {
             self.supersede(trace, Time::ZERO);

@@ -1,5 +1,4 @@
-//! Dispatches the events of one group: each kind of operation has a tracker of its own, which owns
-//! its spans.
+//! Dispatches one group's events to the trackers, each of which owns one kind of span.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +25,6 @@ use crate::telemetry::downtime::Downtime;
 use crate::telemetry::keys::{self, link};
 use crate::types::{Time, TraceContext};
 
-/// How often stale spans are looked for.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -43,10 +41,9 @@ pub(super) struct Group {
     calls: Calls,
     writes: Writes,
     command: Command,
-    /// Where the leader was lost, until this node campaigns.
+    /// The span in which the leader was lost, until this node campaigns.
     lost_in: TraceContext,
     swept: Time,
-    /// When the newest event happened.
     newest: Time,
 }
 
@@ -95,7 +92,7 @@ impl Group {
         self.requests.context(id)
     }
 
-    /// Folds the event in, and returns the context of the span that its log line belongs to.
+    /// Records the event, and returns the context of the span that its log line belongs to.
     // tidy: a table: one arm for each kind of event that is more than a note
     pub(super) fn observe(&mut self, event: &Event) -> TraceContext {
         use EventKind as E;
@@ -127,7 +124,7 @@ impl Group {
             E::LeaderChanged { leader, election, leaderless_since, .. } => {
                 let log_context = trace.add_event(event);
                 elections.clear_seen_outcomes();
-                // A leader of its own making counts once it is established.
+                // This node's own leadership counts once it is established.
                 if *leader != event.who.node {
                     trace.leaders_election = *election;
                     self.leaderless.end(trace, event, leader, *leaderless_since);
@@ -225,7 +222,7 @@ impl Group {
         log_context
     }
 
-    /// Links to the traces that an election follows from.
+    /// Returns links to the traces that led to an election.
     fn campaign_links(
         &mut self,
         attempt: u64,
@@ -243,7 +240,7 @@ impl Group {
             (link::PREVIOUS_ATTEMPT, attempted),
             caller.filter(|_| trigger == Trigger::Manual).unwrap_or_else(triggered_by),
         ];
-        // What was left out cannot be linked to.
+        // A dropped trace cannot be linked to.
         links.retain(|(_, context)| context.is_valid() && context.is_sampled());
         links
     }
@@ -308,7 +305,7 @@ impl Group {
                 let more = more.into_iter().flatten();
                 let log_context =
                     self.requests.answer(trace, *id, at, verdict_of(*kind, verdict), more);
-                // Also the answer to a call that was given up: whatever counts is told.
+                // Record every counted vote, even if its request's span has already ended.
                 if keys::is_vote_request(*kind) && *counted == Counted::Yes {
                     self.elections.receive_vote(trace, event, from, *kind, verdict);
                     if !verdict.is_granted() {
@@ -347,8 +344,8 @@ impl Group {
         }
     }
 
-    /// Also ends the spans that waited for another event of their instant: the process may be killed
-    /// before it has one.
+    /// Records a report. It also ends the spans that waited for more events of their instant,
+    /// because the process may be killed before the next event.
     pub(super) fn record_report(&mut self, report: &MemberReport) {
         if self.trace.is_of(&report.who) {
             if report.at > self.newest {
@@ -358,7 +355,7 @@ impl Group {
         }
     }
 
-    /// Ends what the passing of time ends.
+    /// Advances to the event's time: resets after a restart, and ends finished and stale spans.
     fn settle(&mut self, event: &Event) {
         if !self.trace.is_of(&event.who) {
             self.reset();
@@ -372,7 +369,7 @@ impl Group {
         }
     }
 
-    /// Ends what lasted for the instant before.
+    /// Ends the spans that stayed open only for further events of an earlier instant.
     fn settle_instant(&mut self, now: Time) {
         let trace = &mut self.trace;
         self.command.settle(now);
@@ -400,27 +397,27 @@ impl Group {
         self.calls.drop_all(&mut self.trace, event.at);
         let log_context = self.trace.add_event(event);
         self.trace.tree.end_all(event.at);
-        // Its last requests are still to be sent, and ask for their contexts.
+        // The node's last requests are still to be sent, and need their contexts.
         let requests = std::mem::take(&mut self.requests);
         self.reset();
         self.requests = requests;
         log_context
     }
 
-    /// The node is gone, and nobody knows since when.
+    /// Ends all spans at their last activity, for a node that vanished at an unknown time.
     pub(super) fn abandon(&mut self) {
         self.settle_instant(Time::NEVER);
         self.trace.tree.abandon_all();
     }
 
-    /// Another start of the node knows nothing of the operations of this one.
+    /// Abandons all spans, and starts afresh for the node's next incarnation.
     fn reset(&mut self) {
         self.abandon();
         *self = Group::of(self.trace.renewed());
     }
 }
 
-/// The operation that waits for a write for that cause.
+/// Returns the span of the operation that waits for a write with this cause.
 fn waiting_operation(calls: &Calls, trace: &Trace, cause: PersistCause) -> Option<Key> {
     let open = &trace.open;
     match cause {

@@ -1,4 +1,4 @@
-//! How a leadership ends: `raft.transfer`, the transition of a resignation, and `raft.leadership`.
+//! Records the end of a leadership: `raft.transfer`, a resignation, and `raft.leadership`.
 
 use std::time::Duration;
 
@@ -12,15 +12,15 @@ use crate::event::{Event, EventKind, TransferCause, TransferOutcome};
 use crate::telemetry::keys::{self, link, span};
 use crate::types::{NodeId, Time, TraceContext};
 
-/// How long the answers to `Resign` are waited for: no event tells that such a call failed.
+/// The wait for replies to `Resign`. No event reports that such a call failed.
 const RESIGN_REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The transfer that this node began. Its span is `transfer` of
 /// [`Operations`](super::trace::Operations).
 #[derive(Debug, Default)]
 pub(super) struct Transfer {
-    /// It has ended, and stays open through this instant for the election that it caused, or for
-    /// the call that failed.
+    /// The time of the outcome. The span stays open through that instant, to take the link to the
+    /// resulting election, or the failed call.
     ended: Option<Time>,
     /// Whether the election that it caused is known.
     linked: bool,
@@ -53,7 +53,7 @@ impl Transfer {
         trace.tree.log_context(key)
     }
 
-    /// Another node leads, by this election.
+    /// Links the transfer to the election of the new leader.
     pub(super) fn link(&mut self, trace: &mut Trace, election: TraceContext) {
         if let Some(key) = trace.open.transfer {
             self.linked = true;
@@ -79,7 +79,7 @@ impl Transfer {
         log_context
     }
 
-    /// Forgets a transfer that was given up.
+    /// Forgets a transfer whose span was abandoned.
     pub(super) fn sweep(&mut self, trace: &mut Trace) {
         let tree = &trace.tree;
         trace.open.transfer.take_if(|key| !tree.is_open(*key));
@@ -95,8 +95,8 @@ impl Transfer {
     }
 }
 
-/// `Resign` on its way to the others. It is told in a transition, which stays open until they have
-/// answered.
+/// Tracks the `Resign` requests. Their parent is a transition span, which stays open until the
+/// peers have replied.
 #[derive(Debug, Default)]
 pub(super) struct Resignation {
     current: Option<Resigning>,
@@ -106,7 +106,6 @@ pub(super) struct Resignation {
 struct Resigning {
     key: Key,
     since: Time,
-    /// How many answers are missing.
     waiting: usize,
 }
 
@@ -116,7 +115,7 @@ impl Resignation {
         trace.add_event_to(key, event)
     }
 
-    /// A request leaves. Returns the span that it belongs to.
+    /// Counts an outgoing `Resign`, and returns its parent span.
     pub(super) fn send(&mut self, trace: &mut Trace, event: &Event) -> Key {
         let resigning = self.open(trace, event);
         resigning.waiting += 1;
@@ -131,7 +130,7 @@ impl Resignation {
         })
     }
 
-    /// A request was answered, or failed.
+    /// Counts a reply or a failure, and ends the span after the last one.
     pub(super) fn settle_request(&mut self, trace: &mut Trace, at: Time) {
         let Some(resigning) = &mut self.current else { return };
         resigning.waiting = resigning.waiting.saturating_sub(1);
@@ -152,14 +151,14 @@ impl Resignation {
         }
     }
 
-    /// Forgets a resignation that was given up.
+    /// Forgets a resignation whose span was abandoned.
     pub(super) fn sweep(&mut self, trace: &Trace) {
         self.current.take_if(|resigning| !trace.tree.is_open(resigning.key));
     }
 }
 
-/// Exports a leadership, which has ended: a span that stays open for so long would be invisible
-/// until then, and glue everything into one trace.
+/// Exports a leadership as a backdated span when it ends. A span that stayed open so long would be
+/// invisible until then, and would join everything into one trace.
 pub(super) fn end_leadership(trace: &mut Trace, event: &Event) -> TraceContext {
     let EventKind::LeadershipEnded { cause, since, work_running, missing } = &event.kind else {
         return TraceContext::NONE;

@@ -1,4 +1,4 @@
-//! `raft.heartbeat`: one round in many, the first of a leadership, and those that end a gap.
+//! Records `raft.heartbeat` spans: sampled rounds, a leadership's first, and those that end a gap.
 
 use std::time::Duration;
 
@@ -15,7 +15,6 @@ use crate::types::Time;
 
 const APPEND: RequestKind = RequestKind::AppendEntries;
 
-/// The sampled heartbeats of a leader.
 #[derive(Debug, Default)]
 pub(super) struct Heartbeats {
     round: Option<Key>,
@@ -77,27 +76,27 @@ impl Heartbeats {
         self.round = Some(trace.tree.root(plan));
     }
 
-    /// A round ends with its last answer.
+    /// Ends the round if none of its requests is open.
     fn end_answered_round(&mut self, trace: &mut Trace, at: Time) {
         if self.round.is_some_and(|round| !trace.tree.has_children(round)) {
             self.end_round(trace, at);
         }
     }
 
-    /// The next round begins, or the leadership is over.
+    /// Ends the open round, when the next begins or the leadership ends.
     pub(super) fn end_round(&mut self, trace: &mut Trace, at: Time) {
         if let Some(round) = self.round.take() {
             trace.tree.end(round, at);
         }
     }
 
-    /// Forgets a round that was given up.
+    /// Forgets a round whose span was abandoned.
     pub(super) fn sweep(&mut self, trace: &Trace) {
         self.round.take_if(|round| !trace.tree.is_open(*round));
     }
 }
 
-/// As follower: a span below that of the leader's request.
+/// Records a received heartbeat as a child of the leader's request span.
 fn receive(trace: &mut Trace, sample: &HeartbeatSample) {
     let SampleKind::Received { from, context, verdict, interval, ends_gap, .. } = &sample.kind
     else {

@@ -1,5 +1,5 @@
-//! The time without a leader: `raft.leaderless`, and `raft.detect` on a node that campaigned. And
-//! `raft.lease_wait`, the time with a leader that is not alone yet.
+//! Records the time without a leader (`raft.leaderless`, with `raft.detect` on a candidate), and a
+//! new leader's wait for former leases to expire (`raft.lease_wait`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::event::{Event, Outcome, TimeoutWait, Trigger};
 use crate::telemetry::keys::{self, span};
 use crate::types::{NodeId, Term, Time, TraceContext};
 
-/// What is known of the time without a leader until it is over, which is when it is exported.
+/// Collects the facts of a leaderless period, which is exported when it ends.
 #[derive(Debug, Default)]
 pub(super) struct Leaderless {
     /// When the node started, while no leader has been known since.
@@ -22,7 +22,7 @@ pub(super) struct Leaderless {
     campaigns: Campaigns,
 }
 
-/// What this node did to end it, so that one row tells of an outage with thousands of elections.
+/// A summary of this node's campaigns, so that one span covers an outage with thousands of them.
 #[derive(Debug, Default)]
 struct Campaigns {
     lost: Option<(NodeId, Term)>,
@@ -52,17 +52,16 @@ impl Leaderless {
         self.started
     }
 
-    /// The first decision to campaign counts, not a repeated one.
+    /// Keeps only the first decision to campaign.
     pub(super) fn detect(&mut self, detection: Detection) {
         self.detection.get_or_insert(detection);
     }
 
-    /// The leader is forgotten.
+    /// Starts a new summary.
     pub(super) fn record_leader_loss(&mut self, leader: &NodeId, term: Term) {
         self.campaigns = Campaigns { lost: Some((leader.clone(), term)), ..Campaigns::default() };
     }
 
-    /// An election of this node ended.
     pub(super) fn end_attempt(&mut self, outcome: Outcome) {
         self.campaigns.attempts += 1;
         self.campaigns.lacked_quorum |= outcome == Outcome::QuorumUnreachable;
@@ -77,10 +76,10 @@ impl Leaderless {
         self.campaigns.unreachable.insert(voter.clone());
     }
 
-    /// Why there was none, as far as this node can tell.
+    /// Returns why there was no leader, as far as this node can tell.
     fn cause(&self, leader: &NodeId, term: Term) -> &'static str {
         match &self.campaigns.lost {
-            // The others had it all the time.
+            // The same leader in the same term: only this node had lost it.
             Some((lost, before)) if (lost, *before) == (leader, term) => "isolated",
             _ if self.campaigns.lacked_quorum => "no_quorum",
             None if self.started.is_some() => "startup",
@@ -88,7 +87,7 @@ impl Leaderless {
         }
     }
 
-    /// A leader is known again, or this node leads. Returns the context of the span.
+    /// Exports the period, now that a leader is known. Returns the context of the span.
     pub(super) fn end(
         &mut self,
         trace: &mut Trace,
@@ -128,14 +127,14 @@ impl Leaderless {
         context
     }
 
-    /// This node is established: whatever it waited for before is over.
+    /// Discards the detection, once this node's leadership is established.
     pub(super) fn forget_detection(&mut self) {
         self.detection = None;
     }
 }
 
-/// This node is exclusive, so long after its election. If it had to wait for that, the wait is a span:
-/// a root, since it is ten times as long as the election, which would be a sliver beside it.
+/// Records that the lease became exclusive, `after` the election. A wait for it is a root span: it
+/// is ten times as long as the election, and would dwarf that in a shared trace.
 pub(super) fn end_lease_wait(trace: &mut Trace, event: &Event, after: Duration) -> TraceContext {
     let Some(leadership) = &mut trace.leadership else { return trace.add_event(event) };
     leadership.exclusive_after = Some(after);

@@ -1,5 +1,4 @@
-//! What records a span: the provider, nobody, or memory, until it is known whether the span is
-//! worth exporting.
+//! Records a span in the provider, or in memory until it is known whether to export it.
 
 use std::time::SystemTime;
 
@@ -10,14 +9,14 @@ use opentelemetry::{Context, KeyValue};
 use crate::telemetry::context::{span_context, trace_context};
 use crate::types::TraceContext;
 
-/// Who records a span.
+/// The destination of a span's data.
 pub(super) enum Recorder {
     Noop,
     Provider(BoxedSpan),
     Memory(Draft),
 }
 
-/// A span that can still be exported, or forgotten.
+/// A span in memory, which can still be exported or discarded.
 pub(super) struct Draft {
     builder: SpanBuilder,
     failure: Option<String>,
@@ -35,7 +34,7 @@ impl Draft {
         self
     }
 
-    /// Hands it to the provider, as if it had been there from the start.
+    /// Replays the span into the provider, with its original times.
     pub(super) fn export(
         self,
         tracer: &BoxedTracer,
@@ -53,22 +52,21 @@ impl Draft {
     }
 }
 
-/// Starts a span with the provider. Returns its context; none if nobody records it.
+/// Starts a span in the provider. The returned context is `NONE` if no provider records it.
 pub(super) fn start(
     tracer: &BoxedTracer,
     builder: SpanBuilder,
     parent: TraceContext,
     is_remote: bool,
 ) -> (Recorder, TraceContext) {
-    // Never `Context::current()`: an election is no child of whatever the application does just
-    // now.
+    // Not `Context::current()`: an election must not become a child of an application span.
     let otel_context = match parent.is_valid() {
         true => Context::new().with_remote_span_context(span_context(parent, is_remote)),
         false => Context::new(),
     };
     let span = tracer.build_with_context(builder, &otel_context);
     let context = trace_context(span.span_context());
-    // Without a provider the API echoes the parent: that is no span, and no context to hand on.
+    // Without a provider the API echoes the parent's context, which must not be propagated.
     match context.is_valid() && context.span_id != parent.span_id {
         true => (Recorder::Provider(span), context),
         false => (Recorder::Noop, TraceContext::NONE),

@@ -1,4 +1,4 @@
-//! Records that a leader replicates: each but the no-op is a transition until it is committed.
+//! Records the replication of a record. Each but the no-op gets a transition span until it commits.
 
 use super::trace::Trace;
 use crate::event::{Event, RecordCause};
@@ -29,7 +29,7 @@ impl Replication {
         trace.add_event_to(key, event)
     }
 
-    /// The members of a record belong to its replication.
+    /// Adds a membership change to the span of the record that carries it.
     pub(super) fn change_members(
         &self,
         trace: &mut Trace,
@@ -67,7 +67,7 @@ impl Replication {
         }
     }
 
-    /// Forgets a replication that was given up.
+    /// Forgets a replication whose span was abandoned.
     pub(super) fn sweep(&mut self, trace: &mut Trace) {
         if trace.open.record.is_some_and(|key| !trace.tree.is_open(key)) {
             self.end(trace, Time::ZERO);

@@ -1,5 +1,5 @@
-//! Signs of life, lost and regained peers, conditions, outcomes of work and handovers: each a span of
-//! one instant, so that it is exported at once.
+//! Records liveness, peer, condition, work and handover reports. Each is a zero-length span, so
+//! that it is exported at once.
 
 use opentelemetry::KeyValue;
 use opentelemetry::trace::SpanKind;

@@ -1,4 +1,4 @@
-//! The requests of this node: CLIENT spans, each from the request to its answer.
+//! Records outbound requests as CLIENT spans, each from the request to its reply.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,17 +13,17 @@ use crate::telemetry::ids;
 use crate::telemetry::keys;
 use crate::types::{NodeId, Term, Time, TraceContext};
 
-/// How many requests without an answer may be remembered.
+/// More unanswered requests than this trigger a sweep.
 const REQUESTS_MAX: usize = 1024;
 
 /// The requests that are not answered yet.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     sent: BTreeMap<RequestId, Sent>,
-    /// Those for a vote that brought no answer, until they are sent again or their round ends.
+    /// Failed vote requests, until they are retried or their round ends.
     failed: BTreeMap<NodeId, Sent>,
-    /// Who has not answered since a request to it failed. Only that first failure is an error to
-    /// look at: a member may be down for days.
+    /// The peers that have not answered since a request failed. Only the first failure gets an
+    /// error status, because a member may be down for days.
     unreachable: BTreeSet<NodeId>,
     /// The newest record sent outside an operation, to each follower that lagged behind.
     catching_up: BTreeMap<NodeId, Key>,
@@ -35,13 +35,11 @@ struct Sent {
     context: TraceContext,
     to: NodeId,
     kind: RequestKind,
-    /// How often it was sent again.
     retries: u64,
-    /// Whether it is the first that failed.
+    /// Whether this request made its peer `unreachable`.
     is_first_failure: bool,
 }
 
-/// A request that leaves.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Outgoing<'a> {
     pub(super) id: RequestId,
@@ -51,7 +49,6 @@ pub(super) struct Outgoing<'a> {
 }
 
 impl Requests {
-    /// The context that a request carries.
     pub(super) fn context(&self, id: RequestId) -> TraceContext {
         self.sent.get(&id).map_or(TraceContext::NONE, |sent| sent.context)
     }
@@ -92,7 +89,7 @@ impl Requests {
         trace.tree.log_context(key)
     }
 
-    /// One span tells of all that is asked of a voter in a round.
+    /// Reuses a failed request's span for its retry, so that a voter has one span per round.
     fn repeat(&mut self, trace: &mut Trace, id: RequestId, failed: Sent) -> TraceContext {
         let (key, retries) = (failed.key, failed.retries + 1);
         trace.tree.set_early_end(key, [unanswered(failed.kind)].into());
@@ -175,7 +172,6 @@ fn retried(retries: u64) -> Option<KeyValue> {
     (retries > 0).then(|| keys::count("raft.rpc.retries", retries))
 }
 
-/// The attributes of a verdict.
 pub(super) fn verdict_of(kind: RequestKind, verdict: &Verdict) -> [KeyValue; 2] {
     let (granted, reason) = keys::verdict_keys(kind);
     [keys::flag(granted, verdict.is_granted()), keys::code(reason, verdict.code())]

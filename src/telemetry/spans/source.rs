@@ -9,28 +9,24 @@ use opentelemetry::trace::noop::NoopTracer;
 use crate::message::Identity;
 use crate::telemetry::scope;
 
-/// A tracer provider of whatever make.
 pub(in crate::telemetry) type Provider = Arc<dyn ObjectSafeTracerProvider + Send + Sync>;
 
-/// Finds the provider of a start of a node; `None` exports nothing.
+/// Selects the provider for an incarnation of a node; `None` exports nothing.
 pub(super) type Finder = Arc<dyn Fn(&Identity) -> Option<Provider> + Send + Sync>;
 
-/// Where tracers come from.
 #[derive(Clone)]
 pub(super) enum Source {
-    /// The global provider.
     Global,
-    /// One that was given.
+    /// The application's provider.
     Given(Provider),
-    /// One for each start of a node, so that its resource can name it.
+    /// A provider per incarnation, so that its resource can name the node.
     #[cfg_attr(not(feature = "otlp"), allow(dead_code))]
     ByIdentity(Finder),
-    /// None.
     Nowhere,
 }
 
 impl Source {
-    /// A tracer, taken anew: one that was taken before the SDK was installed stays dead for ever.
+    /// Returns a new tracer. A cached one from before the SDK was installed would never record.
     pub(super) fn tracer(&self) -> Arc<BoxedTracer> {
         Arc::new(match self {
             Source::Given(provider) => BoxedTracer::new(provider.boxed_tracer(scope())),

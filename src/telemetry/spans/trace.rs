@@ -1,5 +1,5 @@
-//! What the trackers of one group share: the open spans, whose they are, and below which of them
-//! the next one belongs.
+//! The state that a group's trackers share: the open spans, the node's identity, and the operations
+//! that new spans and events are attached to.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,35 +16,32 @@ use crate::observer::Reservation;
 use crate::telemetry::keys::{self, link, span};
 use crate::types::{NodeId, Term, Time, TraceContext};
 
-/// The trace of one group on one node.
+/// The tracing state of one group on one node.
 #[derive(Debug)]
 pub(super) struct Trace {
     pub(super) tree: Tree,
     pub(super) budgets: Budgets,
     pub(super) open: Operations,
-    /// This node's newest election.
     pub(super) newest_election: TraceContext,
-    /// The election that made the leader who was known last.
+    /// The election of the most recently known leader.
     pub(super) leaders_election: TraceContext,
-    /// This node's leadership.
     pub(super) leadership: Option<Leadership>,
-    /// The ids that were reserved for that newest election.
+    /// The ids that were reserved for the newest election.
     pub(super) reserved: Option<Reservation>,
     next_reserved: Option<Reservation>,
-    /// The sequence number at which it started.
+    /// The sequence number of the event that started the newest election.
     election_started: u64,
     setup: Arc<Setup>,
     who: Option<Arc<Identity>>,
-    /// That of the newest event.
     sequence: u64,
-    /// What changed at this instant without belonging to an operation.
+    /// The `raft.transition` span for this instant's events that belong to no operation.
     transition: Option<(Time, Key)>,
     /// Transitions whose writes have not ended yet.
     awaiting_writes: Vec<Key>,
 }
 
-/// The open operations that the spans and events of others belong to. Each is set and cleared by
-/// one tracker only.
+/// The spans of the open operations, which other spans and events attach to. Each is set and
+/// cleared by one tracker only.
 #[derive(Debug, Default)]
 pub(super) struct Operations {
     /// The inbound request that is being handled, and the instant at which it is.
@@ -85,7 +82,7 @@ impl Leadership {
         self.workless.get_or_insert(at.since(self.workless_since));
     }
 
-    /// How long it took to come to work, as far as it did.
+    /// Returns the delays until the exclusive lease and until work started, if they are known.
     pub(super) fn delays(&self) -> impl Iterator<Item = KeyValue> {
         let delays = [
             ("raft.workless.duration", self.workless),
@@ -126,26 +123,26 @@ impl Trace {
         Some(*self.next_reserved.get_or_insert_with(|| Reservation { trace_id: trace_id(), after }))
     }
 
-    /// An election starts with that event.
+    /// Assigns the pending reservation to the election that `event` starts.
     pub(super) fn redeem_reservation(&mut self, event: &Event) {
         (self.reserved, self.election_started) = (self.next_reserved.take(), event.sequence);
     }
 
-    /// An empty trace of the same group. The budgets stay: a node that restarts without end must
-    /// not flood the backend.
+    /// Returns an empty trace of the same group. The budgets are kept, so that a node in a restart
+    /// loop cannot flood the backend.
     pub(super) fn renewed(&mut self) -> Trace {
         let budgets = std::mem::take(&mut self.budgets);
         Trace { budgets, ..Trace::new(self.tree.renewed(), Arc::clone(&self.setup)) }
     }
 
-    /// Whether this start of the node is the one that the trace is about.
+    /// Whether `who` is the node and incarnation that this trace records.
     pub(super) fn is_of(&self, who: &Identity) -> bool {
         self.who
             .as_ref()
             .is_some_and(|known| known.incarnation == who.incarnation && known.node == who.node)
     }
 
-    /// Whose the next spans are.
+    /// Takes the identity and sequence number for the next spans from `event`.
     pub(super) fn set_current_event(&mut self, event: &Event) {
         if self.who.is_none() {
             self.tree.select_provider(&event.who);
@@ -168,7 +165,7 @@ impl Trace {
         log_context
     }
 
-    /// Adds the event to that span.
+    /// Adds the event to the span `key`, and returns the context for its log line.
     pub(super) fn add_event_to(&mut self, key: Key, event: &Event) -> TraceContext {
         let mut attributes = keys::attributes(event);
         attributes.push(keys::count(keys::SEQUENCE, event.sequence));
@@ -176,7 +173,7 @@ impl Trace {
         self.tree.log_context(key)
     }
 
-    /// The open operation that an event belongs to which names none.
+    /// Returns the default span for an event: this instant's call, the election or the transfer.
     pub(super) fn operation(&self, now: Time) -> Option<Key> {
         let call = self.open.call.filter(|(at, _)| *at == now).map(|(_, key)| key);
         self.first_open([call, self.open.election, self.open.transfer])
@@ -205,7 +202,6 @@ impl Trace {
         key
     }
 
-    /// The transition of this instant, if there is one.
     pub(super) fn current_transition(&self, now: Time) -> Option<Key> {
         self.transition
             .filter(|(at, key)| *at == now && self.tree.is_open(*key))
@@ -219,8 +215,7 @@ impl Trace {
         key
     }
 
-    /// Ends a transition whose instant is over. One that still waits for the disk ends with its
-    /// last write.
+    /// Ends a transition whose instant is over, or defers that until its last write has ended.
     pub(super) fn settle(&mut self, now: Time) {
         if let Some((at, _)) = self.transition.filter(|(at, _)| *at != now) {
             self.end_transition(at);
@@ -245,19 +240,18 @@ impl Trace {
         }
     }
 
-    /// Forgets operations that were given up.
     pub(super) fn sweep(&mut self, now: Time) {
         self.tree.sweep(now);
         let tree = &self.tree;
         self.awaiting_writes.retain(|key| tree.is_open(*key));
     }
 
-    /// A span with the attributes of every span.
+    /// Returns a plan with the attributes that every span has.
     pub(super) fn plan(&self, event: &Event, name: &'static str, kind: SpanKind) -> Plan {
         self.plan_at(&event.who, event.at, name, kind)
     }
 
-    /// As [`Trace::plan`], for what is no event. It has the sequence of the newest event.
+    /// Like [`Trace::plan`], without an event. It uses the newest event's sequence number.
     pub(super) fn plan_at(
         &self,
         who: &Identity,
@@ -278,7 +272,6 @@ impl Trace {
         Plan { name, kind, at, attributes, links: Vec::new(), early_end: EarlyEnd::default() }
     }
 
-    /// The sequence of the newest event, as an attribute.
     pub(super) fn sequence(&self) -> KeyValue {
         keys::count(keys::SEQUENCE, self.sequence)
     }
@@ -300,7 +293,6 @@ impl Trace {
         }
     }
 
-    /// What a request is to whoever looks at all RPC alike.
     pub(super) fn rpc(&self, kind: RequestKind) -> [KeyValue; 2] {
         [
             keys::text("rpc.system.name", &self.setup.rpc_system),
@@ -314,19 +306,19 @@ impl Trace {
         Some((link::ELECTED_BY, election.filter(TraceContext::is_valid)?))
     }
 
-    /// A link to the election that made the present leader, whoever it is.
+    /// A link to the election of the current leader, which may be another node.
     pub(super) fn leader_elected_by(&self) -> Option<(&'static str, TraceContext)> {
         self.leaders_election.is_valid().then_some((link::ELECTED_BY, self.leaders_election))
     }
 }
 
-/// What a request's span says if nobody waits for the answer any more.
+/// The attribute of a request whose span ends without a reply.
 pub(super) fn unanswered(kind: RequestKind) -> KeyValue {
     keys::code(keys::verdict_keys(kind).1, "unanswered")
 }
 
-/// Whether more of the same change may follow at the same instant. Everything else is exported at
-/// once: nobody tells when an instant is over, and a healthy node may report nothing for days.
+/// Whether related events may follow at the same instant. Other transitions are exported at once:
+/// no event marks the end of an instant, and a healthy node may emit nothing for days.
 fn may_have_more_events(kind: &EventKind) -> bool {
     matches!(
         kind,

@@ -1,4 +1,4 @@
-//! The spans that are open: who is whose child, and when they end.
+//! Tracks a group's open spans with their parents, and starts and ends them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -19,27 +19,25 @@ use crate::telemetry::keys;
 use crate::telemetry::metrics::Drops;
 use crate::types::{Time, TraceContext};
 
-/// More events than these on one span are counted, not kept: an SDK keeps 128 and loses the rest in
-/// silence.
+/// Further events on a span are only counted. The SDK would silently drop those beyond 128.
 const EVENTS_MAX: usize = 60;
-/// More open spans than these, and the oldest end: memory is bounded whatever happens.
+/// The most open spans. Beyond it the oldest is abandoned, which bounds memory.
 const OPEN_MAX: usize = 1024;
-/// A span without any news for so long is given up.
 const STALE_AFTER: Duration = Duration::from_secs(600);
-/// How many traces keep their anchor, so that all spans of one trace are placed by one reading of
-/// the clocks.
+/// The number of recent traces whose anchor is kept, so that all spans of one trace use the same
+/// clock reading.
 const ANCHORS_MAX: usize = 16;
 
-/// Where anchors come from.
+/// Returns the mapping from protocol time to wall-clock time.
 pub(super) type Clocks = Arc<dyn Fn() -> Anchor + Send + Sync>;
 
-/// Names an open span. A key whose span has ended does nothing.
+/// A handle to an open span. Operations on a span that has ended do nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Key(u64);
 
 type Links = Vec<(&'static str, TraceContext)>;
 
-/// A span to be.
+/// The description of a span that is about to start.
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) name: &'static str,
@@ -50,16 +48,14 @@ pub(super) struct Plan {
     pub(super) early_end: EarlyEnd,
 }
 
-/// How a span ends if what it waits for does not come.
+/// The way a span ends if its normal end, such as a reply, never comes.
 #[derive(Debug, Clone, Default)]
 pub(super) struct EarlyEnd {
-    /// What it then says of itself.
     pub(super) attributes: Vec<KeyValue>,
-    /// Makes it an error.
+    /// The description of an error status.
     pub(super) failure: Option<String>,
-    /// When it ended, if that was before.
+    /// An end time that overrides the time of the early end.
     pub(super) at: Option<Time>,
-    /// Whether it goes on when the span above it ends.
     pub(super) outlives_parent: bool,
 }
 
@@ -69,7 +65,6 @@ impl<const N: usize> From<[KeyValue; N]> for EarlyEnd {
     }
 }
 
-/// The open spans of one group.
 pub(super) struct Tree {
     configured: Source,
     source: Source,
@@ -78,7 +73,7 @@ pub(super) struct Tree {
     open: BTreeMap<Key, OpenSpan>,
     next: u64,
     anchors: VecDeque<(u128, Anchor)>,
-    /// What has ended of the trace that is held back, with its parent. There is one such at a time.
+    /// The ended spans of the one trace that is held in memory, each with its parent.
     held: Vec<(Key, Option<Key>, Draft)>,
     /// Whether the newest span that was started got a context. Without a provider none does.
     has_contexts: bool,
@@ -88,18 +83,18 @@ pub(super) struct Tree {
 
 struct OpenSpan {
     recorder: Recorder,
-    /// What requests carry; none where nobody records, and not sampled while it is held back.
+    /// The context that requests carry: `NONE` if unrecorded, and not sampled while held.
     context: TraceContext,
-    /// What log lines name: the same, or the caller's where nobody records here. None while it is
-    /// held back: they must not name what is never found.
+    /// The context for log lines: `context`, or the caller's if unrecorded. `NONE` while held,
+    /// because the trace may never be exported.
     log_context: TraceContext,
     tracer: Arc<BoxedTracer>,
     anchor: Anchor,
     start: Time,
-    /// The latest moment that it must contain.
+    /// The time of the last activity, which the span must cover.
     last: Time,
     parent: Option<Key>,
-    /// Those of a root, until there is a child to bear them.
+    /// A root's links, until it has a child to carry them.
     links: Links,
     early_end: EarlyEnd,
     events: usize,
@@ -107,7 +102,6 @@ struct OpenSpan {
 }
 
 impl OpenSpan {
-    /// What nobody records.
     fn unrecorded(
         at: Time,
         parent: Option<Key>,
@@ -148,7 +142,7 @@ impl Tree {
         }
     }
 
-    /// An empty one of the same making.
+    /// Returns an empty tree with the same settings.
     pub(super) fn renewed(&self) -> Tree {
         Tree::new(self.configured.clone(), Arc::clone(&self.clocks), Arc::clone(&self.drops))
     }
@@ -164,17 +158,16 @@ impl Tree {
         self.has_contexts && matches!(self.configured, Source::ByIdentity(_))
     }
 
-    /// Finds the provider of that start of a node, where each has its own.
+    /// Selects the provider of this incarnation, if each has its own.
     pub(super) fn select_provider(&mut self, who: &Identity) {
         if let Source::ByIdentity(provider) = &self.configured {
             self.source = provider(who).map_or(Source::Nowhere, Source::Given);
         }
     }
 
-    /// Opens the first span of a trace.
     ///
-    /// Its first child bears its links, and it says itself where they lead: a viewer takes a root
-    /// whose only reference is a link for the rest of a trace that was lost.
+    /// The root mirrors its links as attributes, and its first child carries them: Jaeger treats a
+    /// root whose only reference is a link as an orphan.
     pub(super) fn root(&mut self, mut plan: Plan) -> Key {
         mirror_links(&mut plan);
         let links = std::mem::take(&mut plan.links);
@@ -195,8 +188,8 @@ impl Tree {
         root
     }
 
-    /// Opens a span whose parent is on another node. Without a valid context it is a root that says
-    /// so.
+    /// Opens a span whose parent is on another node. Without a valid context it is a root, marked
+    /// with `raft.trace.context`.
     pub(super) fn serve(&mut self, remote: TraceContext, mut plan: Plan) -> Key {
         if !remote.is_valid() {
             plan.attributes.push(keys::code("raft.trace.context", "absent"));
@@ -213,7 +206,7 @@ impl Tree {
         self.start(plan, None, remote, tracer, anchor)
     }
 
-    /// Opens what stands for a trace that is left out: nothing below it is recorded.
+    /// Opens a placeholder for a dropped trace. Its children are not recorded either.
     pub(super) fn suppress(&mut self, at: Time) -> Key {
         Drops::count(&self.drops.elections);
         let tracer = Arc::new(BoxedTracer::new(Box::new(NoopTracer::new())));
@@ -221,8 +214,8 @@ impl Tree {
         self.insert(OpenSpan::unrecorded(at, None, TraceContext::NONE, tracer, anchor))
     }
 
-    /// Opens the first span of a trace that is held back: it is exported from [`Tree::keep`] on, and
-    /// forgotten if it ends before. Its requests tell their receivers that nobody records it.
+    /// Opens the root of a trace that is held in memory. [`Tree::export_held`] exports it; if it
+    /// ends first, it is discarded. Its requests carry an unsampled context.
     pub(super) fn hold(&mut self, mut plan: Plan) -> Key {
         mirror_links(&mut plan);
         let links = std::mem::take(&mut plan.links);
@@ -247,12 +240,11 @@ impl Tree {
         self.insert(OpenSpan { recorder, context, early_end, ..unrecorded })
     }
 
-    /// Whether the trace of that span is held back.
     pub(super) fn is_held(&self, key: Key) -> bool {
         self.open.get(&key).is_some_and(|open| matches!(open.recorder, Recorder::Memory(_)))
     }
 
-    /// Exports the trace that is held back, from its start; what follows is recorded as ever.
+    /// Exports the held trace from its start. Later spans of it are recorded normally.
     pub(super) fn export_held(&mut self) {
         let mut held = std::mem::take(&mut self.held);
         for (key, open) in &mut self.open {
@@ -278,7 +270,6 @@ impl Tree {
         }
     }
 
-    /// Forgets the trace that is held back.
     fn forget_held(&mut self) {
         Drops::count(&self.drops.elections);
         self.held.clear();
@@ -289,12 +280,12 @@ impl Tree {
         }
     }
 
-    /// Whether spans of that trace were recorded here lately.
+    /// Whether this node recently recorded spans of the trace.
     pub(super) fn is_recent_trace(&self, context: TraceContext) -> bool {
         context.is_valid() && self.anchors.iter().any(|(trace, _)| *trace == context.trace_id)
     }
 
-    /// Opens a span below another; a root where that one has ended.
+    /// Opens a child of `parent`, or a root if `parent` has ended.
     pub(super) fn child(&mut self, parent: Key, mut plan: Plan) -> Key {
         let Some(parent_span) = self.open.get_mut(&parent) else { return self.root(plan) };
         parent_span.last = parent_span.last.max(plan.at);
@@ -358,47 +349,42 @@ impl Tree {
         self.anchors.push_back((trace, anchor));
     }
 
-    /// Whether the span is open.
     pub(super) fn is_open(&self, key: Key) -> bool {
         self.open.contains_key(&key)
     }
 
-    /// Whether anything is open below the span.
     pub(super) fn has_children(&self, key: Key) -> bool {
         self.open.values().any(|open| open.parent == Some(key))
     }
 
-    /// The context that a request below this span carries; none where nobody records.
+    /// The context that a request under this span carries; `NONE` if the span is not recorded.
     pub(super) fn context(&self, key: Key) -> TraceContext {
         self.open.get(&key).map_or(TraceContext::NONE, |open| open.context)
     }
 
-    /// The context that a log line names.
     pub(super) fn log_context(&self, key: Key) -> TraceContext {
         self.open.get(&key).map_or(TraceContext::NONE, |open| open.log_context)
     }
 
-    /// A point in time as the span's anchor places it, in seconds since 1970.
+    /// Converts `at` to Unix seconds with the span's anchor.
     pub(super) fn wall_seconds(&self, key: Key, at: Time) -> Option<f64> {
         let wall = self.open.get(&key)?.anchor.wall(at);
         wall.duration_since(SystemTime::UNIX_EPOCH).ok().map(|since| since.as_secs_f64())
     }
 
-    /// Adds an attribute. Each may be set once only: twice is exported twice.
+    /// Adds an attribute. Set each key only once: a repeated key is exported twice.
     pub(super) fn set(&mut self, key: Key, attribute: KeyValue) {
         if let Some(open) = self.open.get_mut(&key) {
             open.recorder.set(attribute);
         }
     }
 
-    /// Gives the span a name that says what became of it.
     pub(super) fn rename(&mut self, key: Key, name: impl Into<String>) {
         if let Some(open) = self.open.get_mut(&key) {
             open.recorder.rename(name.into());
         }
     }
 
-    /// Adds an event.
     pub(super) fn event(
         &mut self,
         key: Key,
@@ -418,7 +404,7 @@ impl Tree {
         open.recorder.event(name, open.anchor.wall(at), attributes);
     }
 
-    /// Adds a link to a span that is open. That of a root sits on a child, as in [`Tree::root`].
+    /// Adds a link to an open span. A root's link goes on a child, as in [`Tree::root`].
     pub(super) fn link(&mut self, key: Key, relation: &'static str, to: TraceContext) {
         let Some(open) = self.open.get_mut(&key).filter(|_| to.is_valid()) else { return };
         open.recorder.set(mirror(relation, to));
@@ -435,7 +421,7 @@ impl Tree {
         }
     }
 
-    /// Marks the span as failed. For calls and writes only: a lost election is an outcome.
+    /// Sets an error status. Not for a lost election, which is a normal outcome.
     pub(super) fn fail(&mut self, key: Key, error: &'static str, description: String) {
         if let Some(open) = self.open.get_mut(&key) {
             open.recorder.set(keys::code(keys::ERROR_TYPE, error));
@@ -443,13 +429,11 @@ impl Tree {
         }
     }
 
-    /// Ends the span, and first its children: what is still open then says so, and stretches
-    /// nothing.
+    /// Ends the span. Its open children are ended early first.
     pub(super) fn end(&mut self, key: Key, at: Time) {
         self.end_children(key, at);
         let Some(mut open) = self.open.remove(&key) else { return };
-        // What took no time at all on the node's clock still lasts a nanosecond: Jaeger calls it a
-        // negative duration, and warns, otherwise.
+        // A span lasts at least a nanosecond, because Jaeger warns of zero as a negative duration.
         let at = open.last.max(at).max(open.start + Duration::from_nanos(1));
         if let Some(parent_span) = open.parent.and_then(|parent| self.open.get_mut(&parent)) {
             parent_span.last = parent_span.last.max(at);
@@ -465,7 +449,7 @@ impl Tree {
         }
     }
 
-    /// Ends what is open below the span.
+    /// Ends the open children early, except those that outlive their parent.
     pub(super) fn end_children(&mut self, key: Key, at: Time) {
         let ends = |open: &OpenSpan| open.parent == Some(key) && !open.early_end.outlives_parent;
         let children: Vec<Key> =
@@ -475,7 +459,7 @@ impl Tree {
         }
     }
 
-    /// Ends the span before what it waited for has come, and lets it say so.
+    /// Ends the span as its [`EarlyEnd`] describes.
     pub(super) fn end_early(&mut self, key: Key, at: Time) {
         let Some(open) = self.open.get_mut(&key) else { return };
         let EarlyEnd { attributes, failure, at: ended, .. } = std::mem::take(&mut open.early_end);
@@ -486,14 +470,13 @@ impl Tree {
         self.end(key, ended.unwrap_or(at));
     }
 
-    /// Changes how the span ends if what it waits for does not come.
     pub(super) fn set_early_end(&mut self, key: Key, early_end: EarlyEnd) {
         if let Some(open) = self.open.get_mut(&key) {
             open.early_end = early_end;
         }
     }
 
-    /// Gives up what had no news for long: something was lost, and memory is not.
+    /// Abandons stale spans, so that a lost event cannot leak memory.
     pub(super) fn sweep(&mut self, now: Time) {
         let stale: Vec<Key> = self
             .open
@@ -512,21 +495,21 @@ impl Tree {
         self.end_early(key, last);
     }
 
-    /// Ends everything: the node has left.
+    /// Ends all spans, when the node stops.
     pub(super) fn end_all(&mut self, at: Time) {
         while let Some(key) = self.topmost() {
             self.end_early(key, at);
         }
     }
 
-    /// A span that is below no open one.
+    /// Returns a span without an open parent.
     fn topmost(&self) -> Option<Key> {
         let is_topmost =
             |open: &OpenSpan| open.parent.is_none_or(|parent_span| !self.is_open(parent_span));
         self.open.iter().find(|(_, open)| is_topmost(open)).map(|(key, _)| *key)
     }
 
-    /// Ends everything at its last news: the node is gone, nobody knows when.
+    /// Ends each span at its last activity, for a node that vanished at an unknown time.
     pub(super) fn abandon_all(&mut self) {
         while let Some(key) = self.topmost() {
             self.abandon(key);
@@ -543,12 +526,11 @@ impl fmt::Debug for Tree {
     }
 }
 
-/// Lets the span say where its links lead.
+/// Repeats each link's trace id as an attribute of the span.
 fn mirror_links(plan: &mut Plan) {
     plan.attributes.extend(plan.links.iter().map(|(relation, to)| mirror(relation, *to)));
 }
 
-/// The span that the plan describes.
 fn builder(plan: Plan, anchor: Anchor) -> SpanBuilder {
     let link = |(relation, to)| {
         Link::new(span_context(to, true), vec![keys::code(keys::LINK_TYPE, relation)], 0)
@@ -560,7 +542,7 @@ fn builder(plan: Plan, anchor: Anchor) -> SpanBuilder {
         .with_links(plan.links.into_iter().map(link).collect())
 }
 
-/// A link once more, as an attribute.
+/// Returns the attribute that repeats a link's trace id.
 fn mirror(relation: &'static str, to: TraceContext) -> KeyValue {
     KeyValue::new(keys::mirror(relation), format!("{:032x}", to.trace_id))
 }

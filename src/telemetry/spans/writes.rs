@@ -1,4 +1,4 @@
-//! What the disk does: `raft.hard_state.persist`, below each operation that waits for the write.
+//! Records disk writes: a `raft.hard_state.persist` span under each operation that waits for one.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +18,8 @@ pub(super) struct Writes {
 }
 
 impl Writes {
-    /// Opens a span below each operation that waits for the write. `waiting` pairs each cause with
-    /// its operation; a raised term, say, is waited for by nobody.
+    /// Opens a span under each operation that waits for the write. `waiting` pairs each cause with
+    /// its operation, if it has one; a raised term has none.
     pub(super) fn start(
         &mut self,
         trace: &mut Trace,
@@ -47,7 +47,7 @@ impl Writes {
         for (parent, mut codes) in spans {
             codes.extend(&unattached);
             let mut plan = trace.plan(event, span::PERSIST, SpanKind::Internal);
-            // A write takes as long as it takes, whoever still waits for it.
+            // The write goes on even if its operation ends.
             let unfinished = keys::flag("raft.hard_state.unfinished", true);
             plan.early_end = EarlyEnd { outlives_parent: true, ..[unfinished].into() };
             plan.attributes.extend(keys::in_term(&event.who, event.term));
@@ -87,8 +87,7 @@ impl Writes {
         log_context.unwrap_or_else(|| trace.add_event(event))
     }
 
-    /// The spans of all writes up to that one: the end of a write is also the end of those before
-    /// it.
+    /// Takes the spans of all writes up to `write`: its end also completes the earlier ones.
     fn take_up_to(&mut self, write: WriteId) -> Vec<Key> {
         let later = self.open.split_off(&WriteId(write.0.saturating_add(1)));
         std::mem::replace(&mut self.open, later).into_values().flatten().collect()

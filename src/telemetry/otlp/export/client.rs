@@ -1,4 +1,4 @@
-//! One attempt to export, and what the collector said.
+//! Makes one export attempt over gRPC or HTTP, and returns the collector's response.
 //!
 //! `opentelemetry-otlp` reports neither a partial success nor whether a failure may be retried. Over
 //! HTTP it makes the request, and the response is read on its way back. Its gRPC exporter has no such
@@ -29,7 +29,7 @@ use crate::telemetry::otlp::settings::{InvalidSetting, Protocol, Route, Secret};
 
 const USER_AGENT: &str = concat!("hustings/", env!("CARGO_PKG_VERSION"));
 
-/// How a collector is reached.
+/// The connection settings for a collector.
 #[derive(Debug)]
 pub(super) enum Transport {
     Grpc(Secret<Box<Endpoint>>),
@@ -58,7 +58,7 @@ impl Transport {
     }
 }
 
-/// Sends one request at a time. Its futures must be polled within the courier's runtime.
+/// Sends one request at a time. Its futures must be polled within the export runtime.
 #[derive(Debug)]
 pub(super) struct Client {
     pub(super) to: Arc<Destination>,
@@ -147,8 +147,9 @@ fn permanent(error: impl std::fmt::Display) -> Failure {
     Failure { kind: FailureKind::Permanent, reason: error.to_string() }
 }
 
-/// One HTTP request of `opentelemetry-otlp`. The address and the headers are added here, because that
-/// crate logs its endpoint and takes an empty variable for a set one.
+/// The HTTP client for one request of `opentelemetry-otlp`, which keeps the classified response. It
+/// adds the address and headers itself, because that crate logs its endpoint and treats an empty
+/// variable as set.
 #[derive(Debug)]
 struct Post {
     client: Secret<reqwest::Client>,
@@ -175,7 +176,7 @@ impl Post {
         (if route.gzip { builder.with_compression(Compression::Gzip) } else { builder }, post)
     }
 
-    /// Without an answer, the request could not be encoded.
+    /// Returns the result of the request. If none was stored, the request could not be encoded.
     fn result(&self, exported: OTelSdkResult) -> ExportResult {
         let result = self.result.lock().unwrap_or_else(PoisonError::into_inner).take();
         result.unwrap_or_else(|| exported.map(|()| Accepted::default()).map_err(permanent))
@@ -202,7 +203,7 @@ impl HttpClient for Post {
                 }),
             };
             *self.result.lock().unwrap_or_else(PoisonError::into_inner) = Some(result);
-            // The caller has nothing to add, and would log a loss where a retry follows.
+            // Report success: `opentelemetry-otlp` would log a loss although a retry follows.
             Ok(Response::default())
         })
     }

@@ -20,11 +20,10 @@ use super::response::{ExportResult, Failure, FailureKind, backoff};
 use super::{Destination, ExportRuntime, OWN_SCOPE};
 use crate::telemetry::otlp::settings::Resolved;
 
-/// How often an export without deltas is retried.
 const RETRIES: u32 = 3;
 
 impl ExportRuntime {
-    /// A meter provider that exports there in the background.
+    /// Builds a meter provider that exports to `to` in the background.
     pub(in crate::telemetry::otlp) fn meters(
         &self,
         to: &Arc<Destination>,
@@ -44,21 +43,23 @@ impl ExportRuntime {
     }
 }
 
-/// Measurements are borrowed, so the SDK's thread polls their export, within the courier's runtime.
+/// Exports one provider's metrics. They are borrowed, so the SDK's thread polls the export, inside
+/// the export runtime's context.
 #[derive(Debug)]
 struct MetricsExporter {
     client: Client,
     runtime: Handle,
     closed: Arc<RwLock<bool>>,
     temporality: Temporality,
-    /// Whether the collector may be one for traces only.
+    /// Whether the collector may accept only traces, so that "not found" is not a failure.
     optional: bool,
-    /// Until when the collector wants no request, and the failure with which it said so.
+    /// The end of the collector's throttle, and the failure that announced it.
     throttle: Mutex<Option<(Instant, Failure)>>,
 }
 
 impl MetricsExporter {
-    /// An export with delta points is retried until the shutdown, because no other repeats them.
+    /// Sends with retries. An export with delta points is retried until the shutdown, because no
+    /// later export repeats them.
     async fn send(&self, metrics: &ResourceMetrics, deltas: usize) -> ExportResult {
         let (to, began) = (&self.client.to, Instant::now());
         let mut failures = 0_u32;
@@ -86,7 +87,7 @@ impl MetricsExporter {
         }
     }
 
-    /// If the exporter's own count of losses was among the lost deltas, the next export has it again.
+    /// Adds the exporter's own loss counts again if they were among the lost deltas.
     fn count_again(&self, metrics: &ResourceMetrics) {
         let own = metrics.scope_metrics().filter(|scope| scope.scope().name() == OWN_SCOPE);
         for metric in own.flat_map(|scope| scope.metrics()) {
@@ -106,7 +107,7 @@ impl MetricsExporter {
     }
 }
 
-/// How many data points are lost if this export fails.
+/// Returns the number of data points that are lost if this export fails.
 fn delta_points(metrics: &ResourceMetrics) -> usize {
     fn count<T>(data: &MetricData<T>) -> usize {
         let (temporality, points) = match data {
@@ -145,7 +146,7 @@ impl PushMetricExporter for MetricsExporter {
         pending.fetch_sub(deltas, Ordering::Relaxed);
         match result? {
             Ok(mut accepted) => {
-                // No request has more, and sums must not overflow.
+                // Clamp the collector's count, so that sums cannot overflow.
                 accepted.rejected = accepted.rejected.min(u32::MAX.into());
                 reporter.count("data_point", accepted.rejected);
                 reporter.accepted(&accepted);

@@ -1,5 +1,4 @@
-//! Without the feature `otlp-tls`: collectors are reached in the clear, and what asks for more is
-//! refused.
+//! Replaces `tls.rs` in builds without TLS: accepts plaintext routes, and refuses `https` ones.
 
 use crate::telemetry::otlp::settings::{InvalidSetting, Route};
 

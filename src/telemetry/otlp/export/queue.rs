@@ -16,7 +16,7 @@ const BATCH_BYTES_MAX: usize = 1 << 20;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Priority {
     Election,
-    /// Evidence too, but it never stops coming: in a long outage it would displace every election.
+    /// `raft.alive` spans. They never stop, so in a long outage they would displace every election.
     Liveness,
     /// Heartbeats, and the application's spans.
     Routine,
@@ -34,7 +34,7 @@ impl Priority {
     }
 }
 
-/// A span's rank, and its number in order of arrival.
+/// A span's priority, and its number in order of arrival.
 type QueueKey = (Priority, u64);
 
 /// Spans that are being sent. They stay queued until they are settled.
@@ -67,8 +67,8 @@ impl Queue {
         self.entries.len()
     }
 
-    /// Returns the spans that are lost to make room, with their lanes. A span that is evicted in flight
-    /// may still arrive, so it is not among them: see [`Queue::release`].
+    /// Queues a span, and returns the evicted spans with their senders. A span that is evicted in
+    /// flight may still arrive, so it is not among them: see [`Queue::release`].
     pub(super) fn push(
         &mut self,
         sender: usize,
@@ -98,7 +98,7 @@ impl Queue {
         lost
     }
 
-    /// The next spans of a lane, and whether it has more.
+    /// Marks the sender's next spans as in flight. Returns them, and whether the sender has more.
     pub(super) fn batch(&mut self, sender: usize, spans_max: usize) -> (Batch, bool) {
         let (mut batch, mut bytes) = (Batch::new(), 0);
         for (key, entry) in self.entries.iter_mut().filter(|(_, entry)| entry.sender == sender) {
@@ -112,14 +112,14 @@ impl Queue {
         (batch, false)
     }
 
-    /// The batch will not be sent again.
+    /// Removes a batch that will not be sent again.
     pub(super) fn settle(&mut self, batch: &Batch) {
         for (key, _) in batch {
             self.remove(*key);
         }
     }
 
-    /// The batch must be sent again. Returns those of its spans that were evicted meanwhile.
+    /// Requeues a batch for a retry. Returns those of its spans that were evicted meanwhile.
     pub(super) fn release(&mut self, mut batch: Batch) -> Batch {
         batch.retain(|(key, _)| {
             self.entries.get_mut(key).map(|entry| entry.in_flight = false).is_none()
@@ -140,7 +140,7 @@ impl Queue {
     }
 }
 
-/// About the memory that a queued span takes. Shared and static strings count in full.
+/// Estimates the bytes that a queued span takes. Shared and static strings count in full.
 fn memory_size(span: &SpanData) -> usize {
     let events =
         span.events.iter().map(|e| size_of_val(e) + e.name.len() + attributes_size(&e.attributes));

@@ -1,4 +1,4 @@
-//! The log lines about exports that fail, and the count of what is lost.
+//! Logs failed exports at a limited rate, and counts the lost items.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -12,10 +12,9 @@ use crate::telemetry::TARGET;
 use crate::telemetry::otlp::outage::Outage;
 use crate::telemetry::otlp::settings::{Route, Secret};
 
-/// Longer text from a collector is cut.
 const REASON_CHARS_MAX: usize = 300;
 
-/// Reports what becomes of one signal on its way to one collector, for all providers together.
+/// Reports the export results of one signal to one collector, for all providers together.
 #[derive(Debug)]
 pub(in crate::telemetry::otlp) struct Reporter {
     signal: &'static str,
@@ -37,7 +36,7 @@ struct State {
     lost: u64,
     /// Losses that no line has reported yet, and the newest reason.
     unreported: Option<(u64, String)>,
-    /// Why the newest export did not arrive in full.
+    /// The reason why the newest export did not arrive in full.
     problem: Option<String>,
 }
 
@@ -78,18 +77,18 @@ impl Reporter {
         }
     }
 
-    /// How many items were lost so far.
     pub(in crate::telemetry::otlp) fn lost(&self) -> u64 {
         self.state().lost
     }
 
-    /// Why the newest export did not arrive in full.
+    /// Describes why the newest export did not arrive in full.
     pub(super) fn problem(&self) -> Option<String> {
         let problem = self.state().problem.clone()?;
         Some(format!("export to {} fails: {problem}", self.endpoint))
     }
 
-    /// Jaeger and Tempo take traces only: sending both there loses nothing, and is logged once.
+    /// Logs once that the collector does not accept this signal. Jaeger and Tempo take only traces,
+    /// so this is not a loss.
     pub(super) fn unsupported(&self) {
         let (signal, endpoint) = (self.signal, self.endpoint.as_str());
         if !self.unsupported.swap(true, Ordering::Relaxed) {
@@ -103,14 +102,14 @@ impl Reporter {
         }
     }
 
-    /// Logs nothing yet, because a span may end inside a `tracing` subscriber.
+    /// Records a loss without logging it yet, because a span may end inside a `tracing` subscriber.
     pub(super) fn record_loss(&self, count: u64, reason: &str) {
         let mut state = self.state();
         state.outage.add(count);
         state.record_loss(count, reason);
     }
 
-    /// An export failed, which `lost` items do not survive, while `waiting` ones are retried.
+    /// Reports a failed export: `lost` items are dropped, and `waiting` ones will be retried.
     pub(super) fn failed(&self, reason: &str, lost: u64, waiting: usize) {
         let (signal, endpoint) = (self.signal, self.endpoint.as_str());
         let reason = self.printable(reason);
@@ -134,7 +133,7 @@ impl Reporter {
         self.report_losses();
     }
 
-    /// The collector took an export, or a part of it.
+    /// Reports an export that the collector accepted in full or in part.
     pub(super) fn accepted(&self, accepted: &Accepted) {
         let (signal, endpoint, now) = (self.signal, self.endpoint.as_str(), Instant::now());
         let message = self.printable(&accepted.message);
@@ -149,7 +148,7 @@ impl Reporter {
         state.problem.clone_from(&rejected);
         drop(state);
         if let Some(ended) = ended {
-            // At the level of what it ends, so that the same people read it.
+            // WARN like the failure that it ends, so that the same log filter shows both.
             tracing::warn!(
                 name: "raft.telemetry.export_resumed",
                 target: TARGET,
@@ -174,7 +173,7 @@ impl Reporter {
         self.report_losses();
     }
 
-    /// The last line: whatever the rate limit has held back, and what was still queued.
+    /// Logs the losses that the rate limit held back, and the items still queued at shutdown.
     pub(in crate::telemetry::otlp) fn close(&self, abandoned: u64) {
         if abandoned > 0 {
             let problem = self.state().problem.clone();
@@ -205,7 +204,7 @@ impl Reporter {
         );
     }
 
-    /// One line of limited length, without credentials.
+    /// Returns `text` as one line of limited length, without credentials.
     fn printable(&self, text: &str) -> String {
         let hide = |text: String, secret: &String| text.replace(secret, "***");
         let text = self.secrets.0.iter().fold(text.to_owned(), hide);

@@ -1,4 +1,4 @@
-//! What a collector's response means, by the OTLP specification.
+//! Classifies a collector's response according to the OTLP specification.
 
 use std::error::Error;
 use std::time::{Duration, SystemTime};
@@ -14,14 +14,13 @@ use tonic_types::StatusExt as _;
 /// The longest `Retry-After` or `RetryInfo` that is honoured in full.
 const THROTTLE_MAX: Duration = Duration::from_secs(600);
 
-/// A request that the collector took, perhaps in part.
+/// A request that the collector accepted, perhaps in part.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Accepted {
     pub(super) rejected: u64,
     pub(super) message: String,
 }
 
-/// A request that the collector did not take.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Failure {
     pub(super) kind: FailureKind,
@@ -38,7 +37,6 @@ pub(super) enum FailureKind {
     TooLarge,
     /// The collector has no such service or path.
     NotFound,
-    /// Must not be sent again.
     Permanent,
 }
 
@@ -72,7 +70,6 @@ impl Accepted {
 }
 
 impl Failure {
-    /// The connection failed.
     pub(super) fn of_transport(error: &(dyn Error + 'static)) -> Failure {
         Failure { kind: FailureKind::Retryable(Duration::ZERO), reason: chain(error) }
     }
@@ -121,7 +118,7 @@ fn message_of(content_type: &str, body: &[u8]) -> Option<String> {
     tonic_types::Status::decode(body).ok().map(|status| status.message)
 }
 
-/// Seconds, or a date.
+/// Parses `Retry-After`, which is a number of seconds or a date.
 fn retry_after(value: &str) -> Option<Duration> {
     let date = || httpdate::parse_http_date(value).ok()?.duration_since(SystemTime::now()).ok();
     Some(value.parse().ok().map(Duration::from_secs).or_else(date)?.min(THROTTLE_MAX))
@@ -159,7 +156,7 @@ fn says_too_large(message: &str) -> bool {
     ["larger than max", "too large", "exceeds maximum"].iter().any(|text| message.contains(text))
 }
 
-/// An error with its causes.
+/// Formats an error with its sources.
 pub(super) fn chain(error: &(dyn Error + 'static)) -> String {
     let mut text = error.to_string();
     for cause in std::iter::successors(error.source(), |&error| error.source()) {

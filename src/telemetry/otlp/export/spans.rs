@@ -1,5 +1,5 @@
-//! Delivers spans: each provider's go into the shared queue, and a task sends them until the collector
-//! takes or refuses them. Ending a span takes a short lock, and never waits for the network.
+//! Delivers spans. All providers share one queue, and a task per provider sends until the collector
+//! accepts or refuses. Ending a span takes a short lock, and never waits for the network.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -26,7 +26,7 @@ const QUEUE_FULL: &str = "the export queue is full";
 const FLUSH_BACKOFF_MAX: Duration = Duration::from_millis(250);
 const FLUSH_LIMIT: Duration = Duration::from_secs(3);
 
-/// The spans of all providers on their way to one collector.
+/// The queued spans of all providers for one collector.
 #[derive(Debug)]
 pub(in crate::telemetry::otlp) struct Outbox {
     pub(in crate::telemetry::otlp) to: Arc<Destination>,
@@ -47,17 +47,16 @@ struct State {
 #[derive(Debug, Default)]
 struct SenderState {
     wake: Arc<Notify>,
-    /// When the next batch leaves; `None` if no span waits for one.
+    /// The time at which the next batch is sent; `None` if no span is waiting.
     due: Option<Instant>,
     /// Spans that came since the last batch.
     fresh: usize,
     /// Spans that are neither acknowledged nor counted as lost.
     pending: usize,
-    /// Where the losses of each group are counted.
     drops: BTreeMap<String, Arc<Drops>>,
 }
 
-/// The spans of one provider. A request holds one resource, so each provider has its own sender.
+/// The span processor of one provider. A request holds one resource, so each provider has its own.
 #[derive(Debug, Clone)]
 pub(in crate::telemetry::otlp) struct SpanSender {
     outbox: Arc<Outbox>,
@@ -70,7 +69,7 @@ impl Outbox {
         Arc::new(Outbox { to, settings, state: Mutex::new(state), settled: Condvar::new() })
     }
 
-    /// A provider that exports here in the background. `sampler` decides on all but elections.
+    /// Builds a provider for this outbox. `sampler` decides on all spans but elections.
     pub(in crate::telemetry::otlp) fn provider(
         self: &Arc<Self>,
         runtime: &ExportRuntime,
@@ -91,7 +90,7 @@ impl Outbox {
         (provider.build(), sender)
     }
 
-    /// Why spans do not arrive at present.
+    /// Describes the current export failure, with the numbers of queued and lost spans.
     pub(in crate::telemetry::otlp) fn problem(&self) -> Option<String> {
         let (problem, lost) = (self.to.reporter.problem()?, self.to.reporter.lost());
         Some(format!("{problem} ({} spans queued, {lost} lost)", self.state().queue.len()))
@@ -109,7 +108,7 @@ impl Outbox {
         !waited.timed_out()
     }
 
-    /// Gives up what is left, and logs how much that is.
+    /// Drops the remaining spans, and logs their number.
     pub(in crate::telemetry::otlp) fn close(&self) {
         let mut state = self.state();
         state.closed = true;
@@ -136,7 +135,6 @@ impl Outbox {
 }
 
 impl SpanSender {
-    /// What is lost of that group is counted there.
     pub(in crate::telemetry::otlp) fn set_drop_counter(&self, group: &GroupId, drops: Arc<Drops>) {
         self.outbox.state().senders[self.index].drops.insert(group.as_str().to_owned(), drops);
     }
@@ -216,8 +214,8 @@ impl SpanSender {
         }
     }
 
-    /// The collector has answered for good. It does not say which spans it rejected, so the first `lost`
-    /// ones stand for them. `report` runs before a flush can return.
+    /// Removes a batch after the collector's final response. That does not say which spans were
+    /// rejected, so the first `lost` are counted. `report` runs before a flush can return.
     fn settle(&self, batch: &Batch, lost: u64, report: impl FnOnce()) {
         let mut state = self.outbox.state();
         state.queue.settle(batch);
@@ -232,7 +230,7 @@ impl SpanSender {
         self.outbox.settled.notify_all();
     }
 
-    /// The batch will be sent again. Returns how many spans are queued.
+    /// Requeues a batch for a retry, and returns the length of the queue.
     fn release(&self, batch: Batch) -> usize {
         let mut state = self.outbox.state();
         if !state.closed {
@@ -252,11 +250,10 @@ impl SpanSender {
     }
 }
 
-/// When to try again.
 #[derive(Clone, Copy)]
 struct Retry {
     failed: Instant,
-    /// What the collector asked for, which holds during a flush too.
+    /// The delay that the collector asked for. It also applies during a flush.
     throttle: Duration,
     backoff: Duration,
 }

@@ -1,4 +1,4 @@
-//! TLS to a collector: whom to trust, and what to show.
+//! Builds the TLS configuration for a collector: trusted CAs and the client certificate.
 
 use std::fs;
 
@@ -18,7 +18,8 @@ pub(super) fn grpc(endpoint: Endpoint, route: &Route) -> Result<Endpoint, Invali
     endpoint.tls_config(configs(route)?.0).map_err(|error| route.invalid(&chain(&error)))
 }
 
-/// Also for plaintext: reqwest panics if it has to find a provider and none is installed.
+/// Configures TLS even for plaintext, because reqwest panics if it must find a crypto provider and
+/// none is installed.
 pub(super) fn http(
     client: reqwest::ClientBuilder,
     route: &Route,
@@ -26,7 +27,6 @@ pub(super) fn http(
     Ok(client.tls_backend_preconfigured(configs(route)?.1))
 }
 
-/// The certificates of a route, for gRPC and for HTTP.
 fn configs(route: &Route) -> Result<(ClientTlsConfig, ClientConfig), InvalidSetting> {
     let mut grpc = ClientTlsConfig::new();
     let mut roots = RootCertStore::empty();

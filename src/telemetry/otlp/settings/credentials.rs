@@ -1,4 +1,4 @@
-//! Credentials in headers and URLs: sent, and never printed.
+//! Builds the request headers, and keeps credentials out of printed text.
 
 use std::fmt;
 

@@ -1,18 +1,17 @@
-//! Variables, and what is wrong with their values.
+//! Reads environment variables, and collects notes on invalid values.
 
 use std::fmt::Display;
 
-/// A setting that leaves no way to export. Nothing is guessed in its place.
+/// A setting that makes exporting impossible, and has no fallback.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in super::super) struct InvalidSetting {
     /// The variable, or `endpoint` for an argument.
     pub(in super::super) name: String,
     pub(in super::super) value: String,
-    /// What is wrong, and what works.
     pub(in super::super) reason: String,
 }
 
-/// The variables, and what there is to say about them.
+/// A source of variables, and the notes collected while reading them.
 pub(in super::super) struct Environment<'a> {
     variable: &'a dyn Fn(&str) -> Option<String>,
     notes: Vec<String>,
@@ -23,13 +22,12 @@ impl<'a> Environment<'a> {
         Environment { variable, notes: Vec::new() }
     }
 
-    /// A value that says something: an empty one is as good as none.
+    /// Returns the trimmed value. An empty variable counts as unset.
     pub(super) fn get(&self, name: &str) -> Option<String> {
         (self.variable)(name).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
     }
 
-    /// The value for one signal, with the variable that it is from: that of the signal goes before
-    /// the general one.
+    /// Returns the name and value of the signal's variable, or else of the general one.
     pub(super) fn of_signal(&self, signal: &str, suffix: &str) -> Option<(String, String)> {
         let names = [
             format!("OTEL_EXPORTER_OTLP_{signal}_{suffix}"),
@@ -38,14 +36,14 @@ impl<'a> Environment<'a> {
         names.into_iter().find_map(|name| self.get(&name).map(|value| (name, value)))
     }
 
-    /// Said once, though two signals may ask for the same.
+    /// Adds a note, unless the other signal has already added the same.
     pub(super) fn note(&mut self, note: String) {
         if !self.notes.contains(&note) {
             self.notes.push(note);
         }
     }
 
-    /// A number, where it is set and is one; else the default holds.
+    /// Parses a number. An invalid value gives `None`, and a note that `default` is used.
     pub(super) fn number(
         &mut self,
         name: &str,
@@ -60,7 +58,7 @@ impl<'a> Environment<'a> {
         number
     }
 
-    /// The same where 0 makes no sense.
+    /// Like [`number`](Self::number), but 0 is invalid too.
     pub(super) fn positive(
         &mut self,
         name: &str,
@@ -74,7 +72,7 @@ impl<'a> Environment<'a> {
         (number > 0).then_some(number)
     }
 
-    /// A boolean, where it is set. The specification reads every value but `true` as false.
+    /// Parses a boolean. The specification reads every value but `true` as false.
     pub(super) fn boolean(&mut self, name: &str) -> Option<bool> {
         let value = self.get(name)?;
         Some(value.to_ascii_lowercase().parse().unwrap_or_else(|_| {

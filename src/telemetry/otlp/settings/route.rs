@@ -1,4 +1,4 @@
-//! How one signal leaves: where to, in which protocol, and under whose certificates.
+//! Resolves one signal's endpoint, protocol, headers and certificates.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -11,22 +11,21 @@ use super::environment::{Environment, InvalidSetting};
 use super::proxy::{Proxy, proxy};
 use super::signal::{Protocol, Signal};
 
-/// How long one attempt to export may take.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 
-/// How one signal leaves.
+/// The export settings of one signal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in super::super) struct Route {
     pub(in super::super) protocol: Protocol,
-    /// For people: with its scheme, by HTTP with the whole path, and without credentials.
+    /// For display: with the scheme, over HTTP with the full path, and without credentials.
     pub(in super::super) endpoint: String,
     /// For requests: with its query, and without user and password.
     pub(in super::super) uri: Secret<Uri>,
-    /// Whether it comes from the endpoint for all signals.
+    /// Whether the endpoint is the general one, which all signals share.
     pub(super) shared: bool,
-    /// Whether it goes to localhost although no setting asks for this signal.
+    /// Whether this is the localhost default, and no setting asks for this signal.
     pub(super) is_default: bool,
-    /// The endpoint as it was written, if it has no scheme and its being plaintext deserves a warning.
+    /// The endpoint as written, if it is plaintext for lack of a scheme and that needs a warning.
     implicit_plaintext: Option<String>,
     pub(in super::super) proxy: Option<Proxy>,
     pub(in super::super) timeout: Duration,
@@ -34,14 +33,14 @@ pub(in super::super) struct Route {
     pub(in super::super) headers: Secret<HeaderMap>,
     /// The credentials in the headers and the endpoint.
     pub(in super::super) secrets: Secret<Vec<String>>,
-    /// A file of certificates to trust in place of the system's, with the variable that says so.
+    /// The variable and path of a CA file, which replaces the system's certificates.
     pub(in super::super) trusted: Option<(String, String)>,
-    /// The files of a certificate and its key to show, each with its variable.
+    /// The variable and path of the client certificate, and of its key.
     pub(in super::super) identity: Option<[(String, String); 2]>,
 }
 
 impl Route {
-    /// The route of that signal; an endpoint that is given goes before the environment's.
+    /// Resolves the route of `signal`. A `given` endpoint overrides the environment's.
     pub(super) fn of(
         signal: Signal,
         given: Option<&str>,
@@ -89,7 +88,6 @@ impl Route {
         Ok(route)
     }
 
-    /// Whether it goes by TLS.
     pub(in super::super) fn is_secure(&self) -> bool {
         self.endpoint.starts_with("https://")
     }
@@ -133,7 +131,7 @@ pub(super) fn plaintext_warning<'a>(routes: impl Iterator<Item = &'a Route>) -> 
     })
 }
 
-/// The protocol, and whether somebody chose it.
+/// Returns the protocol, and whether it was set explicitly.
 fn protocol(signal: Signal, env: &mut Environment<'_>) -> (Protocol, bool) {
     let Some((name, value)) = env.of_signal(signal.name(), "PROTOCOL") else {
         return (Protocol::Grpc, false);
@@ -151,7 +149,7 @@ fn protocol(signal: Signal, env: &mut Environment<'_>) -> (Protocol, bool) {
     }
 }
 
-/// A key in place of its file's name must not reach an error message.
+/// Refuses PEM text in place of a file name, so that no key reaches an error message.
 fn refuse_inline_pem(signal: Signal, env: &Environment<'_>) -> Result<(), InvalidSetting> {
     let files = ["CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"];
     let mut files = files.into_iter().filter_map(|suffix| env.of_signal(signal.name(), suffix));
@@ -215,7 +213,7 @@ fn endpoint(
     };
     let insecure =
         env.of_signal(signal.name(), "INSECURE").and_then(|(name, _)| env.boolean(&name));
-    // Without a scheme it is a host and a port, as people write them.
+    // A value without a scheme is `host:port`.
     let written = value.split_once("://").filter(|(scheme, _)| !scheme.contains([':', '/', '?']));
     let implied = if insecure.unwrap_or(!has_certificates) { "http" } else { "https" };
     let (scheme, rest) = written.unwrap_or((implied, &value));
@@ -229,8 +227,7 @@ fn endpoint(
     let (authority, rest) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     let (userinfo, host) = authority.rsplit_once('@').unwrap_or(("", authority));
     let (path, query) = rest.split_at(rest.find(['?', '#']).unwrap_or(rest.len()));
-    // The variable of one signal holds the whole address; one for all signals is where their paths
-    // begin.
+    // A signal's variable holds the full address. The general one is a base for the signal's path.
     let shared = name != own;
     let address = if protocol != Protocol::Grpc && shared && !host.is_empty() {
         format!("{scheme}://{host}{}/{}{query}", path.trim_end_matches('/'), signal.path())
@@ -241,7 +238,7 @@ fn endpoint(
     if uri.host().is_none_or(str::is_empty) {
         return Err(invalid("has no host"));
     }
-    // What stands behind the host's colon and is no port is not looked at by the parser.
+    // The parser accepts an invalid port after the host's colon.
     let authority = uri.authority().map_or("", |authority| authority.as_str());
     if uri.port_u16().is_none() && !authority.ends_with(uri.host().unwrap_or_default()) {
         return Err(invalid("has no valid port after the colon"));
@@ -251,7 +248,7 @@ fn endpoint(
     Ok(Endpoint { uri, userinfo, shared, schemeless, insecure })
 }
 
-/// The commonest mistake: the right host and the wrong port.
+/// Adds a note if gRPC is used by default, but the endpoint looks like one for HTTP.
 fn hint_at_protocol(protocol: Protocol, endpoint: &str, env: &mut Environment<'_>) {
     let Ok(uri) = endpoint.parse::<Uri>() else { return };
     let why = match uri.port_u16() {
@@ -291,7 +288,7 @@ fn gzip(signal: Signal, env: &mut Environment<'_>) -> bool {
     }
 }
 
-/// What is said of it beside its address.
+/// Displays the settings other than the address.
 impl fmt::Display for Route {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.protocol {

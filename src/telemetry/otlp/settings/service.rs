@@ -1,25 +1,23 @@
-//! Who exports, by the conventions for services.
+//! Builds the `service.*` resource attributes of the application and of its nodes.
 
 use percent_encoding::percent_decode_str;
 
 use super::Environment;
 
-/// What is said of the application: the environment has the last word on each.
+/// The application's identity. The environment overrides its name, instance and version.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in super::super) struct Service {
     pub(in super::super) name: String,
-    /// One replica of it.
+    /// The id of this replica.
     pub(in super::super) instance: Option<String>,
     pub(in super::super) version: Option<String>,
-    /// Whatever else is to be said of the application.
     pub(in super::super) more: Attributes,
     /// `OTEL_RESOURCE_ATTRIBUTES`, decoded.
     pub(in super::super) of_environment: Vec<(String, String)>,
-    /// The environment has named it: elections bear that name, too.
+    /// Whether the environment set the name, which election spans then use too.
     is_named: bool,
 }
 
-/// Attributes of a resource.
 pub(in super::super) type Attributes = Vec<(&'static str, String)>;
 
 impl Service {
@@ -49,21 +47,21 @@ impl Service {
         self
     }
 
-    /// The application's own. `process` tells it from other processes, where nothing else does.
+    /// Returns the application's attributes. `process` supplies the default instance id.
     pub(in super::super) fn of_application(&self, process: impl FnOnce() -> String) -> Attributes {
         let mut attributes = self.attributes(self.name.clone(), process);
         attributes.extend(self.more.iter().cloned());
         attributes
     }
 
-    /// Those of a node's elections. Viewers show the name of a service beside each span: that of the
-    /// node lets people see who voted.
+    /// Returns a node's attributes. Viewers show the service name beside each span, so by default
+    /// it names the node.
     pub(in super::super) fn of_node(&self, cluster: &str, node: &str) -> Attributes {
         let name = if self.is_named { self.name.clone() } else { self.prefix(cluster) + node };
         self.attributes(name, || format!("{cluster}/{node}"))
     }
 
-    /// What stands before the name of a node where that names a service.
+    /// Returns the prefix of a node's name in its `service.name`.
     pub(in super::super) fn prefix(&self, cluster: &str) -> String {
         if self.is_named { String::new() } else { format!("{cluster}/") }
     }

@@ -1,6 +1,5 @@
 //! The OTLP signals, and the protocols that carry them.
 
-/// What is exported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in super::super) enum Signal {
     Traces,
@@ -8,7 +7,7 @@ pub(in super::super) enum Signal {
 }
 
 impl Signal {
-    /// As it stands in the names of variables.
+    /// The signal's name within variable names.
     pub(super) fn name(self) -> &'static str {
         match self {
             Signal::Traces => "TRACES",
@@ -16,7 +15,7 @@ impl Signal {
         }
     }
 
-    /// What HTTP appends to an endpoint for all signals.
+    /// The path that HTTP appends to the general endpoint.
     pub(super) fn path(self) -> &'static str {
         match self {
             Signal::Traces => "v1/traces",
@@ -25,12 +24,11 @@ impl Signal {
     }
 }
 
-/// The protocols that are built in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in super::super) enum Protocol {
     Grpc,
-    /// Protobuf by HTTP/1.1.
+    /// Protobuf over HTTP/1.1.
     Http,
-    /// JSON by HTTP/1.1.
+    /// JSON over HTTP/1.1.
     HttpJson,
 }

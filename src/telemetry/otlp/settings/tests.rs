@@ -68,7 +68,7 @@ fn http_appends_the_signal_path_to_the_general_endpoint() {
     );
     let general = resolved(&[http, ("OTEL_EXPORTER_OTLP_ENDPOINT", "https://a/otlp/")]);
     assert_eq!(general.metrics_endpoint(), Some("https://a/otlp/v1/metrics"));
-    // That of one signal is taken as it is.
+    // A signal's own endpoint is used unchanged.
     let prometheus = "http://127.0.0.1:9090/api/v1/otlp/v1/metrics";
     let mixed = resolved(&[
         ("OTEL_EXPORTER_OTLP_METRICS_PROTOCOL", "http/protobuf"),

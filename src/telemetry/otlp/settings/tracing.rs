@@ -7,7 +7,7 @@ use opentelemetry_sdk::trace::{Sampler, SpanLimits};
 
 use super::environment::Environment;
 
-/// How long a span of an election or a task waits for others, so that a killed process loses little.
+/// The batching delay of election and task spans. It is short, so that a killed process loses few.
 const ELECTION_DELAY: Duration = Duration::from_millis(200);
 const APPLICATION_DELAY: Duration = Duration::from_secs(5);
 const DELAY_MAX: Duration = Duration::from_secs(86_400);
@@ -17,11 +17,10 @@ pub(in super::super) struct Tracing {
     /// Milliseconds between two exports, where it is set.
     pub(super) delay: Option<u64>,
     pub(in super::super) batch_max: usize,
-    /// How many routine spans may be queued.
     pub(in super::super) routine_max: Option<usize>,
     /// In characters.
     pub(in super::super) value_length_max: Option<usize>,
-    /// Attributes, events and links of a span; attributes of an event and of a link.
+    /// The count limits: a span's attributes, events and links; an event's and a link's attributes.
     counts: [u32; 5],
     parent_based: bool,
     /// The bits of the sampled share, because `f64` is not `Eq`.
@@ -57,7 +56,6 @@ impl Tracing {
         }
     }
 
-    /// How long a span waits for others.
     pub(in super::super) fn delay(&self, is_urgent: bool) -> Duration {
         let default = if is_urgent { ELECTION_DELAY } else { APPLICATION_DELAY };
         self.delay.map_or(default, Duration::from_millis).min(DELAY_MAX)
@@ -79,7 +77,7 @@ impl Tracing {
     }
 }
 
-/// Whether a parent decides, and the share of the other spans that is kept.
+/// Returns whether the sampler is parent-based, and its sampling ratio.
 fn sampler(env: &mut Environment<'_>) -> (bool, f64) {
     let Some(name) = env.get("OTEL_TRACES_SAMPLER") else { return (true, 1.0) };
     let lower = name.to_ascii_lowercase();
