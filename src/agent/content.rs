@@ -10,7 +10,7 @@ use super::Content;
 /// that has none.
 pub(super) const UNKNOWN: &str = "unknown";
 
-/// The fields of messages and parts that say what they are, and are never shortened.
+/// The structural fields of messages and parts, which are never shortened.
 const STRUCTURE: &[&str] =
     &["role", "type", "finish_reason", "id", "name", "modality", "mime_type"];
 
@@ -36,9 +36,9 @@ impl Content {
                 // As written: parsing reorders keys and rounds long numbers.
                 return Some(text.to_owned());
             }
-            fitted(&value, limit)
+            fit_to_limit(&value, limit)
         });
-        given.or_else(|| fitted(&self.wrap(text, finish_reason), limit))
+        given.or_else(|| fit_to_limit(&self.wrap(text, finish_reason), limit))
     }
 
     fn has_shape(self, value: &Value) -> bool {
@@ -86,7 +86,7 @@ fn add_finish_reason(messages: &mut Value, finish_reason: &str) {
     }
 }
 
-/// An exporter cuts a longer attribute at any character, which would leave invalid JSON.
+/// Returns the attribute length limit. An exporter's truncation would leave invalid JSON.
 fn length_limit() -> usize {
     ["OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT", "OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT"]
         .iter()
@@ -95,7 +95,7 @@ fn length_limit() -> usize {
 }
 
 /// The JSON in at most `limit` bytes, with its longest texts shortened as little as possible.
-fn fitted(value: &Value, limit: usize) -> Option<String> {
+fn fit_to_limit(value: &Value, limit: usize) -> Option<String> {
     let fitting = |value: &Value| Some(value.to_string()).filter(|json| json.len() <= limit);
     fitting(value).or_else(|| {
         let (mut best, mut low, mut high) = (None, 0, limit);

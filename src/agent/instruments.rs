@@ -1,12 +1,12 @@
-//! The instruments of agents, and of whoever leads them.
+//! Creates the instruments of agents and tasks.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use opentelemetry::metrics::{Counter, Histogram, Meter, MeterProvider, UpDownCounter};
 use opentelemetry::{InstrumentationScope, global};
 
-use super::conventions::Metric;
-use super::{TARGET, metrics};
+use super::TARGET;
+use super::conventions::{Metric, metrics};
 
 /// The instruments of one provider.
 #[derive(Debug)]
@@ -32,21 +32,21 @@ pub(super) struct Instruments {
 
 type Provider = dyn MeterProvider + Send + Sync;
 
-static FOUND: Mutex<Option<(Weak<Provider>, Arc<Instruments>)>> = Mutex::new(None);
+static CACHE: Mutex<Option<(Weak<Provider>, Arc<Instruments>)>> = Mutex::new(None);
 
-/// Those of the global provider. They are made anew when it changes: an instrument made before the SDK
-/// was installed stays dead for ever.
+/// Returns the instruments of the global provider. They are recreated when it changes, because an
+/// instrument created before the SDK was installed never records.
 pub(super) fn instruments() -> Arc<Instruments> {
     let provider = global::meter_provider();
-    let found = || FOUND.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some((known, instruments)) = &*found()
+    let cache = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((known, instruments)) = &*cache()
         && std::ptr::addr_eq(known.as_ptr(), Arc::as_ptr(&provider))
     {
         return Arc::clone(instruments);
     }
     let scope = InstrumentationScope::builder(TARGET).with_version(env!("CARGO_PKG_VERSION"));
     let instruments = Arc::new(Instruments::new(&provider.meter_with_scope(scope.build())));
-    *found() = Some((Arc::downgrade(&provider), Arc::clone(&instruments)));
+    *cache() = Some((Arc::downgrade(&provider), Arc::clone(&instruments)));
     instruments
 }
 

@@ -1,4 +1,4 @@
-//! How a task goes on, as its leader measures it.
+//! Records a task's metrics: scheduling delay, time in work and in coordination, and duration.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
@@ -8,82 +8,81 @@ use opentelemetry::KeyValue;
 use super::instruments::{Instruments, instruments};
 use crate::clock;
 
-/// The measurement of one task by one leader. Clones are the same.
+/// The measurement of one task by one leader. Clones share their state.
 ///
-/// Wall clocks, since a task is announced in one process and given away in another.
+/// It uses the wall clock, because a task is announced in one process and assigned in another.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Progress(Arc<Mutex<Measured>>);
+pub(super) struct Progress(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
-struct Measured {
+struct State {
     announced: Option<SystemTime>,
-    /// Until when its time is accounted for.
+    /// The time up to which the task has been measured.
     until: Option<SystemTime>,
-    /// Whether a step was given away.
+    /// Whether a step was assigned.
     is_scheduled: bool,
     /// A step failed before this copy was loaded, so the wait for a leader was measured then.
     is_retry: bool,
-    /// Steps that workers have in hand.
+    /// The number of assigned steps without a reply.
     with_workers: u32,
 }
 
 impl Progress {
-    /// Of a task that was announced then.
     pub(super) fn since(announced: SystemTime) -> Progress {
         let (announced, until) = (Some(announced), Some(announced));
-        Progress(Arc::new(Mutex::new(Measured { announced, until, ..Measured::default() })))
+        Progress(Arc::new(Mutex::new(State { announced, until, ..State::default() })))
     }
 
-    /// Another leader was at it until then, and has accounted for that.
-    pub(super) fn lay_since(&self, until: SystemTime) {
-        let mut measured = self.lock();
-        if !measured.is_scheduled {
-            measured.until = measured.until.filter(|_| measured.is_retry).max(Some(until));
+    /// Skips the time before `until`, which a former leader measured, unless a step is assigned.
+    pub(super) fn account_from(&self, until: SystemTime) {
+        let mut state = self.lock();
+        if !state.is_scheduled {
+            state.until = state.until.filter(|_| state.is_retry).max(Some(until));
         }
     }
 
     /// Starts the measurement at a stored failure, up to which an earlier copy has measured.
     pub(super) fn retry_since(&self, failed: SystemTime) {
-        let mut measured = self.lock();
-        (measured.until, measured.is_retry) = (Some(failed), true);
+        let mut state = self.lock();
+        (state.until, state.is_retry) = (Some(failed), true);
     }
 
     pub(super) fn award(&self, worker: &str) {
-        let (mut measured, to) = (self.lock(), instruments());
+        let (mut state, to) = (self.lock(), instruments());
         to.assignments.add(1, &[KeyValue::new("agent.task.worker", worker.to_owned())]);
-        if !std::mem::replace(&mut measured.is_scheduled, true)
-            && !measured.is_retry
-            && let Some(since) = measured.until
+        if !std::mem::replace(&mut state.is_scheduled, true)
+            && !state.is_retry
+            && let Some(since) = state.until
         {
             to.scheduling.record(elapsed(since), &[]);
         }
-        measured.account(&to);
-        measured.with_workers += 1;
+        state.account(&to);
+        state.with_workers += 1;
     }
 
     pub(super) fn answered(&self) {
-        let mut measured = self.lock();
-        measured.account(&instruments());
-        measured.with_workers = measured.with_workers.saturating_sub(1);
+        let mut state = self.lock();
+        state.account(&instruments());
+        state.with_workers = state.with_workers.saturating_sub(1);
     }
 
     pub(super) fn report(&self, outcome: &str) {
-        let (mut measured, to) = (self.lock(), instruments());
-        measured.account(&to);
-        measured.until = None;
-        if let Some(announced) = measured.announced.take() {
+        let (mut state, to) = (self.lock(), instruments());
+        state.account(&to);
+        state.until = None;
+        if let Some(announced) = state.announced.take() {
             let outcome = KeyValue::new("agent.task.outcome", outcome.to_owned());
             to.task.record(elapsed(announced), &[outcome]);
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Measured> {
+    fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Measured {
-    /// Adds the time since it was accounted for last.
+impl State {
+    /// Adds the time since `until` to the current phase.
     fn account(&mut self, to: &Instruments) {
         if let Some(until) = &mut self.until {
             let phase = if self.with_workers > 0 { "work" } else { "coordination" };
@@ -93,7 +92,7 @@ impl Measured {
     }
 }
 
-/// In seconds; none if the clock was set back.
+/// Returns the seconds since `since`, or zero if the clock was set back.
 fn elapsed(since: SystemTime) -> f64 {
     clock::wall().duration_since(since).unwrap_or_default().as_secs_f64()
 }

@@ -1,15 +1,16 @@
 //! One step of a task, run under a leadership.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::future::{Future, poll_fn};
+use std::iter::successors;
 use std::pin::pin;
 use std::task::Poll;
 
 use tracing::{Instrument, Span};
 
-use super::retry::interruption;
 use super::{AgentSpan, TARGET, Task, set};
-use crate::elector::{BoxError, Carrier, Fence, Leadership, LossCause};
+use crate::elector::{BoxError, Carrier, Fence, Leadership, LossCause, OutdatedFence};
 
 /// The fence, idempotency key and outgoing headers of a step. [`Task::run`] passes it to the step.
 #[derive(Debug, Clone)]
@@ -19,7 +20,7 @@ pub struct Step {
     headers: BTreeMap<String, String>,
 }
 
-/// Why a step has no result, other than by its own error.
+/// An error that ends a step because the leadership is over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StepError {
@@ -144,6 +145,19 @@ impl Task {
     }
 }
 
+/// Returns the `error.type` of an error that ends the leadership, and `None` for a step's own.
+pub(super) fn interruption(
+    lead: &Leadership,
+    error: &(dyn Error + 'static),
+) -> Option<&'static str> {
+    successors(Some(error), |error| (*error).source()).find_map(|error| {
+        let is_refused = error.downcast_ref() == Some(&StepError::FenceRefused)
+            || error.downcast_ref().is_some_and(|fence: &OutdatedFence| !fence.is_retryable());
+        let is_stopped = (error.is::<StepError>() || error.is::<LossCause>()) && !lead.is_valid();
+        is_refused.then_some("fence_refused").or(is_stopped.then_some("stopped"))
+    })
+}
+
 /// Polls `work` only while the lease is held.
 async fn while_leased<T>(lead: &Leadership, work: impl Future<Output = T>) -> Result<T, LossCause> {
     let (mut work, mut lost) = (pin!(work), pin!(lead.lease_lost()));
@@ -168,7 +182,7 @@ impl<'a> Running<'a> {
         lead.link(&task.award(step, worker));
         let kind = if worker == lead.node().as_str() { "internal" } else { "client" };
         let span = tracing::info_span!(target: TARGET, parent: None, "task.step", otel.kind = kind);
-        let span = task.part(span);
+        let span = task.attach(span);
         set(&span, "agent.task.step", Some(step));
         set(&span, "agent.task.worker", Some(worker));
         lead.link(&span);

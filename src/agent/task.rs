@@ -1,4 +1,4 @@
-//! A piece of work that outlives its leader: one trace, whoever goes on with it.
+//! A task that outlives its leader, with one trace across all leaders.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -8,9 +8,9 @@ use opentelemetry::{KeyValue, global};
 use serde::{Deserialize, Serialize};
 use tracing::Span;
 
+use super::failures::Failures;
 use super::instruments::instruments;
 use super::progress::Progress;
-use super::retry::Failures;
 use super::{Sender, TARGET, set, setup};
 use crate::elector::{Carrier, carrier};
 use crate::{clock, telemetry};
@@ -21,8 +21,8 @@ use crate::{clock, telemetry};
 /// later is a child of that span, in whichever process. So a leader that dies loses only the spans
 /// that it had open.
 ///
-/// Store the task with serde. That keeps its id, its trace context, when it was announced and how
-/// often its steps have failed, and later releases read it. [The guide](crate::guide::agents) has a whole program.
+/// Store the task with serde. That keeps its id, trace context, announcement time and failure
+/// counts, and later releases read it. [The guide](crate::guide::agents) has a whole program.
 ///
 /// ```no_run
 /// # use hustings::{BoxError, Leadership};
@@ -59,7 +59,7 @@ pub struct Task {
     compensates: Option<String>,
 }
 
-/// A task in its user's store. Fields may be added, but never changed.
+/// The serialized form of a [`Task`]. Fields may be added, but never changed.
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "Task")]
 struct Stored {
@@ -156,7 +156,7 @@ impl Task {
     /// Returns a `task.award` span for assigning a step to a worker. Link it, and drop it before
     /// you await the reply, so that it is exported while the worker runs.
     pub fn award(&self, step: &str, worker: &str) -> Span {
-        let span = self.part(tracing::info_span!(target: TARGET, parent: None, "task.award"));
+        let span = self.attach(tracing::info_span!(target: TARGET, parent: None, "task.award"));
         set(&span, "agent.task.step", Some(step));
         set(&span, "agent.task.worker", Some(worker));
         set(&span, "agent.task.compensates", self.compensates.as_deref());
@@ -180,7 +180,7 @@ impl Task {
     /// Returns a `task.report` span, which ends the task. `outcome` is a low-cardinality label,
     /// such as `done` or `cancelled`.
     pub fn report(&self, outcome: &str) -> Span {
-        let span = self.part(tracing::info_span!(target: TARGET, parent: None, "task.report"));
+        let span = self.attach(tracing::info_span!(target: TARGET, parent: None, "task.report"));
         set(&span, "agent.task.outcome", Some(outcome));
         self.progress.report(outcome);
         span
@@ -191,7 +191,7 @@ impl Task {
     /// provider, because a `tracing` span cannot start in the past; if there is none, a warning
     /// says so once.
     pub fn waited(&self, what: &str, since: SystemTime) {
-        self.progress.lay_since(since);
+        self.progress.account_from(since);
         self.record_wait(what, since, SystemTime::now());
     }
 
@@ -204,7 +204,7 @@ impl Task {
     }
 
     pub(super) fn resumption(&self, from: Option<&str>) -> Span {
-        let span = self.part(tracing::info_span!(target: TARGET, parent: None, "task.resume"));
+        let span = self.attach(tracing::info_span!(target: TARGET, parent: None, "task.resume"));
         set(&span, "agent.task.resumed_from", from);
         instruments().resumptions.add(1, &[]);
         span
@@ -218,18 +218,18 @@ impl Task {
         let builder = SpanBuilder::from_name("task.wait")
             .with_start_time(since.min(until))
             .with_attributes(attributes);
-        let around = self.announced.remote();
+        let parent = self.announced.remote();
         let mut span =
-            global::tracer_provider().tracer(TARGET).build_with_context(builder, &around);
+            global::tracer_provider().tracer(TARGET).build_with_context(builder, &parent);
         // The provider that does nothing returns the parent's context.
-        if span.span_context().is_valid() && span.span_context() == around.span().span_context() {
-            setup::miss_provider();
+        if span.span_context().is_valid() && span.span_context() == parent.span().span_context() {
+            setup::warn_missing_provider();
         }
         span.end_with_timestamp(until);
     }
 
-    /// A span of this task, whatever its caller is in the middle of.
-    pub(super) fn part(&self, span: Span) -> Span {
+    /// Makes `span` a child of the task's announcement, regardless of the current span.
+    pub(super) fn attach(&self, span: Span) -> Span {
         setup::set_first(&span, "agent.task.id", &self.id);
         self.announced.parents(&span);
         span
@@ -264,7 +264,7 @@ impl TryFrom<Stored> for Task {
     }
 }
 
-/// What was measured so far makes no other task of it.
+/// Compares the id and the trace context, and ignores measurements.
 impl PartialEq for Task {
     fn eq(&self, other: &Task) -> bool {
         (&self.id, self.announced.context()) == (&other.id, other.announced.context())
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn no_two_steps_have_one_key() {
+    fn different_steps_have_different_keys() {
         let key = |task: &str, step: &str| Task::recall(task, "").key(step);
         assert_eq!(key("trip-44", "book"), "trip-44/book");
         assert_ne!(key("a/b", "c"), key("a", "b/c"));

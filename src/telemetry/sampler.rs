@@ -1,4 +1,4 @@
-//! Which traces are kept, for applications that build their own tracer provider.
+//! A sampler that keeps every election, for applications that build their own tracer provider.
 
 use opentelemetry::trace::{Link, SpanKind, TraceContextExt, TraceId, TraceState};
 use opentelemetry::{Context, KeyValue};
@@ -6,11 +6,10 @@ use opentelemetry_sdk::trace::{Sampler, SamplingDecision, SamplingResult, Should
 
 use super::keys::span;
 
-/// Keeps every election whatever the rest of the application keeps, and leaves all other spans to
-/// another sampler.
+/// A sampler that keeps every election span, and delegates all other spans to another sampler.
 ///
-/// Elections are rare, and a missing one is always the one you need. A voter tells its part of an
-/// election if the candidate does, so that no trace is a fragment: give each member this sampler.
+/// Elections are rare, so keeping them all is cheap. Give every member this sampler, or traces will
+/// lack that member's spans.
 ///
 /// It keeps every span whose name begins with `raft.`, even below a parent that is not sampled, so
 /// `hustings why` answers as it does without sampling. Only routine heartbeats can be thinned out
@@ -33,7 +32,7 @@ pub struct ElectionSampler<S> {
 }
 
 impl<S: ShouldSample + Clone + 'static> ElectionSampler<S> {
-    /// Leaves all spans that are no elections to `others`.
+    /// Creates a sampler that delegates all spans outside `raft.*` to `others`.
     pub fn new(others: S) -> Self {
         ElectionSampler { others, heartbeats: Sampler::AlwaysOn }
     }
@@ -61,7 +60,7 @@ impl<S: ShouldSample + Clone + 'static> ShouldSample for ElectionSampler<S> {
             return self.others.should_sample(parent, trace, name, kind, attributes, links);
         }
         let parent = parent.filter(|parent| parent.has_active_span());
-        if name.starts_with(span::HEARTBEAT) && !is_of_gap(parent, attributes) {
+        if name.starts_with(span::HEARTBEAT) && !is_always_kept(parent, attributes) {
             // By the trace's id, so that leader and followers agree.
             return self.heartbeats.should_sample(parent, trace, name, kind, attributes, links);
         }
@@ -78,7 +77,7 @@ impl<S: ShouldSample + Clone + 'static> ShouldSample for ElectionSampler<S> {
 }
 
 /// Whether a heartbeat's span ends a gap, or is a request of a round that this member has kept.
-fn is_of_gap(parent: Option<&Context>, attributes: &[KeyValue]) -> bool {
+fn is_always_kept(parent: Option<&Context>, attributes: &[KeyValue]) -> bool {
     let is_kept_here = |parent: &Context| {
         let span = parent.span();
         span.span_context().is_sampled() && !span.span_context().is_remote()

@@ -1,11 +1,11 @@
-//! Folds events and sampled heartbeats into the instruments.
+//! Records events and sampled heartbeats in the counters and histograms.
 
 use std::sync::Arc;
 
 use opentelemetry::KeyValue;
 
 use super::instruments::Instruments;
-use super::observed::of_group;
+use super::observed::group_attributes;
 use super::stopwatch::Stopwatch;
 use crate::event::{Alarm, Ballot, Counted, Event, EventKind, LeadershipEnd, Outcome, Trigger};
 use crate::message::Identity;
@@ -14,15 +14,14 @@ use crate::telemetry::downtime::Downtime;
 use crate::telemetry::keys;
 use crate::types::{NodeId, Term, Time};
 
-/// The state of one group's measurements.
+/// The state that one group's measurements need between events.
 #[derive(Debug, Default)]
 pub(super) struct Fold {
     attributes: Vec<KeyValue>,
     /// When the node started, while no leader has been known since.
     started: Option<Time>,
-    /// Runs while no leader is known.
     leaderless: Arc<Stopwatch>,
-    /// As leader: since when nobody has worked, until somebody does.
+    /// On a leader: the start of the downtime, until work starts.
     workless_since: Option<Time>,
     downtime: Downtime,
     /// The newest leader that was counted.
@@ -34,13 +33,13 @@ impl Fold {
         &self.leaderless
     }
 
-    pub(super) fn belong_to(&mut self, who: &Identity) {
-        self.attributes = of_group(who);
+    pub(super) fn set_identity(&mut self, who: &Identity) {
+        self.attributes = group_attributes(who);
     }
 
-    /// Has every counter of a closed set begin at zero: what first appears with its first increase
-    /// has none for a backend that compares.
-    pub(super) fn begin(&self, to: &Instruments) {
+    /// Adds 0 to each counter with a closed attribute set. Otherwise a backend that compares
+    /// samples misses the first increase.
+    pub(super) fn init_counters(&self, to: &Instruments) {
         to.leader_changes.add(0, &self.attributes);
         for outcome in Outcome::ALL {
             for trigger in Trigger::ALL {
@@ -62,8 +61,8 @@ impl Fold {
         to.handovers.add(1, &self.with([keys::code("raft.handover.reason", reason.code())]));
     }
 
-    /// Records the times that last: without a leader, and without work.
-    fn clock(&mut self, event: &Event, to: &Instruments) {
+    /// Records the time without a leader, without an exclusive lease and without work.
+    fn record_gaps(&mut self, event: &Event, to: &Instruments) {
         match &event.kind {
             EventKind::Started { record, .. } => {
                 self.leaderless.start(event.at);
@@ -75,7 +74,7 @@ impl Fold {
             }
             EventKind::Established { leaderless, .. } => {
                 self.leaderless.stop(event.at);
-                self.workless_since = Some(self.downtime.began(event.at, *leaderless));
+                self.workless_since = Some(self.downtime.take_start(event.at, *leaderless));
             }
             EventKind::BecameExclusive { after } => {
                 to.exclusive.record(after.as_secs_f64(), &self.attributes);
@@ -91,7 +90,7 @@ impl Fold {
     }
 
     pub(super) fn record(&mut self, event: &Event, to: &Instruments) {
-        self.clock(event, to);
+        self.record_gaps(event, to);
         match &event.kind {
             EventKind::Started { .. } => self.started = Some(event.at),
             EventKind::ElectionEnded { outcome, trigger, took, rounds, .. } => {
@@ -102,19 +101,21 @@ impl Fold {
             }
             EventKind::RoundEnded { ballot, unanswered, .. } if !unanswered.is_empty() => {
                 let count = u64::try_from(unanswered.len()).unwrap_or(u64::MAX);
-                let verdict = (false, "unanswered");
-                to.votes.add(count, &self.vote("candidate", *ballot, verdict, Counted::Yes));
+                to.votes.add(
+                    count,
+                    &self.vote("candidate", *ballot, false, "unanswered", Counted::Yes),
+                );
             }
             EventKind::RequestAnswered { kind, verdict, .. } => {
                 if let Some(ballot) = Ballot::of(*kind) {
-                    let verdict = (verdict.is_granted(), verdict.code());
-                    to.votes.add(1, &self.vote("voter", ballot, verdict, Counted::Yes));
+                    let (granted, reason) = (verdict.is_granted(), verdict.code());
+                    to.votes.add(1, &self.vote("voter", ballot, granted, reason, Counted::Yes));
                 }
             }
             EventKind::ReplyReceived { kind, verdict, counted, .. } => {
                 if let Some(ballot) = Ballot::of(*kind) {
-                    let verdict = (verdict.is_granted(), verdict.code());
-                    to.votes.add(1, &self.vote("candidate", ballot, verdict, *counted));
+                    let (granted, reason) = (verdict.is_granted(), verdict.code());
+                    to.votes.add(1, &self.vote("candidate", ballot, granted, reason, *counted));
                 }
             }
             EventKind::LeaderChanged { leaderless_since, .. } => {
@@ -123,7 +124,7 @@ impl Fold {
                 to.leaderless
                     .record(event.at.since(*leaderless_since).as_secs_f64(), &self.attributes);
             }
-            // Its own leadership counts once it is established.
+            // This node's own leadership counts once it is established.
             EventKind::Established { time_to_leadership, leaderless, .. } => {
                 self.count_leader(event, to);
                 to.time_to_leadership.record(time_to_leadership.as_secs_f64(), &self.attributes);
@@ -162,7 +163,7 @@ impl Fold {
         }
     }
 
-    /// A leader that is heard again in its term is not another one.
+    /// Counts a leader change, unless the same leader was regained in the same term.
     fn count_leader(&mut self, event: &Event, to: &Instruments) {
         let leader = event.leader.clone().map(|leader| (leader, event.term));
         if self.leader != leader {
@@ -190,7 +191,8 @@ impl Fold {
         &self,
         role: &'static str,
         ballot: Ballot,
-        (granted, reason): (bool, &'static str),
+        granted: bool,
+        reason: &'static str,
         counted: Counted,
     ) -> Vec<KeyValue> {
         self.with([

@@ -1,4 +1,4 @@
-//! The instruments that are read when metrics are exported, and the nodes that they read.
+//! Observable instruments, whose callbacks read each node's gauges when metrics are exported.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,16 +8,16 @@ use std::time::Duration;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{AsyncInstrument, Meter};
 
-use super::instruments::entry;
 use super::stopwatch::Stopwatch;
 use crate::clock;
 use crate::event::Role;
 use crate::message::Identity;
 use crate::observer::{DriverGauges, Gauges, WorkState};
 use crate::telemetry::keys;
+use crate::telemetry::registry::entry;
 use crate::types::Time;
 
-/// What was left out of the trace of one group.
+/// Counts of one group's dropped telemetry, for `raft.telemetry.dropped`.
 #[derive(Debug, Default)]
 pub(in crate::telemetry) struct Drops {
     pub(in crate::telemetry) elections: AtomicU64,
@@ -34,9 +34,9 @@ impl Drops {
     }
 }
 
-/// A node that is read, from its gauges and from what its events told.
+/// The state of one node that the callbacks read.
 #[derive(Debug, Clone)]
-pub(super) struct Watched {
+pub(super) struct WatchedNode {
     pub(super) gauges: Arc<Gauges>,
     pub(super) drops: Arc<Drops>,
     pub(super) leaderless: Arc<Stopwatch>,
@@ -50,42 +50,41 @@ pub(super) struct Nodes {
 
 #[derive(Debug)]
 struct Entry {
-    node: Watched,
+    node: WatchedNode,
     attributes: Vec<KeyValue>,
-    /// It is gone, and this was read.
-    told: bool,
+    /// The node was dropped, and has been exported as stopped.
+    is_retired: bool,
 }
 
-/// The attributes of every measurement of a group.
-pub(super) fn of_group(who: &Identity) -> Vec<KeyValue> {
+pub(super) fn group_attributes(who: &Identity) -> Vec<KeyValue> {
     let group = keys::text("raft.group.id", who.group.as_str());
-    [of_driver(who), vec![group]].concat()
+    [driver_attributes(who), vec![group]].concat()
 }
 
-/// The attributes of what all groups of a driver have in common.
-fn of_driver(who: &Identity) -> Vec<KeyValue> {
+/// The attributes of measurements that all groups of a driver share.
+fn driver_attributes(who: &Identity) -> Vec<KeyValue> {
     let cluster = keys::text("raft.cluster.id", who.cluster.as_str());
     vec![cluster, keys::node("raft.node.id", &who.node)]
 }
 
 impl Nodes {
-    /// Reads that node from now on, in place of an earlier start of it.
-    pub(super) fn watch(&self, node: Watched) {
-        let attributes = of_group(node.gauges.who());
+    /// Adds the node, and replaces an earlier incarnation of it.
+    pub(super) fn watch(&self, node: WatchedNode) {
+        let attributes = group_attributes(node.gauges.who());
         let mut list = self.list();
         list.retain(|entry| entry.attributes != attributes);
-        list.push(Entry { node, attributes, told: false });
+        list.push(Entry { node, attributes, is_retired: false });
     }
 
-    /// A node that is gone is read once more, as stopped: what was exported last is what a backend
-    /// goes on showing.
-    fn let_go(&self) {
+    /// Marks dropped nodes as stopped, and removes them one export later. Backends keep showing the
+    /// last exported value.
+    fn retire_dropped(&self) {
         let mut list = self.list();
-        list.retain(|entry| !entry.told);
+        list.retain(|entry| !entry.is_retired);
         for entry in list.iter_mut().filter(|entry| Arc::strong_count(&entry.node.gauges) == 1) {
             entry.node.gauges.set_state(Role::Stopped, entry.node.gauges.term());
             entry.node.gauges.set_leadership(None, None);
-            entry.told = true;
+            entry.is_retired = true;
         }
     }
 
@@ -93,10 +92,10 @@ impl Nodes {
         self.list.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads every node.
+    /// Returns a callback that reads every node.
     fn reader<T>(
         &self,
-        read: impl Fn(&Watched, &mut Report<'_, T>) + Send + Sync + 'static,
+        read: impl Fn(&WatchedNode, &mut Report<'_, T>) + Send + Sync + 'static,
     ) -> impl Fn(&dyn AsyncInstrument<T>) + Send + Sync + 'static {
         let nodes = self.clone();
         move |instrument| {
@@ -106,7 +105,7 @@ impl Nodes {
         }
     }
 
-    /// Reads every driver once, whatever the number of its groups.
+    /// Returns a callback that reads each driver once, however many groups it has.
     fn driver_reader<T>(
         &self,
         read: impl Fn(&DriverGauges, &mut Report<'_, T>) + Send + Sync + 'static,
@@ -117,7 +116,7 @@ impl Nodes {
             for entry in nodes.list().iter() {
                 let driver = entry.node.gauges.driver_gauges();
                 if seen.insert(Arc::as_ptr(driver)) {
-                    let attributes = &of_driver(entry.node.gauges.who());
+                    let attributes = &driver_attributes(entry.node.gauges.who());
                     read(driver, &mut Report { instrument, attributes });
                 }
             }
@@ -125,7 +124,7 @@ impl Nodes {
     }
 }
 
-/// Where the values of one node go.
+/// An instrument, with the attributes of the node that is being read.
 struct Report<'a, T> {
     instrument: &'a dyn AsyncInstrument<T>,
     attributes: &'a [KeyValue],
@@ -146,13 +145,12 @@ impl Report<'_, f64> {
         self.put(duration.as_secs_f64());
     }
 
-    /// The time since then; zero if there is no such moment.
+    /// Reports the time since `since`, or zero for `None`.
     fn put_age(&mut self, since: Option<Time>) {
         self.put_seconds(since.map_or(Duration::ZERO, |since| clock::now().since(since)));
     }
 }
 
-/// Has the meter read the nodes.
 pub(super) fn observe(meter: &Meter, nodes: &Nodes) {
     observe_state(meter, nodes);
     observe_heartbeats(meter, nodes);
@@ -163,7 +161,7 @@ pub(super) fn observe(meter: &Meter, nodes: &Nodes) {
     observe_driver(meter, nodes);
 }
 
-/// The role and the term. Comes first, and lets go of nodes that are no more.
+/// Registers the role and the term. Must come first, because its callback retires dropped nodes.
 fn observe_state(meter: &Meter, nodes: &Nodes) {
     let status = entry("raft.node.status");
     let gone = nodes.clone();
@@ -180,7 +178,7 @@ fn observe_state(meter: &Meter, nodes: &Nodes) {
         .with_unit(status.unit)
         .with_description(status.meaning)
         .with_callback(move |instrument| {
-            gone.let_go();
+            gone.retire_dropped();
             read(instrument);
         })
         .build();
@@ -197,7 +195,7 @@ fn observe_heartbeats(meter: &Meter, nodes: &Nodes) {
     count(
         meter,
         "raft.heartbeats",
-        nodes.reader(|Watched { gauges, .. }, heartbeats| {
+        nodes.reader(|WatchedNode { gauges, .. }, heartbeats| {
             heartbeats.put_with(gauges.heartbeats_sent(), &[direction("transmit")]);
             heartbeats.put_with(gauges.heartbeats_received(), &[direction("receive")]);
             for (code, count) in gauges.heartbeats_failed() {
@@ -217,7 +215,6 @@ fn observe_heartbeats(meter: &Meter, nodes: &Nodes) {
     );
 }
 
-/// Who is in contact with whom.
 fn observe_contact(meter: &Meter, nodes: &Nodes) {
     gauge(
         meter,
@@ -264,7 +261,6 @@ fn observe_contact(meter: &Meter, nodes: &Nodes) {
     );
 }
 
-/// What a leader has, and what it does with it.
 fn observe_leadership(meter: &Meter, nodes: &Nodes) {
     gauge(
         meter,
@@ -284,7 +280,6 @@ fn observe_leadership(meter: &Meter, nodes: &Nodes) {
     );
 }
 
-/// The lifecycle of the work.
 fn observe_work(meter: &Meter, nodes: &Nodes) {
     gauge(
         meter,
@@ -326,7 +321,7 @@ fn observe_work(meter: &Meter, nodes: &Nodes) {
     );
 }
 
-/// The time without a leader, and what is missing in the trace.
+/// Registers the time without a leader, and the dropped telemetry.
 fn observe_losses(meter: &Meter, nodes: &Nodes) {
     seconds(
         meter,
@@ -341,13 +336,13 @@ fn observe_losses(meter: &Meter, nodes: &Nodes) {
             let counts =
                 [("election", elections), ("span", spans), ("event", events), ("export", exports)];
             for (item, count) in counts {
-                dropped.put_with(count.load(Ordering::Relaxed), &[left_out(item)]);
+                dropped.put_with(count.load(Ordering::Relaxed), &[dropped_item(item)]);
             }
         }),
     );
 }
 
-/// What coordination costs, and how far observers are behind.
+/// Registers the driver's load, its certificate and its observers' backlog.
 fn observe_driver(meter: &Meter, nodes: &Nodes) {
     gauge(
         meter,
@@ -400,10 +395,10 @@ fn observe_driver(meter: &Meter, nodes: &Nodes) {
         "raft.driver.observers.dropped",
         nodes.driver_reader(|driver, dropped| {
             let backlog = driver.observers();
-            dropped.put_with(backlog.events_left_out(), &[left_out("event")]);
-            dropped.put_with(backlog.samples_left_out(), &[left_out("sample")]);
-            dropped.put_with(backlog.contexts_missed(), &[left_out("context")]);
-            dropped.put_with(crate::logging::lines_dropped(), &[left_out("log_line")]);
+            dropped.put_with(backlog.events_left_out(), &[dropped_item("event")]);
+            dropped.put_with(backlog.samples_left_out(), &[dropped_item("sample")]);
+            dropped.put_with(backlog.contexts_missed(), &[dropped_item("context")]);
+            dropped.put_with(crate::logging::lines_dropped(), &[dropped_item("log_line")]);
         }),
     );
     count(
@@ -447,6 +442,6 @@ fn direction(direction: &'static str) -> KeyValue {
     keys::code("network.io.direction", direction)
 }
 
-fn left_out(item: &'static str) -> KeyValue {
+fn dropped_item(item: &'static str) -> KeyValue {
     keys::code("raft.telemetry.item", item)
 }

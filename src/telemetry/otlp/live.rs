@@ -5,11 +5,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use super::providers::Providers;
 use super::settings::Off;
 use crate::telemetry::SpansBuilder;
+use crate::telemetry::setup_check::EXPORT_PROBLEM;
 
 /// Oldest first. The last one that exports spans has installed the global provider.
 static STARTED: Mutex<Vec<Weak<Live>>> = Mutex::new(Vec::new());
 
-/// An exporter until its shutdown.
+/// An exporter that has not been shut down.
 pub(super) struct Live {
     pub(super) providers: Option<Arc<Providers>>,
     off: Option<Off>,
@@ -17,6 +18,7 @@ pub(super) struct Live {
 
 impl Live {
     pub(super) fn register(providers: Option<Arc<Providers>>, off: Option<Off>) -> Arc<Live> {
+        EXPORT_PROBLEM.get_or_init(|| export_problem);
         let live = Arc::new(Live { providers, off });
         let mut started = started();
         started.retain(|earlier| earlier.strong_count() > 0);
@@ -35,10 +37,9 @@ impl Live {
     }
 }
 
-/// Why spans do not arrive at present, in one line without credentials. `None` if they do, or if
-/// `init` was never called. If spans are recorded although every exporter is gone, they are another
-/// provider's.
-pub(crate) fn export_problem(are_recorded: bool) -> Option<String> {
+/// Returns why spans are not arriving, in one line without credentials; `None` if they are. Spans
+/// that are recorded (`are_recorded`) after every exporter is gone belong to another provider.
+fn export_problem(are_recorded: bool) -> Option<String> {
     let started = started().clone();
     let live: Vec<_> = started.iter().filter_map(Weak::upgrade).collect();
     if live.is_empty() && !started.is_empty() && !are_recorded {
@@ -49,8 +50,8 @@ pub(crate) fn export_problem(are_recorded: bool) -> Option<String> {
     live.iter().rev().find_map(|live| live.problem())
 }
 
-/// What [`Exporter::spans_for`](super::Exporter::spans_for) gives for the newest live exporter of spans.
-/// One that only lacks their endpoint counts, so that a member's metrics keep their resource.
+/// Returns [`Exporter::spans_for`](super::Exporter::spans_for) of the newest live span exporter.
+/// One that only lacks a traces endpoint counts, so that a member's metrics keep their resource.
 pub(crate) fn default_spans(cluster: &str, node: &str) -> Option<SpansBuilder> {
     let started = started().clone();
     let all = started.iter().rev().filter_map(Weak::upgrade);

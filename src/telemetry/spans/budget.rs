@@ -1,34 +1,32 @@
-//! How many elections a group may trace from their start: token buckets on the time of its events.
+//! Rate-limits traced elections with token buckets, which run on event time.
 
 use std::collections::BTreeMap;
 
 use crate::types::{NodeId, Time};
 
-/// What a rate is given for.
 const NANOS_PER_MINUTE: u64 = 60_000_000_000;
 
-/// How many candidates have a budget of their own. Whoever comes later shares one: a stranger may
-/// go by any number of names.
+/// The number of candidates with their own budget. Further ones share one, because an
+/// unauthenticated client can use any number of names.
 const CANDIDATES_MAX: usize = 32;
 
-/// What may be spent, apart for each purpose: a member that is cut off and campaigns without end
-/// takes nothing from the others.
+/// A budget per purpose, so that an endlessly campaigning member does not drain the others.
 #[derive(Debug, Default)]
 pub(super) struct Budgets {
     per_minute: u32,
     /// This node's own elections.
     pub(super) elections: Budget,
-    /// Those of its elections that come to a vote.
+    /// This node's elections that reach a vote.
     pub(super) votes: Budget,
-    /// The elections of others, in which it is asked.
+    /// Other nodes' elections in which this node is a voter.
     candidates: BTreeMap<NodeId, Budget>,
     others: Budget,
 }
 
-/// A token for each trace that begins. Twice a minute's worth may be spent at once.
+/// A token bucket: each new trace takes a token. It holds two minutes' worth.
 #[derive(Debug, Default)]
 pub(super) struct Budget {
-    /// Between two tokens, in nanoseconds; 0 is no limit.
+    /// The nanoseconds between two tokens; 0 means no limit.
     interval: u64,
     /// When the bucket would be full.
     full_at: Time,
@@ -46,7 +44,6 @@ impl Budgets {
         }
     }
 
-    /// Takes a token for an election of that node.
     pub(super) fn take_for(&mut self, candidate: &NodeId, now: Time) -> bool {
         if !self.candidates.contains_key(candidate) && self.candidates.len() < CANDIDATES_MAX {
             self.candidates.insert(candidate.clone(), Budget::new(self.per_minute));
@@ -61,13 +58,12 @@ impl Budget {
         Budget { interval, ..Budget::default() }
     }
 
-    /// Takes a token, if there is one.
     pub(super) fn take(&mut self, now: Time) -> bool {
-        let is_there = self.has_token(now);
-        if is_there {
+        let is_available = self.has_token(now);
+        if is_available {
             self.full_at = Time(self.full_at.max(now).0.saturating_add(self.interval));
         }
-        is_there
+        is_available
     }
 
     pub(super) fn has_token(&self, now: Time) -> bool {
@@ -83,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_and_then_a_steady_trickle() {
+    fn a_burst_is_allowed_and_then_tokens_refill_at_the_rate() {
         let mut budget = Budget::new(30);
         let at = |ms: u64| Time(1) + Duration::from_millis(ms);
         let burst = (0..1000).filter(|_| budget.take(at(0))).count();
@@ -95,15 +91,16 @@ mod tests {
     }
 
     #[test]
-    fn a_candidate_without_end_takes_nothing_from_the_others() {
+    fn a_flooding_candidate_does_not_drain_other_budgets() {
         let mut budgets = Budgets::new(1);
-        let [cut_off, sound] = ["cut-off", "sound"].map(|name| NodeId::new(name).expect("a name"));
+        let [cut_off, healthy] =
+            ["cut-off", "sound"].map(|name| NodeId::new(name).expect("a name"));
         assert_eq!((0..1000).filter(|_| budgets.take_for(&cut_off, Time(1))).count(), 2);
-        assert!(budgets.take_for(&sound, Time(1)) && budgets.elections.take(Time(1)));
+        assert!(budgets.take_for(&healthy, Time(1)) && budgets.elections.take(Time(1)));
     }
 
     #[test]
-    fn names_without_end_share_one_budget() {
+    fn candidates_beyond_the_limit_share_one_budget() {
         let mut budgets = Budgets::new(1);
         let names = (0..1000).map(|n| NodeId::new(format!("n{n}")).expect("a name"));
         let taken = names.filter(|name| budgets.take_for(name, Time(1))).count();
@@ -111,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn no_limit_is_none() {
+    fn a_rate_of_zero_is_unlimited() {
         let mut budget = Budget::new(0);
         assert!((0..10_000).all(|_| budget.take(Time(1))));
     }

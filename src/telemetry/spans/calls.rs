@@ -1,4 +1,4 @@
-//! The requests of other nodes: SERVER spans, named by their verdict once it is known.
+//! Records inbound requests as SERVER spans, which are renamed by their verdict.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use crate::types::{NodeId, Term, Time, TraceContext};
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     open: BTreeMap<CallId, Call>,
-    /// The newest answered call: an election that it ordered still links to it.
+    /// The newest answered call, so that an election that it triggered can still link to it.
     answered: Option<(CallId, TraceContext)>,
 }
 
@@ -29,7 +29,6 @@ struct Call {
     kind: RequestKind,
 }
 
-/// A request that came.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Received<'a> {
     pub(super) id: RequestId,
@@ -40,7 +39,6 @@ pub(super) struct Received<'a> {
     pub(super) context: TraceContext,
 }
 
-/// The answer to a call.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Answer<'a> {
     pub(super) kind: RequestKind,
@@ -59,7 +57,7 @@ impl Calls {
     pub(super) fn context(&self, trace: &Trace, call: CallId) -> Option<TraceContext> {
         let answered = || self.answered.filter(|(answered, _)| *answered == call);
         match self.span(call) {
-            Some(key) => Some(trace.tree.logged(key)),
+            Some(key) => Some(trace.tree.log_context(key)),
             None => answered().map(|(_, context)| context),
         }
     }
@@ -73,14 +71,14 @@ impl Calls {
     ) -> TraceContext {
         let Received { id, from, kind, term, last, context } = request;
         let mut plan = trace.plan(event, keys::server(kind), SpanKind::Server);
-        plan.attributes.extend(keys::asked_in(&event.who, event.term, kind, term));
+        plan.attributes.extend(keys::request_terms(&event.who, event.term, kind, term));
         plan.attributes.extend([
             keys::node("raft.peer.id", &from.node),
             keys::count("raft.peer.incarnation", from.incarnation.0),
         ]);
         plan.attributes.extend(trace.rpc(kind));
-        let asks_vote = keys::asks_vote(kind);
-        let sender = if asks_vote { "raft.candidate.id" } else { "raft.leader.id" };
+        let is_vote_request = keys::is_vote_request(kind);
+        let sender = if is_vote_request { "raft.candidate.id" } else { "raft.leader.id" };
         plan.attributes.push(keys::node(sender, &from.node));
         if let Some(last) = last {
             plan.attributes.extend([
@@ -88,16 +86,16 @@ impl Calls {
                 keys::count("raft.candidate.log.last_term", last.term.0),
             ]);
         }
-        let key = match asks_vote && !is_traced(trace, &from.node, context, event.at) {
-            true => trace.tree.mute(event.at),
+        let key = match is_vote_request && !is_traced(trace, &from.node, context, event.at) {
+            true => trace.tree.suppress(event.at),
             false => trace.tree.serve(context, plan),
         };
         self.open.insert(call, Call { key, from: from.node.clone(), id, kind });
         trace.open.call = Some((event.at, key));
-        trace.tree.logged(key)
+        trace.tree.log_context(key)
     }
 
-    /// Returns `None` for a call that is not known.
+    /// Ends the call's span with its verdict. Returns `None` for an unknown call.
     pub(super) fn answer(
         &mut self,
         trace: &mut Trace,
@@ -107,7 +105,7 @@ impl Calls {
     ) -> Option<TraceContext> {
         let Answer { kind, verdict, remainder, durable } = answer;
         let Call { key, .. } = self.open.remove(&call)?;
-        let logged = trace.tree.logged(key);
+        let log_context = trace.tree.log_context(key);
         let verdicts = verdict_of(kind, verdict);
         trace.tree.rename(key, keys::verdict(kind, verdict.is_granted()));
         if kind == RequestKind::RequestVote {
@@ -118,7 +116,7 @@ impl Calls {
         for attribute in verdicts {
             trace.tree.set(key, attribute);
         }
-        if keys::asks_vote(kind) {
+        if keys::is_vote_request(kind) {
             trace.tree.set(key, keys::seconds("raft.vote.lease_remaining", remainder));
             explain_refusal(trace, key, event, verdict);
         }
@@ -127,13 +125,12 @@ impl Calls {
             trace.tree.set(key, keys::count("raft.log.last_term", durable.term.0));
         }
         trace.tree.end(key, event.at);
-        self.answered = Some((call, logged));
-        Some(logged)
+        self.answered = Some((call, log_context));
+        Some(log_context)
     }
 
-    /// Ends older calls of the same node and kind when a newer one waits for the disk: nobody waits
-    /// for their answers any more, and no event says so. Whether a call waits is known when its
-    /// instant is over.
+    /// Ends older calls of the same sender and kind when a newer one waits for the disk. They are
+    /// superseded, but no event says so. A call is known to wait once its instant is over.
     pub(super) fn settle(&mut self, trace: &mut Trace, now: Time) {
         let Some((at, key)) = trace.open.call.take_if(|(at, _)| *at != now) else { return };
         let Some(newer) = self.open.values().find(|call| call.key == key) else { return };
@@ -146,7 +143,7 @@ impl Calls {
         }
     }
 
-    /// The node leaves: no call will be answered.
+    /// Ends all calls as unanswered, when the node stops.
     pub(super) fn drop_all(&mut self, trace: &mut Trace, at: Time) {
         for call in self.open.keys().copied().collect::<Vec<_>>() {
             self.drop(trace, call, at);
@@ -166,17 +163,17 @@ impl Calls {
     }
 }
 
-/// Whether the voter records its part of an election. It does if the candidate does, so that no
-/// trace lacks a part. Each trace costs the candidate a token once: one that campaigns without end
-/// must not flood the backend.
+/// Whether the voter records its part of an election. It follows the candidate's sampling, so that
+/// traces are complete. Each new trace costs the candidate one token, so that endless campaigning
+/// cannot flood the backend.
 fn is_traced(trace: &mut Trace, candidate: &NodeId, context: TraceContext, now: Time) -> bool {
     if context.is_valid() && !context.is_sampled() {
         return false;
     }
-    trace.tree.knows(context) || trace.budgets.take_for(candidate, now)
+    trace.tree.is_recent_trace(context) || trace.budgets.take_for(candidate, now)
 }
 
-/// Says for whom the voter kept its vote.
+/// Adds the candidate or leader because of which the voter refused.
 fn explain_refusal(trace: &mut Trace, key: Key, event: &Event, verdict: &Verdict) {
     match (verdict, &event.leader, &event.voted_for) {
         (Verdict::Refused(Reason::AlreadyVoted), _, Some(other)) => {

@@ -1,4 +1,4 @@
-//! How a leadership ends: `raft.transfer`, the transition of a resignation, and `raft.leadership`.
+//! Records the end of a leadership: `raft.transfer`, a resignation, and `raft.leadership`.
 
 use std::time::Duration;
 
@@ -12,15 +12,15 @@ use crate::event::{Event, EventKind, TransferCause, TransferOutcome};
 use crate::telemetry::keys::{self, link, span};
 use crate::types::{NodeId, Time, TraceContext};
 
-/// How long the answers to `Resign` are waited for: no event tells that such a call failed.
-const RESIGN_PATIENCE: Duration = Duration::from_secs(1);
+/// The wait for replies to `Resign`. No event reports that such a call failed.
+const RESIGN_REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The transfer that this node began. Its span is `transfer` of
 /// [`Operations`](super::trace::Operations).
 #[derive(Debug, Default)]
 pub(super) struct Transfer {
-    /// It has ended, and stays open through this instant for the election that it caused, or for
-    /// the call that failed.
+    /// The time of the outcome. The span stays open through that instant, to take the link to the
+    /// resulting election, or the failed call.
     ended: Option<Time>,
     /// Whether the election that it caused is known.
     linked: bool,
@@ -50,10 +50,10 @@ impl Transfer {
         let key = trace.tree.root(plan);
         trace.open.transfer = Some(key);
         *self = Transfer::default();
-        trace.tree.logged(key)
+        trace.tree.log_context(key)
     }
 
-    /// Another node leads, by this election.
+    /// Links the transfer to the election of the new leader.
     pub(super) fn link(&mut self, trace: &mut Trace, election: TraceContext) {
         if let Some(key) = trace.open.transfer {
             self.linked = true;
@@ -67,19 +67,19 @@ impl Transfer {
         event: &Event,
         outcome: TransferOutcome,
     ) -> TraceContext {
-        let Some(key) = trace.open.transfer else { return trace.note(event) };
+        let Some(key) = trace.open.transfer else { return trace.add_event(event) };
         self.ended = Some(event.at);
-        let logged = trace.tree.logged(key);
+        let log_context = trace.tree.log_context(key);
         trace.tree.set(key, keys::code("raft.transfer.outcome", outcome.code()));
-        trace.tree.rename(key, keys::named(span::TRANSFER, outcome.code()));
+        trace.tree.rename(key, keys::outcome_name(span::TRANSFER, outcome.code()));
         if self.linked || outcome == TransferOutcome::CalledOff {
             trace.tree.end(key, event.at);
             trace.open.transfer = None;
         }
-        logged
+        log_context
     }
 
-    /// Forgets a transfer that was given up.
+    /// Forgets a transfer whose span was abandoned.
     pub(super) fn sweep(&mut self, trace: &mut Trace) {
         let tree = &trace.tree;
         trace.open.transfer.take_if(|key| !tree.is_open(*key));
@@ -95,8 +95,8 @@ impl Transfer {
     }
 }
 
-/// `Resign` on its way to the others. It is told in a transition, which stays open until they have
-/// answered.
+/// Tracks the `Resign` requests. Their parent is a transition span, which stays open until the
+/// peers have replied.
 #[derive(Debug, Default)]
 pub(super) struct Resignation {
     current: Option<Resigning>,
@@ -106,17 +106,16 @@ pub(super) struct Resignation {
 struct Resigning {
     key: Key,
     since: Time,
-    /// How many answers are missing.
     waiting: usize,
 }
 
 impl Resignation {
     pub(super) fn start(&mut self, trace: &mut Trace, event: &Event) -> TraceContext {
         let key = self.open(trace, event).key;
-        trace.note_on(key, event)
+        trace.add_event_to(key, event)
     }
 
-    /// A request leaves. Returns the span that it belongs to.
+    /// Counts an outgoing `Resign`, and returns its parent span.
     pub(super) fn send(&mut self, trace: &mut Trace, event: &Event) -> Key {
         let resigning = self.open(trace, event);
         resigning.waiting += 1;
@@ -131,7 +130,7 @@ impl Resignation {
         })
     }
 
-    /// A request was answered, or failed.
+    /// Counts a reply or a failure, and ends the span after the last one.
     pub(super) fn settle_request(&mut self, trace: &mut Trace, at: Time) {
         let Some(resigning) = &mut self.current else { return };
         resigning.waiting = resigning.waiting.saturating_sub(1);
@@ -145,21 +144,21 @@ impl Resignation {
     pub(super) fn settle(&mut self, trace: &mut Trace, now: Time) {
         let is_over = |resigning: &mut Resigning| {
             (resigning.waiting == 0 && resigning.since != now)
-                || now.since(resigning.since) > RESIGN_PATIENCE
+                || now.since(resigning.since) > RESIGN_REPLY_TIMEOUT
         };
         if let Some(Resigning { key, since, .. }) = self.current.take_if(is_over) {
             trace.tree.end(key, since);
         }
     }
 
-    /// Forgets a resignation that was given up.
+    /// Forgets a resignation whose span was abandoned.
     pub(super) fn sweep(&mut self, trace: &Trace) {
         self.current.take_if(|resigning| !trace.tree.is_open(resigning.key));
     }
 }
 
-/// Exports a leadership, which has ended: a span that stays open for so long would be invisible
-/// until then, and glue everything into one trace.
+/// Exports a leadership as a backdated span when it ends. A span that stayed open so long would be
+/// invisible until then, and would join everything into one trace.
 pub(super) fn end_leadership(trace: &mut Trace, event: &Event) -> TraceContext {
     let EventKind::LeadershipEnded { cause, since, work_running, missing } = &event.kind else {
         return TraceContext::NONE;
@@ -183,11 +182,11 @@ pub(super) fn end_leadership(trace: &mut Trace, event: &Event) -> TraceContext {
         plan.attributes.push(keys::text("raft.leadership.missing", &voters.join(" ")));
     }
     let key = trace.tree.root(plan);
-    trace.tree.rename(key, keys::named(span::LEADERSHIP, cause.code()));
+    trace.tree.rename(key, keys::outcome_name(span::LEADERSHIP, cause.code()));
     if let Some(start) = trace.tree.wall_seconds(key, since) {
         trace.tree.set(key, KeyValue::new("raft.leadership.start", start));
     }
-    let logged = trace.tree.logged(key);
+    let log_context = trace.tree.log_context(key);
     trace.tree.end(key, event.at);
-    logged
+    log_context
 }

@@ -1,5 +1,4 @@
-//! What records a span: the provider, nobody, or memory, until it is known whether the span is
-//! worth exporting.
+//! Records a span in the provider, or in memory until it is known whether to export it.
 
 use std::time::SystemTime;
 
@@ -7,17 +6,17 @@ use opentelemetry::global::{BoxedSpan, BoxedTracer};
 use opentelemetry::trace::{Event, Link, Span, SpanBuilder, Status, TraceContextExt, Tracer};
 use opentelemetry::{Context, KeyValue};
 
-use super::tree::{span_context, trace_context};
+use crate::telemetry::context::{span_context, trace_context};
 use crate::types::TraceContext;
 
-/// Who records a span.
+/// The destination of a span's data.
 pub(super) enum Recorder {
-    Nobody,
+    Noop,
     Provider(BoxedSpan),
     Memory(Draft),
 }
 
-/// A span that can still be exported, or forgotten.
+/// A span in memory, which can still be exported or discarded.
 pub(super) struct Draft {
     builder: SpanBuilder,
     failure: Option<String>,
@@ -35,13 +34,13 @@ impl Draft {
         self
     }
 
-    /// Hands it to the provider, as if it had been there from the start.
+    /// Replays the span into the provider, with its original times.
     pub(super) fn export(
         self,
         tracer: &BoxedTracer,
-        above: TraceContext,
+        parent: TraceContext,
     ) -> (Recorder, TraceContext) {
-        let (mut recorder, context) = start(tracer, self.builder, above, false);
+        let (mut recorder, context) = start(tracer, self.builder, parent, false);
         if let Some(failure) = self.failure {
             recorder.fail(failure);
         }
@@ -49,36 +48,35 @@ impl Draft {
             Some(end) => recorder.end(end),
             None => return (recorder, context),
         }
-        (Recorder::Nobody, context)
+        (Recorder::Noop, context)
     }
 }
 
-/// Starts a span with the provider. Returns its context; none if nobody records it.
+/// Starts a span in the provider. The returned context is `NONE` if no provider records it.
 pub(super) fn start(
     tracer: &BoxedTracer,
     builder: SpanBuilder,
-    above: TraceContext,
+    parent: TraceContext,
     is_remote: bool,
 ) -> (Recorder, TraceContext) {
-    // Never `Context::current()`: an election is no child of whatever the application does just
-    // now.
-    let around = match above.is_valid() {
-        true => Context::new().with_remote_span_context(span_context(above, is_remote)),
+    // Not `Context::current()`: an election must not become a child of an application span.
+    let otel_context = match parent.is_valid() {
+        true => Context::new().with_remote_span_context(span_context(parent, is_remote)),
         false => Context::new(),
     };
-    let span = tracer.build_with_context(builder, &around);
+    let span = tracer.build_with_context(builder, &otel_context);
     let context = trace_context(span.span_context());
-    // Without a provider the API echoes the parent: that is no span, and no context to hand on.
-    match context.is_valid() && context.span_id != above.span_id {
+    // Without a provider the API echoes the parent's context, which must not be propagated.
+    match context.is_valid() && context.span_id != parent.span_id {
         true => (Recorder::Provider(span), context),
-        false => (Recorder::Nobody, TraceContext::NONE),
+        false => (Recorder::Noop, TraceContext::NONE),
     }
 }
 
 impl Recorder {
     pub(super) fn set(&mut self, attribute: KeyValue) {
         match self {
-            Recorder::Nobody => {}
+            Recorder::Noop => {}
             Recorder::Provider(span) => span.set_attribute(attribute),
             Recorder::Memory(Draft { builder, .. }) => {
                 builder.attributes.get_or_insert_default().push(attribute);
@@ -88,7 +86,7 @@ impl Recorder {
 
     pub(super) fn rename(&mut self, name: String) {
         match self {
-            Recorder::Nobody => {}
+            Recorder::Noop => {}
             Recorder::Provider(span) => span.update_name(name),
             Recorder::Memory(draft) => draft.builder.name = name.into(),
         }
@@ -96,7 +94,7 @@ impl Recorder {
 
     pub(super) fn event(&mut self, name: &'static str, at: SystemTime, attributes: Vec<KeyValue>) {
         match self {
-            Recorder::Nobody => {}
+            Recorder::Noop => {}
             Recorder::Provider(span) => span.add_event_with_timestamp(name, at, attributes),
             Recorder::Memory(Draft { builder, .. }) => {
                 builder.events.get_or_insert_default().push(Event::new(name, at, attributes, 0));
@@ -107,7 +105,7 @@ impl Recorder {
     pub(super) fn link(&mut self, to: TraceContext, attributes: Vec<KeyValue>) {
         let to = span_context(to, true);
         match self {
-            Recorder::Nobody => {}
+            Recorder::Noop => {}
             Recorder::Provider(span) => span.add_link(to, attributes),
             Recorder::Memory(Draft { builder, .. }) => {
                 builder.links.get_or_insert_default().push(Link::new(to, attributes, 0));
@@ -117,7 +115,7 @@ impl Recorder {
 
     pub(super) fn fail(&mut self, description: String) {
         match self {
-            Recorder::Nobody => {}
+            Recorder::Noop => {}
             Recorder::Provider(span) => span.set_status(Status::error(description)),
             Recorder::Memory(draft) => draft.failure = Some(description),
         }

@@ -1,4 +1,4 @@
-//! Records that a leader replicates: each but the no-op is a transition until it is committed.
+//! Records the replication of a record. Each but the no-op gets a transition span until it commits.
 
 use super::trace::Trace;
 use crate::event::{Event, RecordCause};
@@ -21,15 +21,15 @@ impl Replication {
         cause: RecordCause,
     ) -> TraceContext {
         if let Some(key) = trace.open.establish.filter(|_| cause == RecordCause::NoOp) {
-            return trace.note_on(key, event);
+            return trace.add_event_to(key, event);
         }
         self.end(trace, event.at);
         let key = trace.take_transition(event);
         (self.record, trace.open.record) = (Some(id), Some(key));
-        trace.note_on(key, event)
+        trace.add_event_to(key, event)
     }
 
-    /// The members of a record belong to its replication.
+    /// Adds a membership change to the span of the record that carries it.
     pub(super) fn change_members(
         &self,
         trace: &mut Trace,
@@ -37,8 +37,8 @@ impl Replication {
         id: RecordId,
     ) -> TraceContext {
         match trace.open.record {
-            Some(key) if self.record == Some(id) => trace.note_on(key, event),
-            _ => trace.note(event),
+            Some(key) if self.record == Some(id) => trace.add_event_to(key, event),
+            _ => trace.add_event(event),
         }
     }
 
@@ -50,13 +50,13 @@ impl Replication {
     ) -> TraceContext {
         let replicated = trace.open.record.filter(|_| self.record.is_some_and(|own| own <= id));
         if let Some(key) = replicated {
-            let logged = trace.note_on(key, event);
+            let log_context = trace.add_event_to(key, event);
             self.end(trace, event.at);
-            return logged;
+            return log_context;
         }
         match trace.open.establish.filter(|key| trace.tree.is_open(*key)) {
-            Some(key) => trace.note_on(key, event),
-            None => trace.note(event),
+            Some(key) => trace.add_event_to(key, event),
+            None => trace.add_event(event),
         }
     }
 
@@ -67,7 +67,7 @@ impl Replication {
         }
     }
 
-    /// Forgets a replication that was given up.
+    /// Forgets a replication whose span was abandoned.
     pub(super) fn sweep(&mut self, trace: &mut Trace) {
         if trace.open.record.is_some_and(|key| !trace.tree.is_open(key)) {
             self.end(trace, Time::ZERO);

@@ -1,93 +1,43 @@
-//! The spans that are open: who is whose child, and when they end.
+//! Tracks a group's open spans with their parents, and starts and ends them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use opentelemetry::global::{BoxedTracer, ObjectSafeTracerProvider};
+use opentelemetry::KeyValue;
+use opentelemetry::global::BoxedTracer;
 use opentelemetry::trace::noop::NoopTracer;
-use opentelemetry::trace::{
-    Link, SpanBuilder, SpanContext, SpanId, SpanKind, TraceFlags, TraceId, TraceState,
-};
-use opentelemetry::{InstrumentationScope, KeyValue, global};
+use opentelemetry::trace::{Link, SpanBuilder, SpanKind};
 
 use super::recorder::{self, Draft, Recorder};
+use super::source::Source;
 use crate::clock::Anchor;
 use crate::message::Identity;
+use crate::telemetry::context::span_context;
+use crate::telemetry::keys;
 use crate::telemetry::metrics::Drops;
-use crate::telemetry::{SCHEMA_URL, SCOPE, keys};
 use crate::types::{Time, TraceContext};
 
-/// More events than these on one span are counted, not kept: an SDK keeps 128 and loses the rest in
-/// silence.
+/// Further events on a span are only counted. The SDK would silently drop those beyond 128.
 const EVENTS_MAX: usize = 60;
-/// More open spans than these, and the oldest end: memory is bounded whatever happens.
+/// The most open spans. Beyond it the oldest is abandoned, which bounds memory.
 const OPEN_MAX: usize = 1024;
-/// A span without any news for so long is given up.
-const STALE: Duration = Duration::from_secs(600);
-/// How many traces keep their anchor, so that all spans of one trace are placed by one reading of
-/// the clocks.
+const STALE_AFTER: Duration = Duration::from_secs(600);
+/// The number of recent traces whose anchor is kept, so that all spans of one trace use the same
+/// clock reading.
 const ANCHORS_MAX: usize = 16;
 
-/// A tracer provider of whatever make.
-pub(in crate::telemetry) type Provider = Arc<dyn ObjectSafeTracerProvider + Send + Sync>;
-
-/// Finds the provider of a start of a node; `None` exports nothing.
-pub(super) type Finder = Arc<dyn Fn(&Identity) -> Option<Provider> + Send + Sync>;
-
-/// Where tracers come from.
-#[derive(Clone)]
-pub(super) enum Source {
-    /// The global provider.
-    Global,
-    /// One that was given.
-    Given(Provider),
-    /// One for each start of a node, so that its resource can name it.
-    #[cfg_attr(not(feature = "otlp"), allow(dead_code))]
-    ByIdentity(Finder),
-    /// None.
-    Nowhere,
-}
-
-impl Source {
-    /// A tracer, taken anew: one that was taken before the SDK was installed stays dead for ever.
-    fn tracer(&self) -> Arc<BoxedTracer> {
-        let scope = InstrumentationScope::builder(SCOPE)
-            .with_version(env!("CARGO_PKG_VERSION"))
-            .with_schema_url(SCHEMA_URL)
-            .build();
-        Arc::new(match self {
-            Source::Given(provider) => BoxedTracer::new(provider.boxed_tracer(scope)),
-            Source::Global => global::tracer_with_scope(scope),
-            Source::ByIdentity(_) | Source::Nowhere => {
-                BoxedTracer::new(Box::new(NoopTracer::new()))
-            }
-        })
-    }
-}
-
-impl fmt::Debug for Source {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Source::Global => "Global",
-            Source::Given(_) => "Given",
-            Source::ByIdentity(_) => "ByIdentity",
-            Source::Nowhere => "Nowhere",
-        })
-    }
-}
-
-/// Where anchors come from.
+/// Returns the mapping from protocol time to wall-clock time.
 pub(super) type Clocks = Arc<dyn Fn() -> Anchor + Send + Sync>;
 
-/// Names an open span. A key whose span has ended does nothing.
+/// A handle to an open span. Operations on a span that has ended do nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Key(u64);
 
 type Links = Vec<(&'static str, TraceContext)>;
 
-/// A span to be.
+/// The description of a span that is about to start.
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) name: &'static str,
@@ -95,38 +45,35 @@ pub(super) struct Plan {
     pub(super) at: Time,
     pub(super) attributes: Vec<KeyValue>,
     pub(super) links: Links,
-    pub(super) cut: Cut,
+    pub(super) early_end: EarlyEnd,
 }
 
-/// How a span ends if what it waits for does not come.
+/// The way a span ends if its normal end, such as a reply, never comes.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Cut {
-    /// What it then says of itself.
+pub(super) struct EarlyEnd {
     pub(super) attributes: Vec<KeyValue>,
-    /// Makes it an error.
+    /// The description of an error status.
     pub(super) failure: Option<String>,
-    /// When it ended, if that was before.
+    /// An end time that overrides the time of the early end.
     pub(super) at: Option<Time>,
-    /// Whether it goes on when the span above it ends.
-    pub(super) outlasts: bool,
+    pub(super) outlives_parent: bool,
 }
 
-impl<const N: usize> From<[KeyValue; N]> for Cut {
-    fn from(attributes: [KeyValue; N]) -> Cut {
-        Cut { attributes: attributes.into(), ..Cut::default() }
+impl<const N: usize> From<[KeyValue; N]> for EarlyEnd {
+    fn from(attributes: [KeyValue; N]) -> EarlyEnd {
+        EarlyEnd { attributes: attributes.into(), ..EarlyEnd::default() }
     }
 }
 
-/// The open spans of one group.
 pub(super) struct Tree {
-    made_from: Source,
+    configured: Source,
     source: Source,
     clocks: Clocks,
     drops: Arc<Drops>,
-    open: BTreeMap<Key, Open>,
+    open: BTreeMap<Key, OpenSpan>,
     next: u64,
     anchors: VecDeque<(u128, Anchor)>,
-    /// What has ended of the trace that is held back, with its parent. There is one such at a time.
+    /// The ended spans of the one trace that is held in memory, each with its parent.
     held: Vec<(Key, Option<Key>, Draft)>,
     /// Whether the newest span that was started got a context. Without a provider none does.
     has_contexts: bool,
@@ -134,46 +81,45 @@ pub(super) struct Tree {
     pub(super) newest_root: Option<TraceContext>,
 }
 
-struct Open {
+struct OpenSpan {
     recorder: Recorder,
-    /// What requests carry; none where nobody records, and not sampled while it is held back.
+    /// The context that requests carry: `NONE` if unrecorded, and not sampled while held.
     context: TraceContext,
-    /// What log lines name: the same, or the caller's where nobody records here. None while it is
-    /// held back: they must not name what is never found.
-    logged: TraceContext,
+    /// The context for log lines: `context`, or the caller's if unrecorded. `NONE` while held,
+    /// because the trace may never be exported.
+    log_context: TraceContext,
     tracer: Arc<BoxedTracer>,
     anchor: Anchor,
     start: Time,
-    /// The latest moment that it must contain.
+    /// The time of the last activity, which the span must cover.
     last: Time,
     parent: Option<Key>,
-    /// Those of a root, until there is a child to bear them.
+    /// A root's links, until it has a child to carry them.
     links: Links,
-    cut: Cut,
+    early_end: EarlyEnd,
     events: usize,
     events_dropped: u64,
 }
 
-impl Open {
-    /// What nobody records.
-    fn silent(
+impl OpenSpan {
+    fn unrecorded(
         at: Time,
         parent: Option<Key>,
-        logged: TraceContext,
+        log_context: TraceContext,
         tracer: Arc<BoxedTracer>,
         anchor: Anchor,
-    ) -> Open {
-        Open {
-            recorder: Recorder::Nobody,
+    ) -> OpenSpan {
+        OpenSpan {
+            recorder: Recorder::Noop,
             context: TraceContext::NONE,
-            logged,
+            log_context,
             tracer,
             anchor,
             start: at,
             last: at,
             parent,
             links: Vec::new(),
-            cut: Cut::default(),
+            early_end: EarlyEnd::default(),
             events: 0,
             events_dropped: 0,
         }
@@ -183,7 +129,7 @@ impl Open {
 impl Tree {
     pub(super) fn new(source: Source, clocks: Clocks, drops: Arc<Drops>) -> Self {
         Tree {
-            made_from: source.clone(),
+            configured: source.clone(),
             source,
             clocks,
             drops,
@@ -196,9 +142,9 @@ impl Tree {
         }
     }
 
-    /// An empty one of the same making.
+    /// Returns an empty tree with the same settings.
     pub(super) fn renewed(&self) -> Tree {
-        Tree::new(self.made_from.clone(), Arc::clone(&self.clocks), Arc::clone(&self.drops))
+        Tree::new(self.configured.clone(), Arc::clone(&self.clocks), Arc::clone(&self.drops))
     }
 
     /// Whether spans get a context, judged by the newest one.
@@ -208,21 +154,20 @@ impl Tree {
 
     /// Whether the provider is one of `telemetry::init`, which keeps every election and takes
     /// [chosen ids](crate::telemetry::ids).
-    pub(super) fn takes_ids(&self) -> bool {
-        self.has_contexts && matches!(self.made_from, Source::ByIdentity(_))
+    pub(super) fn accepts_reserved_ids(&self) -> bool {
+        self.has_contexts && matches!(self.configured, Source::ByIdentity(_))
     }
 
-    /// Finds the provider of that start of a node, where each has its own.
-    pub(super) fn belong_to(&mut self, who: &Identity) {
-        if let Source::ByIdentity(provider) = &self.made_from {
+    /// Selects the provider of this incarnation, if each has its own.
+    pub(super) fn select_provider(&mut self, who: &Identity) {
+        if let Source::ByIdentity(provider) = &self.configured {
             self.source = provider(who).map_or(Source::Nowhere, Source::Given);
         }
     }
 
-    /// Opens the first span of a trace.
     ///
-    /// Its first child bears its links, and it says itself where they lead: a viewer takes a root
-    /// whose only reference is a link for the rest of a trace that was lost.
+    /// The root mirrors its links as attributes, and its first child carries them: Jaeger treats a
+    /// root whose only reference is a link as an orphan.
     pub(super) fn root(&mut self, mut plan: Plan) -> Key {
         mirror_links(&mut plan);
         let links = std::mem::take(&mut plan.links);
@@ -233,18 +178,18 @@ impl Tree {
         if !is_routine {
             self.newest_root = Some(self.context(key));
         }
-        self.pass_on(key, links)
+        self.defer_links(key, links)
     }
 
-    fn pass_on(&mut self, root: Key, links: Links) -> Key {
+    fn defer_links(&mut self, root: Key, links: Links) -> Key {
         if let Some(open) = self.open.get_mut(&root) {
             open.links = links;
         }
         root
     }
 
-    /// Opens a span whose parent is on another node. Without a valid context it is a root that says
-    /// so.
+    /// Opens a span whose parent is on another node. Without a valid context it is a root, marked
+    /// with `raft.trace.context`.
     pub(super) fn serve(&mut self, remote: TraceContext, mut plan: Plan) -> Key {
         if !remote.is_valid() {
             plan.attributes.push(keys::code("raft.trace.context", "absent"));
@@ -261,22 +206,22 @@ impl Tree {
         self.start(plan, None, remote, tracer, anchor)
     }
 
-    /// Opens what stands for a trace that is left out: nothing below it is recorded.
-    pub(super) fn mute(&mut self, at: Time) -> Key {
+    /// Opens a placeholder for a dropped trace. Its children are not recorded either.
+    pub(super) fn suppress(&mut self, at: Time) -> Key {
         Drops::count(&self.drops.elections);
         let tracer = Arc::new(BoxedTracer::new(Box::new(NoopTracer::new())));
         let anchor = Anchor { wall: SystemTime::UNIX_EPOCH, at: Time::ZERO };
-        self.insert(Open::silent(at, None, TraceContext::NONE, tracer, anchor))
+        self.insert(OpenSpan::unrecorded(at, None, TraceContext::NONE, tracer, anchor))
     }
 
-    /// Opens the first span of a trace that is held back: it is exported from [`Tree::keep`] on, and
-    /// forgotten if it ends before. Its requests tell their receivers that nobody records it.
+    /// Opens the root of a trace that is held in memory. [`Tree::export_held`] exports it; if it
+    /// ends first, it is discarded. Its requests carry an unsampled context.
     pub(super) fn hold(&mut self, mut plan: Plan) -> Key {
         mirror_links(&mut plan);
         let links = std::mem::take(&mut plan.links);
         let (tracer, anchor) = (self.source.tracer(), (self.clocks)());
         let key = self.draft(plan, None, rand::random(), tracer, anchor);
-        self.pass_on(key, links)
+        self.defer_links(key, links)
     }
 
     fn draft(
@@ -287,24 +232,23 @@ impl Tree {
         tracer: Arc<BoxedTracer>,
         anchor: Anchor,
     ) -> Key {
-        let (at, cut) = (plan.at, plan.cut.clone());
+        let (at, early_end) = (plan.at, plan.early_end.clone());
         let recorder = Recorder::Memory(Draft::new(builder(plan, anchor)));
         let context = TraceContext { trace_id, span_id: rand::random(), flags: 0 };
         self.has_contexts = true;
-        let silent = Open::silent(at, parent, TraceContext::NONE, tracer, anchor);
-        self.insert(Open { recorder, context, cut, ..silent })
+        let unrecorded = OpenSpan::unrecorded(at, parent, TraceContext::NONE, tracer, anchor);
+        self.insert(OpenSpan { recorder, context, early_end, ..unrecorded })
     }
 
-    /// Whether the trace of that span is held back.
     pub(super) fn is_held(&self, key: Key) -> bool {
         self.open.get(&key).is_some_and(|open| matches!(open.recorder, Recorder::Memory(_)))
     }
 
-    /// Exports the trace that is held back, from its start; what follows is recorded as ever.
-    pub(super) fn keep(&mut self) {
+    /// Exports the held trace from its start. Later spans of it are recorded normally.
+    pub(super) fn export_held(&mut self) {
         let mut held = std::mem::take(&mut self.held);
         for (key, open) in &mut self.open {
-            match std::mem::replace(&mut open.recorder, Recorder::Nobody) {
+            match std::mem::replace(&mut open.recorder, Recorder::Noop) {
                 Recorder::Memory(draft) => held.push((*key, open.parent, draft)),
                 other => open.recorder = other,
             }
@@ -313,49 +257,52 @@ impl Tree {
         let tracer = self.source.tracer();
         let mut contexts: BTreeMap<Key, TraceContext> = BTreeMap::new();
         for (key, parent, draft) in held {
-            let above = parent.and_then(|parent| contexts.get(&parent).copied());
-            let (recorder, context) = draft.export(&tracer, above.unwrap_or_default());
+            let parent_span = parent.and_then(|parent| contexts.get(&parent).copied());
+            let (recorder, context) = draft.export(&tracer, parent_span.unwrap_or_default());
             contexts.insert(key, context);
             let Some(open) = self.open.get_mut(&key) else { continue };
-            (open.recorder, open.context, open.logged) = (recorder, context, context);
+            (open.recorder, open.context, open.log_context) = (recorder, context, context);
             open.tracer = Arc::clone(&tracer);
             let anchor = open.anchor;
             if context.is_valid() {
-                self.remember(context.trace_id, anchor);
+                self.remember_anchor(context.trace_id, anchor);
             }
         }
     }
 
-    /// Forgets the trace that is held back.
     fn forget_held(&mut self) {
         Drops::count(&self.drops.elections);
         self.held.clear();
         for open in self.open.values_mut() {
             if matches!(open.recorder, Recorder::Memory(_)) {
-                open.recorder = Recorder::Nobody;
+                open.recorder = Recorder::Noop;
             }
         }
     }
 
-    /// Whether spans of that trace were recorded here lately.
-    pub(super) fn knows(&self, context: TraceContext) -> bool {
+    /// Whether this node recently recorded spans of the trace.
+    pub(super) fn is_recent_trace(&self, context: TraceContext) -> bool {
         context.is_valid() && self.anchors.iter().any(|(trace, _)| *trace == context.trace_id)
     }
 
-    /// Opens a span below another; a root where that one has ended.
+    /// Opens a child of `parent`, or a root if `parent` has ended.
     pub(super) fn child(&mut self, parent: Key, mut plan: Plan) -> Key {
-        let Some(above) = self.open.get_mut(&parent) else { return self.root(plan) };
-        above.last = above.last.max(plan.at);
+        let Some(parent_span) = self.open.get_mut(&parent) else { return self.root(plan) };
+        parent_span.last = parent_span.last.max(plan.at);
         mirror_links(&mut plan);
-        plan.links.append(&mut above.links);
-        let (tracer, anchor) = (Arc::clone(&above.tracer), above.anchor);
-        let (context, logged) = (above.context, above.logged);
-        match above.recorder {
+        plan.links.append(&mut parent_span.links);
+        let (tracer, anchor) = (Arc::clone(&parent_span.tracer), parent_span.anchor);
+        let (context, log_context) = (parent_span.context, parent_span.log_context);
+        match parent_span.recorder {
             Recorder::Provider(_) => self.start(plan, Some(parent), context, tracer, anchor),
             Recorder::Memory(_) => self.draft(plan, Some(parent), context.trace_id, tracer, anchor),
-            Recorder::Nobody => {
-                self.insert(Open::silent(plan.at, Some(parent), logged, tracer, anchor))
-            }
+            Recorder::Noop => self.insert(OpenSpan::unrecorded(
+                plan.at,
+                Some(parent),
+                log_context,
+                tracer,
+                anchor,
+            )),
         }
     }
 
@@ -363,23 +310,23 @@ impl Tree {
         &mut self,
         plan: Plan,
         parent: Option<Key>,
-        above: TraceContext,
+        parent_span: TraceContext,
         tracer: Arc<BoxedTracer>,
         anchor: Anchor,
     ) -> Key {
-        let (at, cut) = (plan.at, plan.cut.clone());
+        let (at, early_end) = (plan.at, plan.early_end.clone());
         let builder = builder(plan, anchor);
-        let (recorder, context) = recorder::start(&tracer, builder, above, parent.is_none());
+        let (recorder, context) = recorder::start(&tracer, builder, parent_span, parent.is_none());
         self.has_contexts = context.is_valid();
         if context.is_valid() {
-            self.remember(context.trace_id, anchor);
+            self.remember_anchor(context.trace_id, anchor);
         }
-        let logged = if context.is_valid() { context } else { above };
-        let silent = Open::silent(at, parent, logged, tracer, anchor);
-        self.insert(Open { recorder, context, cut, ..silent })
+        let log_context = if context.is_valid() { context } else { parent_span };
+        let unrecorded = OpenSpan::unrecorded(at, parent, log_context, tracer, anchor);
+        self.insert(OpenSpan { recorder, context, early_end, ..unrecorded })
     }
 
-    fn insert(&mut self, open: Open) -> Key {
+    fn insert(&mut self, open: OpenSpan) -> Key {
         if let Some(oldest) =
             self.open.keys().next().copied().filter(|_| self.open.len() >= OPEN_MAX)
         {
@@ -392,7 +339,7 @@ impl Tree {
         key
     }
 
-    fn remember(&mut self, trace: u128, anchor: Anchor) {
+    fn remember_anchor(&mut self, trace: u128, anchor: Anchor) {
         if self.anchors.iter().any(|(known, _)| *known == trace) {
             return;
         }
@@ -402,47 +349,42 @@ impl Tree {
         self.anchors.push_back((trace, anchor));
     }
 
-    /// Whether the span is open.
     pub(super) fn is_open(&self, key: Key) -> bool {
         self.open.contains_key(&key)
     }
 
-    /// Whether anything is open below the span.
     pub(super) fn has_children(&self, key: Key) -> bool {
         self.open.values().any(|open| open.parent == Some(key))
     }
 
-    /// The context that a request below this span carries; none where nobody records.
+    /// The context that a request under this span carries; `NONE` if the span is not recorded.
     pub(super) fn context(&self, key: Key) -> TraceContext {
         self.open.get(&key).map_or(TraceContext::NONE, |open| open.context)
     }
 
-    /// The context that a log line names.
-    pub(super) fn logged(&self, key: Key) -> TraceContext {
-        self.open.get(&key).map_or(TraceContext::NONE, |open| open.logged)
+    pub(super) fn log_context(&self, key: Key) -> TraceContext {
+        self.open.get(&key).map_or(TraceContext::NONE, |open| open.log_context)
     }
 
-    /// A point in time as the span's anchor places it, in seconds since 1970.
+    /// Converts `at` to Unix seconds with the span's anchor.
     pub(super) fn wall_seconds(&self, key: Key, at: Time) -> Option<f64> {
         let wall = self.open.get(&key)?.anchor.wall(at);
         wall.duration_since(SystemTime::UNIX_EPOCH).ok().map(|since| since.as_secs_f64())
     }
 
-    /// Adds an attribute. Each may be set once only: twice is exported twice.
+    /// Adds an attribute. Set each key only once: a repeated key is exported twice.
     pub(super) fn set(&mut self, key: Key, attribute: KeyValue) {
         if let Some(open) = self.open.get_mut(&key) {
             open.recorder.set(attribute);
         }
     }
 
-    /// Gives the span a name that says what became of it.
     pub(super) fn rename(&mut self, key: Key, name: impl Into<String>) {
         if let Some(open) = self.open.get_mut(&key) {
             open.recorder.rename(name.into());
         }
     }
 
-    /// Adds an event.
     pub(super) fn event(
         &mut self,
         key: Key,
@@ -462,24 +404,24 @@ impl Tree {
         open.recorder.event(name, open.anchor.wall(at), attributes);
     }
 
-    /// Adds a link to a span that is open. That of a root sits on a child, as in [`Tree::root`].
+    /// Adds a link to an open span. A root's link goes on a child, as in [`Tree::root`].
     pub(super) fn link(&mut self, key: Key, relation: &'static str, to: TraceContext) {
         let Some(open) = self.open.get_mut(&key).filter(|_| to.is_valid()) else { return };
         open.recorder.set(mirror(relation, to));
         let is_root = open.parent.is_none();
-        let bearer = match self.open.values_mut().find(|open| open.parent == Some(key)) {
+        let holder = match self.open.values_mut().find(|open| open.parent == Some(key)) {
             Some(child) if is_root => Some(child),
             _ => self.open.get_mut(&key),
         };
-        let Some(bearer) = bearer else { return };
-        if bearer.parent.is_none() {
-            bearer.links.push((relation, to));
+        let Some(holder) = holder else { return };
+        if holder.parent.is_none() {
+            holder.links.push((relation, to));
         } else {
-            bearer.recorder.link(to, vec![keys::code(keys::LINK_TYPE, relation)]);
+            holder.recorder.link(to, vec![keys::code(keys::LINK_TYPE, relation)]);
         }
     }
 
-    /// Marks the span as failed. For calls and writes only: a lost election is an outcome.
+    /// Sets an error status. Not for a lost election, which is a normal outcome.
     pub(super) fn fail(&mut self, key: Key, error: &'static str, description: String) {
         if let Some(open) = self.open.get_mut(&key) {
             open.recorder.set(keys::code(keys::ERROR_TYPE, error));
@@ -487,16 +429,14 @@ impl Tree {
         }
     }
 
-    /// Ends the span, and first its children: what is still open then says so, and stretches
-    /// nothing.
+    /// Ends the span. Its open children are ended early first.
     pub(super) fn end(&mut self, key: Key, at: Time) {
         self.end_children(key, at);
         let Some(mut open) = self.open.remove(&key) else { return };
-        // What took no time at all on the node's clock still lasts a nanosecond: Jaeger calls it a
-        // negative duration, and warns, otherwise.
+        // A span lasts at least a nanosecond, because Jaeger warns of zero as a negative duration.
         let at = open.last.max(at).max(open.start + Duration::from_nanos(1));
-        if let Some(above) = open.parent.and_then(|parent| self.open.get_mut(&parent)) {
-            above.last = above.last.max(at);
+        if let Some(parent_span) = open.parent.and_then(|parent| self.open.get_mut(&parent)) {
+            parent_span.last = parent_span.last.max(at);
         }
         if open.events_dropped > 0 {
             open.recorder.set(keys::count("raft.events.dropped", open.events_dropped));
@@ -509,20 +449,20 @@ impl Tree {
         }
     }
 
-    /// Ends what is open below the span.
+    /// Ends the open children early, except those that outlive their parent.
     pub(super) fn end_children(&mut self, key: Key, at: Time) {
-        let ends = |open: &Open| open.parent == Some(key) && !open.cut.outlasts;
-        let below: Vec<Key> =
+        let ends = |open: &OpenSpan| open.parent == Some(key) && !open.early_end.outlives_parent;
+        let children: Vec<Key> =
             self.open.iter().filter(|(_, open)| ends(open)).map(|(key, _)| *key).collect();
-        for child in below {
-            self.cut(child, at);
+        for child in children {
+            self.end_early(child, at);
         }
     }
 
-    /// Ends the span before what it waited for has come, and lets it say so.
-    pub(super) fn cut(&mut self, key: Key, at: Time) {
+    /// Ends the span as its [`EarlyEnd`] describes.
+    pub(super) fn end_early(&mut self, key: Key, at: Time) {
         let Some(open) = self.open.get_mut(&key) else { return };
-        let Cut { attributes, failure, at: ended, .. } = std::mem::take(&mut open.cut);
+        let EarlyEnd { attributes, failure, at: ended, .. } = std::mem::take(&mut open.early_end);
         attributes.into_iter().for_each(|attribute| open.recorder.set(attribute));
         if let Some(failure) = failure {
             open.recorder.fail(failure);
@@ -530,17 +470,20 @@ impl Tree {
         self.end(key, ended.unwrap_or(at));
     }
 
-    /// Changes how the span ends if what it waits for does not come.
-    pub(super) fn set_cut(&mut self, key: Key, cut: Cut) {
+    pub(super) fn set_early_end(&mut self, key: Key, early_end: EarlyEnd) {
         if let Some(open) = self.open.get_mut(&key) {
-            open.cut = cut;
+            open.early_end = early_end;
         }
     }
 
-    /// Gives up what had no news for long: something was lost, and memory is not.
+    /// Abandons stale spans, so that a lost event cannot leak memory.
     pub(super) fn sweep(&mut self, now: Time) {
-        let stale: Vec<Key> =
-            self.open.iter().filter(|(_, o)| now.since(o.last) > STALE).map(|(k, _)| *k).collect();
+        let stale: Vec<Key> = self
+            .open
+            .iter()
+            .filter(|(_, o)| now.since(o.last) > STALE_AFTER)
+            .map(|(k, _)| *k)
+            .collect();
         for key in stale {
             self.abandon(key);
         }
@@ -549,23 +492,24 @@ impl Tree {
     fn abandon(&mut self, key: Key) {
         let last = self.open.get(&key).map_or(Time::ZERO, |open| open.last);
         self.set(key, keys::flag("raft.span.abandoned", true));
-        self.cut(key, last);
+        self.end_early(key, last);
     }
 
-    /// Ends everything: the node has left.
+    /// Ends all spans, when the node stops.
     pub(super) fn end_all(&mut self, at: Time) {
         while let Some(key) = self.topmost() {
-            self.cut(key, at);
+            self.end_early(key, at);
         }
     }
 
-    /// A span that is below no open one.
+    /// Returns a span without an open parent.
     fn topmost(&self) -> Option<Key> {
-        let is_topmost = |open: &Open| open.parent.is_none_or(|above| !self.is_open(above));
+        let is_topmost =
+            |open: &OpenSpan| open.parent.is_none_or(|parent_span| !self.is_open(parent_span));
         self.open.iter().find(|(_, open)| is_topmost(open)).map(|(key, _)| *key)
     }
 
-    /// Ends everything at its last news: the node is gone, nobody knows when.
+    /// Ends each span at its last activity, for a node that vanished at an unknown time.
     pub(super) fn abandon_all(&mut self) {
         while let Some(key) = self.topmost() {
             self.abandon(key);
@@ -582,12 +526,11 @@ impl fmt::Debug for Tree {
     }
 }
 
-/// Lets the span say where its links lead.
+/// Repeats each link's trace id as an attribute of the span.
 fn mirror_links(plan: &mut Plan) {
     plan.attributes.extend(plan.links.iter().map(|(relation, to)| mirror(relation, *to)));
 }
 
-/// The span that the plan describes.
 fn builder(plan: Plan, anchor: Anchor) -> SpanBuilder {
     let link = |(relation, to)| {
         Link::new(span_context(to, true), vec![keys::code(keys::LINK_TYPE, relation)], 0)
@@ -599,27 +542,9 @@ fn builder(plan: Plan, anchor: Anchor) -> SpanBuilder {
         .with_links(plan.links.into_iter().map(link).collect())
 }
 
-/// A link once more, as an attribute.
+/// Returns the attribute that repeats a link's trace id.
 fn mirror(relation: &'static str, to: TraceContext) -> KeyValue {
     KeyValue::new(keys::mirror(relation), format!("{:032x}", to.trace_id))
-}
-
-pub(in crate::telemetry) fn span_context(context: TraceContext, remote: bool) -> SpanContext {
-    SpanContext::new(
-        TraceId::from(context.trace_id),
-        SpanId::from(context.span_id),
-        TraceFlags::new(context.flags),
-        remote,
-        TraceState::default(),
-    )
-}
-
-pub(in crate::telemetry) fn trace_context(context: &SpanContext) -> TraceContext {
-    TraceContext {
-        trace_id: u128::from_be_bytes(context.trace_id().to_bytes()),
-        span_id: u64::from_be_bytes(context.span_id().to_bytes()),
-        flags: context.trace_flags().to_u8(),
-    }
 }
 
 #[cfg(test)]
@@ -628,7 +553,7 @@ mod tests {
 
     /// The API without a provider gives a span the context of its parent: that of another node.
     #[test]
-    fn a_span_that_nobody_records_has_no_context_of_its_own() {
+    fn an_unrecorded_span_has_no_context_of_its_own() {
         let clocks: Clocks = Arc::new(|| Anchor { wall: SystemTime::UNIX_EPOCH, at: Time::ZERO });
         let mut tree = Tree::new(Source::Nowhere, clocks, Arc::default());
         let plan = || Plan {
@@ -637,15 +562,15 @@ mod tests {
             at: Time(1),
             attributes: Vec::new(),
             links: Vec::new(),
-            cut: Cut::default(),
+            early_end: EarlyEnd::default(),
         };
         let remote = TraceContext { trace_id: 1, span_id: 2, flags: 1 };
         let served = tree.serve(remote, plan());
         assert_eq!(tree.context(served), TraceContext::NONE);
-        assert_eq!(tree.logged(served), remote, "a log line may still name the caller");
-        let below = tree.child(served, plan());
-        assert_eq!((tree.context(below), tree.logged(below)), (TraceContext::NONE, remote));
+        assert_eq!(tree.log_context(served), remote, "a log line may still name the caller");
+        let child = tree.child(served, plan());
+        assert_eq!((tree.context(child), tree.log_context(child)), (TraceContext::NONE, remote));
         tree.end(served, Time(2));
-        assert!(!tree.is_open(served) && !tree.is_open(below));
+        assert!(!tree.is_open(served) && !tree.is_open(child));
     }
 }

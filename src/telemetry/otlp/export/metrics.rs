@@ -15,23 +15,22 @@ use opentelemetry_sdk::metrics::exporter::PushMetricExporter;
 use opentelemetry_sdk::metrics::{PeriodicReader, SdkMeterProvider, Temporality};
 use tokio::runtime::Handle;
 
-use super::answer::{Answer, Failure, Kind, backoff};
 use super::client::Client;
-use super::{Courier, Destination, OWN_SCOPE};
+use super::response::{ExportResult, Failure, FailureKind, backoff};
+use super::{Destination, ExportRuntime, OWN_SCOPE};
 use crate::telemetry::otlp::settings::Resolved;
 
-/// How often an export without deltas is retried.
 const RETRIES: u32 = 3;
 
-impl Courier {
-    /// A meter provider that exports there in the background.
+impl ExportRuntime {
+    /// Builds a meter provider that exports to `to` in the background.
     pub(in crate::telemetry::otlp) fn meters(
         &self,
         to: &Arc<Destination>,
         resource: Resource,
         settings: &Resolved,
     ) -> SdkMeterProvider {
-        let exporter = Measurements {
+        let exporter = MetricsExporter {
             client: Client::new(to),
             runtime: self.handle.clone(),
             closed: Arc::clone(&self.closed),
@@ -44,22 +43,24 @@ impl Courier {
     }
 }
 
-/// Measurements are borrowed, so the SDK's thread polls their export, within the courier's runtime.
+/// Exports one provider's metrics. They are borrowed, so the SDK's thread polls the export, inside
+/// the export runtime's context.
 #[derive(Debug)]
-struct Measurements {
+struct MetricsExporter {
     client: Client,
     runtime: Handle,
     closed: Arc<RwLock<bool>>,
     temporality: Temporality,
-    /// Whether the collector may be one for traces only.
+    /// Whether the collector may accept only traces, so that "not found" is not a failure.
     optional: bool,
-    /// Until when the collector wants no request, and the failure with which it said so.
+    /// The end of the collector's throttle, and the failure that announced it.
     throttle: Mutex<Option<(Instant, Failure)>>,
 }
 
-impl Measurements {
-    /// An export with delta points is retried until the shutdown, because no other repeats them.
-    async fn send(&self, metrics: &ResourceMetrics, deltas: usize) -> Answer {
+impl MetricsExporter {
+    /// Sends with retries. An export with delta points is retried until the shutdown, because no
+    /// later export repeats them.
+    async fn send(&self, metrics: &ResourceMetrics, deltas: usize) -> ExportResult {
         let (to, began) = (&self.client.to, Instant::now());
         let mut failures = 0_u32;
         loop {
@@ -67,10 +68,10 @@ impl Measurements {
                 return Err(failure);
             }
             let (throttle, failure) = match self.client.metrics(metrics).await {
-                Err(failure @ Failure { kind: Kind::Retryable(throttle), .. }) => {
+                Err(failure @ Failure { kind: FailureKind::Retryable(throttle), .. }) => {
                     (throttle, failure)
                 }
-                answer => return answer,
+                result => return result,
             };
             *self.throttle() = Some((Instant::now() + throttle, failure.clone()));
             failures = failures.saturating_add(1);
@@ -78,7 +79,7 @@ impl Measurements {
             if failures <= RETRIES && began.elapsed() + pause <= to.route.timeout {
                 tokio::time::sleep(pause).await;
             } else if deltas > 0 && !to.closing.is_cancelled() {
-                to.news.failed(&failure.reason, 0, deltas);
+                to.reporter.failed(&failure.reason, 0, deltas);
                 to.closing.run_until_cancelled(tokio::time::sleep(pause)).await;
             } else {
                 return Err(failure);
@@ -86,7 +87,7 @@ impl Measurements {
         }
     }
 
-    /// If the exporter's own count of losses was among the lost deltas, the next export has it again.
+    /// Adds the exporter's own loss counts again if they were among the lost deltas.
     fn count_again(&self, metrics: &ResourceMetrics) {
         let own = metrics.scope_metrics().filter(|scope| scope.scope().name() == OWN_SCOPE);
         for metric in own.flat_map(|scope| scope.metrics()) {
@@ -95,7 +96,7 @@ impl Measurements {
             {
                 for point in sum.data_points() {
                     let attributes: Vec<_> = point.attributes().cloned().collect();
-                    self.client.to.news.count_as(&attributes, point.value());
+                    self.client.to.reporter.count_as(&attributes, point.value());
                 }
             }
         }
@@ -106,7 +107,7 @@ impl Measurements {
     }
 }
 
-/// How many data points are lost if this export fails.
+/// Returns the number of data points that are lost if this export fails.
 fn delta_points(metrics: &ResourceMetrics) -> usize {
     fn count<T>(data: &MetricData<T>) -> usize {
         let (temporality, points) = match data {
@@ -126,12 +127,12 @@ fn delta_points(metrics: &ResourceMetrics) -> usize {
     points.sum()
 }
 
-impl PushMetricExporter for Measurements {
+impl PushMetricExporter for MetricsExporter {
     async fn export(&self, metrics: &ResourceMetrics) -> OTelSdkResult {
-        let (Destination { news, unsettled, .. }, deltas) =
+        let (Destination { reporter, pending, .. }, deltas) =
             (&*self.client.to, delta_points(metrics));
         let mut export = pin!(self.send(metrics, deltas));
-        let answer = poll_fn(|context| {
+        let result = poll_fn(|context| {
             let closed = self.closed.read().unwrap_or_else(PoisonError::into_inner);
             if *closed {
                 return Poll::Ready(Err(OTelSdkError::AlreadyShutdown));
@@ -140,25 +141,27 @@ impl PushMetricExporter for Measurements {
             export.as_mut().poll(context).map(Ok)
         });
         let deltas = deltas as u64;
-        unsettled.fetch_add(deltas, Ordering::Relaxed);
-        let answer = answer.await;
-        unsettled.fetch_sub(deltas, Ordering::Relaxed);
-        match answer? {
+        pending.fetch_add(deltas, Ordering::Relaxed);
+        let result = result.await;
+        pending.fetch_sub(deltas, Ordering::Relaxed);
+        match result? {
             Ok(mut accepted) => {
-                // No request has more, and sums must not overflow.
+                // Clamp the collector's count, so that sums cannot overflow.
                 accepted.rejected = accepted.rejected.min(u32::MAX.into());
-                news.count("data_point", accepted.rejected);
-                news.accepted(&accepted);
+                reporter.count("data_point", accepted.rejected);
+                reporter.accepted(&accepted);
             }
-            Err(Failure { kind: Kind::NotFound, .. }) if self.optional => news.not_taken(),
+            Err(Failure { kind: FailureKind::NotFound, .. }) if self.optional => {
+                reporter.unsupported();
+            }
             Err(Failure { kind, mut reason }) => {
-                if kind == Kind::NotFound {
+                if kind == FailureKind::NotFound {
                     reason += "; check the endpoint and its path (usually /v1/metrics over HTTP), \
                         or set OTEL_METRICS_EXPORTER=none";
                 }
                 self.count_again(metrics);
-                news.count("data_point", deltas);
-                news.failed(&reason, deltas, 0);
+                reporter.count("data_point", deltas);
+                reporter.failed(&reason, deltas, 0);
                 return Err(OTelSdkError::InternalFailure("the export failed".to_owned()));
             }
         }

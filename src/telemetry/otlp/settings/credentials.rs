@@ -1,4 +1,4 @@
-//! Credentials in headers and URLs: sent, and never printed.
+//! Builds the request headers, and keeps credentials out of printed text.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use percent_encoding::percent_decode_str;
 
 use super::environment::Environment;
-use super::route::Signal;
+use super::signal::Signal;
 
 /// A value that `Debug` does not show.
 #[derive(Clone, PartialEq, Eq)]

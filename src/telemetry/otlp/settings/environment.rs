@@ -1,18 +1,17 @@
-//! Variables, and what is wrong with their values.
+//! Reads environment variables, and collects notes on invalid values.
 
 use std::fmt::Display;
 
-/// A setting that leaves no way to export. Nothing is guessed in its place.
+/// A setting that makes exporting impossible, and has no fallback.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in super::super) struct Unusable {
+pub(in super::super) struct InvalidSetting {
     /// The variable, or `endpoint` for an argument.
     pub(in super::super) name: String,
     pub(in super::super) value: String,
-    /// What is wrong, and what works.
     pub(in super::super) reason: String,
 }
 
-/// The variables, and what there is to say about them.
+/// A source of variables, and the notes collected while reading them.
 pub(in super::super) struct Environment<'a> {
     variable: &'a dyn Fn(&str) -> Option<String>,
     notes: Vec<String>,
@@ -23,53 +22,59 @@ impl<'a> Environment<'a> {
         Environment { variable, notes: Vec::new() }
     }
 
-    /// A value that says something: an empty one is as good as none.
-    pub(super) fn set(&self, name: &str) -> Option<String> {
+    /// Returns the trimmed value. An empty variable counts as unset.
+    pub(super) fn get(&self, name: &str) -> Option<String> {
         (self.variable)(name).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
     }
 
-    /// The value for one signal, with the variable that it is from: that of the signal goes before
-    /// the general one.
-    pub(super) fn of_signal(&self, signal: &str, what: &str) -> Option<(String, String)> {
-        let names =
-            [format!("OTEL_EXPORTER_OTLP_{signal}_{what}"), format!("OTEL_EXPORTER_OTLP_{what}")];
-        names.into_iter().find_map(|name| self.set(&name).map(|value| (name, value)))
+    /// Returns the name and value of the signal's variable, or else of the general one.
+    pub(super) fn of_signal(&self, signal: &str, suffix: &str) -> Option<(String, String)> {
+        let names = [
+            format!("OTEL_EXPORTER_OTLP_{signal}_{suffix}"),
+            format!("OTEL_EXPORTER_OTLP_{suffix}"),
+        ];
+        names.into_iter().find_map(|name| self.get(&name).map(|value| (name, value)))
     }
 
-    /// Said once, though two signals may ask for the same.
+    /// Adds a note, unless the other signal has already added the same.
     pub(super) fn note(&mut self, note: String) {
         if !self.notes.contains(&note) {
             self.notes.push(note);
         }
     }
 
-    /// A number, where it is set and is one; else the default holds.
-    pub(super) fn number(&mut self, name: &str, what: &str, default: impl Display) -> Option<u64> {
-        let value = self.set(name)?;
+    /// Parses a number. An invalid value gives `None`, and a note that `default` is used.
+    pub(super) fn number(
+        &mut self,
+        name: &str,
+        expected: &str,
+        default: impl Display,
+    ) -> Option<u64> {
+        let value = self.get(name)?;
         let number = value.parse().ok();
         if number.is_none() {
-            self.note(format!("{name}={value} is not {what}: {default} is used"));
+            self.note(format!("{name}={value} is not {expected}: {default} is used"));
         }
         number
     }
 
-    /// The same where 0 makes no sense.
+    /// Like [`number`](Self::number), but 0 is invalid too.
     pub(super) fn positive(
         &mut self,
         name: &str,
-        what: &str,
+        expected: &str,
         default: impl Display,
     ) -> Option<u64> {
-        let number = self.number(name, what, &default)?;
+        let number = self.number(name, expected, &default)?;
         if number == 0 {
             self.note(format!("{name}=0 must be at least 1: {default} is used"));
         }
         (number > 0).then_some(number)
     }
 
-    /// A boolean, where it is set. The specification reads every value but `true` as false.
-    pub(super) fn truth(&mut self, name: &str) -> Option<bool> {
-        let value = self.set(name)?;
+    /// Parses a boolean. The specification reads every value but `true` as false.
+    pub(super) fn boolean(&mut self, name: &str) -> Option<bool> {
+        let value = self.get(name)?;
         Some(value.to_ascii_lowercase().parse().unwrap_or_else(|_| {
             self.note(format!("{name}={value} is neither true nor false: false is used"));
             false

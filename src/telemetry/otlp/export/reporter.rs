@@ -1,4 +1,4 @@
-//! The log lines about exports that fail, and the count of what is lost.
+//! Logs failed exports at a limited rate, and counts the lost items.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -7,23 +7,22 @@ use std::time::Instant;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Counter;
 
-use super::answer::Accepted;
+use super::response::Accepted;
 use crate::telemetry::TARGET;
 use crate::telemetry::otlp::outage::Outage;
 use crate::telemetry::otlp::settings::{Route, Secret};
 
-/// Longer text from a collector is cut.
 const REASON_CHARS_MAX: usize = 300;
 
-/// Reports what becomes of one signal on its way to one collector, for all providers together.
+/// Reports the export results of one signal to one collector, for all providers together.
 #[derive(Debug)]
-pub(in crate::telemetry::otlp) struct News {
+pub(in crate::telemetry::otlp) struct Reporter {
     signal: &'static str,
     endpoint: String,
     /// A collector may quote a credential that it refuses.
     secrets: Secret<Vec<String>>,
     state: Mutex<State>,
-    not_taken: AtomicBool,
+    unsupported: AtomicBool,
     /// `raft.telemetry.dropped` of the application, for losses that belong to no group.
     counter: OnceLock<Counter<u64>>,
 }
@@ -37,12 +36,12 @@ struct State {
     lost: u64,
     /// Losses that no line has reported yet, and the newest reason.
     unreported: Option<(u64, String)>,
-    /// Why the newest export did not arrive in full.
+    /// The reason why the newest export did not arrive in full.
     problem: Option<String>,
 }
 
 impl State {
-    fn lose(&mut self, count: u64, reason: &str) {
+    fn record_loss(&mut self, count: u64, reason: &str) {
         if count > 0 {
             self.lost = self.lost.saturating_add(count);
             let before = self.unreported.take().map_or(0, |(before, _)| before);
@@ -51,19 +50,19 @@ impl State {
     }
 }
 
-impl News {
-    pub(super) fn new(signal: &'static str, route: &Route) -> News {
-        News {
+impl Reporter {
+    pub(super) fn new(signal: &'static str, route: &Route) -> Reporter {
+        Reporter {
             signal,
             endpoint: route.endpoint.clone(),
             secrets: route.secrets.clone(),
             state: Mutex::default(),
-            not_taken: AtomicBool::new(false),
+            unsupported: AtomicBool::new(false),
             counter: OnceLock::new(),
         }
     }
 
-    pub(in crate::telemetry::otlp) fn count_in(&self, counter: Counter<u64>) {
+    pub(in crate::telemetry::otlp) fn set_drop_counter(&self, counter: Counter<u64>) {
         let _ = self.counter.set(counter);
     }
 
@@ -78,21 +77,21 @@ impl News {
         }
     }
 
-    /// How many items were lost so far.
     pub(in crate::telemetry::otlp) fn lost(&self) -> u64 {
         self.state().lost
     }
 
-    /// Why the newest export did not arrive in full.
+    /// Describes why the newest export did not arrive in full.
     pub(super) fn problem(&self) -> Option<String> {
         let problem = self.state().problem.clone()?;
         Some(format!("export to {} fails: {problem}", self.endpoint))
     }
 
-    /// Jaeger and Tempo take traces only: sending both there loses nothing, and is logged once.
-    pub(super) fn not_taken(&self) {
+    /// Logs once that the collector does not accept this signal. Jaeger and Tempo take only traces,
+    /// so this is not a loss.
+    pub(super) fn unsupported(&self) {
         let (signal, endpoint) = (self.signal, self.endpoint.as_str());
-        if !self.not_taken.swap(true, Ordering::Relaxed) {
+        if !self.unsupported.swap(true, Ordering::Relaxed) {
             tracing::info!(
                 name: "raft.telemetry.not_taken",
                 target: TARGET,
@@ -103,38 +102,38 @@ impl News {
         }
     }
 
-    /// Logs nothing yet, because a span may end inside a `tracing` subscriber.
-    pub(super) fn lose(&self, count: u64, reason: &str) {
+    /// Records a loss without logging it yet, because a span may end inside a `tracing` subscriber.
+    pub(super) fn record_loss(&self, count: u64, reason: &str) {
         let mut state = self.state();
         state.outage.add(count);
-        state.lose(count, reason);
+        state.record_loss(count, reason);
     }
 
-    /// An export failed, which `lost` items do not survive, while `waiting` ones are retried.
+    /// Reports a failed export: `lost` items are dropped, and `waiting` ones will be retried.
     pub(super) fn failed(&self, reason: &str, lost: u64, waiting: usize) {
         let (signal, endpoint) = (self.signal, self.endpoint.as_str());
         let reason = self.printable(reason);
         let mut state = self.state();
         state.problem = Some(reason.clone());
-        state.lose(lost, &reason);
-        let lasts = state.outage.fail(Instant::now(), lost);
+        state.record_loss(lost, &reason);
+        let outage = state.outage.fail(Instant::now(), lost);
         drop(state);
-        if let Some(lasts) = lasts {
+        if let Some(outage) = outage {
             let retried = if waiting > 0 { format!(", {waiting} queued") } else { String::new() };
             tracing::warn!(
                 name: "raft.telemetry.export_failed",
                 target: TARGET,
                 endpoint,
                 signal,
-                lost = lasts.lost,
+                lost = outage.lost,
                 waiting,
-                "{signal} cannot be exported to {endpoint}: {reason} (for {lasts}{retried})"
+                "{signal} cannot be exported to {endpoint}: {reason} (for {outage}{retried})"
             );
         }
         self.report_losses();
     }
 
-    /// The collector took an export, or a part of it.
+    /// Reports an export that the collector accepted in full or in part.
     pub(super) fn accepted(&self, accepted: &Accepted) {
         let (signal, endpoint, now) = (self.signal, self.endpoint.as_str(), Instant::now());
         let message = self.printable(&accepted.message);
@@ -143,20 +142,20 @@ impl News {
             why => format!("rejected by the collector: {why}"),
         });
         let mut state = self.state();
-        let over = state.outage.succeed(now);
+        let ended = state.outage.succeed(now);
         let warns =
             rejected.is_none() && !message.is_empty() && state.warnings.fail(now, 0).is_some();
         state.problem.clone_from(&rejected);
         drop(state);
-        if let Some(over) = over {
-            // At the level of what it ends, so that the same people read it.
+        if let Some(ended) = ended {
+            // WARN like the failure that it ends, so that the same log filter shows both.
             tracing::warn!(
                 name: "raft.telemetry.export_resumed",
                 target: TARGET,
                 endpoint,
                 signal,
-                lost = over.lost,
-                "{signal} are exported to {endpoint} again (after {over})"
+                lost = ended.lost,
+                "{signal} are exported to {endpoint} again (after {ended})"
             );
         }
         if warns {
@@ -169,17 +168,17 @@ impl News {
             );
         }
         if let Some(rejected) = rejected {
-            self.lose(accepted.rejected, &rejected);
+            self.record_loss(accepted.rejected, &rejected);
         }
         self.report_losses();
     }
 
-    /// The last line: whatever the rate limit has held back, and what was still queued.
+    /// Logs the losses that the rate limit held back, and the items still queued at shutdown.
     pub(in crate::telemetry::otlp) fn close(&self, abandoned: u64) {
         if abandoned > 0 {
             let problem = self.state().problem.clone();
             let problem = problem.unwrap_or_else(|| "no response in time".to_owned());
-            self.lose(abandoned, &format!("still queued at shutdown: {problem}"));
+            self.record_loss(abandoned, &format!("still queued at shutdown: {problem}"));
         }
         self.state().losses = Outage::default();
         self.report_losses();
@@ -205,7 +204,7 @@ impl News {
         );
     }
 
-    /// One line of limited length, without credentials.
+    /// Returns `text` as one line of limited length, without credentials.
     fn printable(&self, text: &str) -> String {
         let hide = |text: String, secret: &String| text.replace(secret, "***");
         let text = self.secrets.0.iter().fold(text.to_owned(), hide);

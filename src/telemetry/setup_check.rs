@@ -1,9 +1,9 @@
-//! Finds set-ups that lose elections, warns of each once in a process, and keeps the answer for
+//! Detects telemetry set-ups that lose election spans, warns of each once per process, and supplies
 //! [`Status::telemetry`](crate::status::Status::telemetry).
 
 use std::mem::ManuallyDrop;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use opentelemetry::Context;
 use tracing_opentelemetry::{OpenTelemetrySpanExt, SetParentError};
@@ -13,29 +13,32 @@ use crate::observer::TelemetryProbe;
 use crate::status::TelemetryStatus;
 use crate::types::TraceContext;
 
-/// What became of the spans of one node.
+/// Asks the built-in exporter why spans do not arrive. Set by the first `telemetry::init`.
+pub(super) static EXPORT_PROBLEM: OnceLock<fn(are_recorded: bool) -> Option<String>> =
+    OnceLock::new();
+
+/// Tracks whether one node's spans are recorded.
 #[derive(Debug)]
-pub(super) struct Checkup {
+pub(super) struct SetupCheck {
     origin: Origin,
-    found: Mutex<Found>,
+    finding: Mutex<Finding>,
 }
 
-/// Who chose the tracer provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// Nobody: the global one, by default.
+    /// The global provider, by default.
     Default,
     /// The application asked for the global one.
     Global,
-    /// The application gave one.
+    /// The application passed a provider.
     Given,
     /// `telemetry::init`, which reports its own settings.
     Init,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Found {
-    Nothing,
+enum Finding {
+    NoSpanYet,
     NoProvider,
     Recorded,
     /// Final: a sampler that keeps the next trace still loses others.
@@ -45,38 +48,38 @@ enum Found {
 const NOT_SAMPLED: &str = "the tracer provider's sampler drops election spans: wrap it with \
     hustings::telemetry::ElectionSampler::new(sampler) (feature `otel-sdk`)";
 
-impl Checkup {
-    pub(super) fn new(origin: Origin) -> Checkup {
-        Checkup { origin, found: Mutex::new(Found::Nothing) }
+impl SetupCheck {
+    pub(super) fn new(origin: Origin) -> SetupCheck {
+        SetupCheck { origin, finding: Mutex::new(Finding::NoSpanYet) }
     }
 
-    /// Takes the context that the provider gave to the first span of a trace.
+    /// Updates the finding from the context that the provider gave to a root span.
     pub(super) fn record_root(&self, root: TraceContext) {
-        let mut found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
-        *found = match *found {
-            Found::NotSampled => return,
-            _ if !root.is_valid() => Found::NoProvider,
-            _ if root.is_sampled() => Found::Recorded,
-            _ => Found::NotSampled,
+        let mut finding = self.finding.lock().unwrap_or_else(PoisonError::into_inner);
+        *finding = match *finding {
+            Finding::NotSampled => return,
+            _ if !root.is_valid() => Finding::NoProvider,
+            _ if root.is_sampled() => Finding::Recorded,
+            _ => Finding::NotSampled,
         };
     }
 
-    /// Logs what the election that has just begun or ended is missing. Not done earlier, since
-    /// providers may be installed after the elector has started.
+    /// Logs set-up problems. Called when an election starts or the leader changes, and no earlier,
+    /// because providers may be installed after the elector starts.
     pub(super) fn warn(&self, lacks_meter_provider: impl FnOnce() -> bool) {
         static WARNED: [AtomicBool; 3] = [const { AtomicBool::new(false) }; 3];
         let is_first = |kind: usize| !WARNED[kind].swap(true, Ordering::Relaxed);
         if self.origin == Origin::Init {
             return;
         }
-        let found = self.found();
-        if found == Found::NoProvider && is_first(0) {
+        let finding = self.finding();
+        if finding == Finding::NoProvider && is_first(0) {
             log_missing_provider(self.origin);
         }
-        if found == Found::NotSampled && is_first(1) {
+        if finding == Finding::NotSampled && is_first(1) {
             tracing::warn!(name: "raft.telemetry.not_sampled", target: TARGET, "{NOT_SAMPLED}");
         }
-        if found == Found::Recorded && lacks_meter_provider() && is_first(2) {
+        if finding == Finding::Recorded && lacks_meter_provider() && is_first(2) {
             tracing::warn!(
                 name: "raft.telemetry.meter_provider_missing",
                 target: TARGET,
@@ -87,38 +90,35 @@ impl Checkup {
         }
     }
 
-    fn found(&self) -> Found {
-        *self.found.lock().unwrap_or_else(PoisonError::into_inner)
+    fn finding(&self) -> Finding {
+        *self.finding.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl TelemetryProbe for Checkup {
+impl TelemetryProbe for SetupCheck {
     fn status(&self) -> TelemetryStatus {
-        let found = self.found();
-        if let Some(problem) = exporter_problem(self.origin, found) {
+        let finding = self.finding();
+        if let Some(problem) = exporter_problem(self.origin, finding) {
             return TelemetryStatus::not_exported("exporter", problem);
         }
-        match found {
-            Found::Nothing => TelemetryStatus::unknown("no span has been started yet"),
-            Found::NoProvider => TelemetryStatus::not_exported("no_provider", no_provider()),
-            Found::NotSampled => TelemetryStatus::not_exported("not_sampled", NOT_SAMPLED),
-            Found::Recorded if self.origin == Origin::Init => {
+        match finding {
+            Finding::NoSpanYet => TelemetryStatus::unknown("no span has been started yet"),
+            Finding::NoProvider => TelemetryStatus::not_exported("no_provider", no_provider()),
+            Finding::NotSampled => TelemetryStatus::not_exported("not_sampled", NOT_SAMPLED),
+            Finding::Recorded if self.origin == Origin::Init => {
                 TelemetryStatus::exported("the built-in exporter reports no failure")
             }
-            Found::Recorded => TelemetryStatus::exported(
+            Finding::Recorded => TelemetryStatus::exported(
                 "spans go to the application's tracer provider; hustings cannot see whether they arrive",
             ),
         }
     }
 }
 
-/// What keeps the exporter of `telemetry::init` from delivering, if the spans go there.
-fn exporter_problem(_origin: Origin, _found: Found) -> Option<String> {
-    #[cfg(feature = "otlp")]
-    if _origin != Origin::Given {
-        return super::otlp::export_problem(_origin != Origin::Init && _found != Found::NoProvider);
-    }
-    None
+/// Returns why the exporter of `telemetry::init` is not delivering, if the spans go there.
+fn exporter_problem(origin: Origin, finding: Finding) -> Option<String> {
+    let export_problem = EXPORT_PROBLEM.get().filter(|_| origin != Origin::Given)?;
+    export_problem(origin != Origin::Init && finding != Finding::NoProvider)
 }
 
 fn no_provider() -> String {
@@ -129,9 +129,9 @@ fn no_provider() -> String {
     )
 }
 
-/// A warning where OpenTelemetry is evidently in use, and otherwise a hint.
+/// Logs at WARN if OpenTelemetry is evidently in use, and otherwise at INFO.
 fn log_missing_provider(origin: Origin) {
-    let problem = exporter_problem(origin, Found::NoProvider);
+    let problem = exporter_problem(origin, Finding::NoProvider);
     let sign = sign_of_opentelemetry(origin, problem.is_some());
     let (opentelemetry, fix) = (OPENTELEMETRY_VERSION, problem.unwrap_or_else(no_provider));
     match sign {
@@ -177,7 +177,7 @@ pub(crate) fn has_batch_processor() -> bool {
         .any(|name| name.starts_with(b"OpenTelemetry.T"))
 }
 
-/// The layer answers only questions about a span. This one is never closed, and so never exported.
+/// Detects the layer with a probe span, which is never closed and so never exported.
 fn has_layer() -> bool {
     let span =
         ManuallyDrop::new(tracing::info_span!(target: TARGET, parent: None, "hustings.probe"));

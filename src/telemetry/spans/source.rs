@@ -1,0 +1,50 @@
+//! Selects the tracer provider that a node's spans go to.
+
+use std::fmt;
+use std::sync::Arc;
+
+use opentelemetry::global::{self, BoxedTracer, ObjectSafeTracerProvider};
+use opentelemetry::trace::noop::NoopTracer;
+
+use crate::message::Identity;
+use crate::telemetry::scope;
+
+pub(in crate::telemetry) type Provider = Arc<dyn ObjectSafeTracerProvider + Send + Sync>;
+
+/// Selects the provider for an incarnation of a node; `None` exports nothing.
+pub(super) type Finder = Arc<dyn Fn(&Identity) -> Option<Provider> + Send + Sync>;
+
+#[derive(Clone)]
+pub(super) enum Source {
+    Global,
+    /// The application's provider.
+    Given(Provider),
+    /// A provider per incarnation, so that its resource can name the node.
+    #[cfg_attr(not(feature = "otlp"), allow(dead_code))]
+    ByIdentity(Finder),
+    Nowhere,
+}
+
+impl Source {
+    /// Returns a new tracer. A cached one from before the SDK was installed would never record.
+    pub(super) fn tracer(&self) -> Arc<BoxedTracer> {
+        Arc::new(match self {
+            Source::Given(provider) => BoxedTracer::new(provider.boxed_tracer(scope())),
+            Source::Global => global::tracer_with_scope(scope()),
+            Source::ByIdentity(_) | Source::Nowhere => {
+                BoxedTracer::new(Box::new(NoopTracer::new()))
+            }
+        })
+    }
+}
+
+impl fmt::Debug for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Source::Global => "Global",
+            Source::Given(_) => "Given",
+            Source::ByIdentity(_) => "ByIdentity",
+            Source::Nowhere => "Nowhere",
+        })
+    }
+}
