@@ -110,6 +110,17 @@ impl Step<'_> {
     }
 }
 
+/// Totals of a run so far.
+#[derive(Debug)]
+pub(crate) struct Counts {
+    /// Terms with an exclusive leader.
+    pub(crate) exclusive: usize,
+    /// Terms with a leader.
+    pub(crate) elections: usize,
+    /// Committed records.
+    pub(crate) commits: usize,
+}
+
 /// All checkers, and the first violation.
 #[derive(Debug)]
 pub(crate) struct Checker {
@@ -185,9 +196,12 @@ impl Checker {
         }
     }
 
-    /// How many exclusive terms, elections and commits the run has seen.
-    pub(crate) fn seen(&self) -> (usize, usize, usize) {
-        (self.claims.seen(), self.elections.seen(), self.records.seen())
+    pub(crate) fn counts(&self) -> Counts {
+        Counts {
+            exclusive: self.claims.seen(),
+            elections: self.elections.seen(),
+            commits: self.records.seen(),
+        }
     }
 
     /// A process starts with that recovered state. A new disk may have promised `least`.

@@ -242,6 +242,11 @@ impl Cluster {
         self.hosts[at].disk.durable()
     }
 
+    /// Whether the disk at `at` has stored its admission (D2).
+    pub(crate) fn is_admitted(&self, at: usize) -> bool {
+        self.durable(at).is_some_and(|state| state.votes_above.is_some())
+    }
+
     /// One direction of a link.
     pub(crate) fn link(&mut self, from: usize, to: usize) -> &mut LinkOptions {
         self.network.link_mut(from, to)

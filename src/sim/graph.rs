@@ -23,7 +23,6 @@ use super::{Cluster, Detail};
 use crate::config::Timing;
 use crate::event::Role;
 use crate::node::{Input, Node};
-use crate::quorum::quorum;
 use crate::sim::cluster::options::{DiskOptions, LinkOptions};
 use crate::types::{Term, Time};
 
@@ -329,9 +328,4 @@ fn wanted_leader(cluster: &Cluster, graph: &Graph, wanted: Wanted) -> Option<(us
         fits.then(|| (at, node.term()))
     };
     (0..cluster.len()).filter_map(fits).max_by_key(|(_, term)| *term)
-}
-
-/// How many nodes make a majority.
-fn majority(nodes: usize) -> usize {
-    quorum(nodes)
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::Detail;
 use super::check::Violation;
-use super::story::command::{Change, Command, DiskChange, Setting};
+use super::story::command::{Change, Command, DiskChange, Setting, micros};
 use super::story::stage::Stage;
 use super::story::{Story, keys, print};
 use super::swarm::{self, Bias};
@@ -226,10 +226,6 @@ fn merged(commands: Vec<Command>) -> Vec<Command> {
         }
     }
     merged
-}
-
-fn micros(length: Duration) -> Duration {
-    Duration::from_micros(u64::try_from(length.as_micros()).unwrap_or(u64::MAX))
 }
 
 /// The same with fewer faults, the simplest first.

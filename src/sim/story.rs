@@ -24,6 +24,7 @@ mod diff;
 mod expect;
 pub(crate) mod keys;
 mod parse;
+mod premises;
 pub(crate) mod print;
 mod require;
 pub(crate) mod stage;

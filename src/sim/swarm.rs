@@ -12,6 +12,7 @@ mod draw;
 mod mix;
 mod phases;
 
+use super::check::Counts;
 use super::story::command::{Command, Setting};
 use super::story::print;
 use super::story::stage::Stage;
@@ -114,7 +115,7 @@ pub fn run(seed: u64, bias: Bias, detail: Detail) -> Report {
 impl Report {
     /// What can be told from the cluster alone.
     pub(super) fn of(seed: u64, cluster: &mut Cluster) -> Report {
-        let (exclusive, elections, commits) = cluster.checker().seen();
+        let Counts { exclusive, elections, commits } = cluster.checker().counts();
         Report {
             seed,
             fingerprint: cluster.fingerprint(),

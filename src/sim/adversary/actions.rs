@@ -174,8 +174,7 @@ impl Adversary {
     /// suffice to name it.
     fn wipe(&mut self, at: usize) {
         let nodes = self.cluster.len();
-        let named =
-            |at: usize| self.cluster.durable(at).is_some_and(|state| state.votes_above.is_some());
+        let named = |at: usize| self.cluster.is_admitted(at);
         self.founded |= (0..nodes).all(named);
         let lost = (0..nodes).filter(|other| *other != at && !named(*other)).count();
         if self.founded && lost < nodes - majority(nodes) {
@@ -194,7 +193,7 @@ impl Adversary {
         match action {
             Action::Isolate | Action::IsolateOnly => {
                 for other in others {
-                    self.cut(at, other);
+                    self.cluster.partition(at, other);
                     self.cluster.reset(other, at);
                 }
             }
@@ -202,7 +201,7 @@ impl Adversary {
                 // Who keeps its connection keeps its promise.
                 for other in others {
                     if self.rng.chance(0.6) {
-                        self.cut(at, other);
+                        self.cluster.partition(at, other);
                         self.cluster.reset(other, at);
                     }
                 }
@@ -215,14 +214,9 @@ impl Adversary {
             }
             _ => {
                 let other = others[self.rng.index(others.len())];
-                self.cut(at, other);
+                self.cluster.partition(at, other);
             }
         }
-    }
-
-    fn cut(&mut self, a: usize, b: usize) {
-        self.cluster.link(a, b).cut = true;
-        self.cluster.link(b, a).cut = true;
     }
 
     fn join_all(&mut self) {
@@ -253,9 +247,7 @@ impl Adversary {
         }
         for one in (0..self.cluster.len()).filter(|one| *one != at) {
             if self.rng.chance(0.7) {
-                let peer = self.cluster.name(at).clone();
-                self.cluster.input(one, Input::PeerClosed(peer.clone()));
-                self.cluster.input(one, Input::PeerLost { peer, refused: true });
+                self.cluster.refuse(one, at);
             }
         }
     }

@@ -136,7 +136,7 @@ impl Claims {
                 if begin >= claim.end.min(to) {
                     continue;
                 }
-                found.extend(self.is_alone(at, claim, (begin, to)).err().map(|it| ("E1", it)));
+                found.extend(self.is_alone(at, claim, begin, to).err().map(|it| ("E1", it)));
                 found.extend(self.in_order(at, claim, begin).err().map(|it| ("F1", it)));
             }
         }
@@ -172,7 +172,8 @@ impl Claims {
         &self,
         at: usize,
         claim: &Claim,
-        (begin, to): (Time, Time),
+        begin: Time,
+        to: Time,
     ) -> Result<(), (Time, String)> {
         for (other, claims) in self.claims.iter().enumerate().skip(at + 1) {
             for rival in claims {

@@ -180,6 +180,14 @@ impl Cluster {
         }
     }
 
+    /// Gives `from` evidence that `to` has crashed, whether or not it has: a closed connection and
+    /// a refused reconnect.
+    pub(crate) fn refuse(&mut self, from: usize, to: usize) {
+        let peer = self.name(to).clone();
+        self.input(from, Input::PeerClosed(peer.clone()));
+        self.input(from, Input::PeerLost { peer, refused: true });
+    }
+
     /// Hosts that are connected to `at`, and receive from it, learn that it has died.
     pub(super) fn end_connections_to(&mut self, at: usize) {
         for from in 0..self.hosts.len() {

@@ -61,7 +61,7 @@ impl User {
         if self.work.is_some() {
             self.read_guard_while_working(now, led)
         } else {
-            self.plan(now, led?)
+            led.and_then(|(term, lease)| self.plan(now, term, lease))
         }
     }
 
@@ -84,7 +84,7 @@ impl User {
         Some(Intent::End(now + linger))
     }
 
-    fn plan(&mut self, now: Time, (term, lease): (Term, &Lease)) -> Option<Intent> {
+    fn plan(&mut self, now: Time, term: Term, lease: &Lease) -> Option<Intent> {
         let when = self.options.start?;
         if self.planned == Some(term) || lease.revoked || lease.committed_at == Time::NEVER {
             return None;

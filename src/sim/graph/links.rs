@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use super::{majority, name};
+use super::name;
+use crate::quorum::quorum;
 
 /// The most nodes a graph can have: its links are the bits of one word.
 const NODES_MAX: usize = 8;
@@ -86,7 +87,7 @@ impl Graph {
     #[must_use]
     pub fn is_quorum_connected(&self, at: usize) -> bool {
         let both = |other: &usize| *other == at || (self.has(at, *other) && self.has(*other, at));
-        (0..self.nodes).filter(both).count() >= majority(self.nodes)
+        (0..self.nodes).filter(both).count() >= quorum(self.nodes)
     }
 
     /// Whether any node is.

@@ -116,7 +116,7 @@ impl History {
     /// The first one is kept.
     pub(super) fn report(&self, property: &'static str, text: String) {
         let time = self.executor.now();
-        lock(&self.entries).violation.get_or_insert(Violation { property, time, text });
+        lock(&self.entries).report(time, property, text);
     }
 
     pub(super) fn note(&self, name: &NodeId, what: &str) {
@@ -164,7 +164,7 @@ impl History {
                     "term {} has two leaders: {first} and {}",
                     event.term.0, event.who.node
                 );
-                entries.violation.get_or_insert(Violation { property: "S1", time: now, text });
+                entries.report(now, "S1", text);
             }
         }
     }
@@ -195,16 +195,14 @@ impl History {
         let (fence, exclusive) = (lead.fence().get(), lead.started_when() == StartWhen::Exclusive);
         let now = self.executor.now();
         let entries = &mut *lock(&self.entries);
-        let fail = |violation: &mut Option<Violation>, property, text| {
-            violation.get_or_insert(Violation { property, time: now, text });
-        };
+
         if let Some((old, _)) =
             entries.given[at].iter().find(|(old, token)| *old != fence && !token.is_cancelled())
         {
             let text = format!(
                 "member {at} has work of term {fence}, and was not told that {old} is lost"
             );
-            fail(&mut entries.violation, "F2", text);
+            entries.report(now, "F2", text);
         }
         if entries.given[at].iter().all(|(old, _)| *old != fence) {
             entries.given[at].push((fence, lead.token()));
@@ -215,19 +213,19 @@ impl History {
         {
             let text =
                 format!("member {at} has work of term {fence} while that of {} runs", old.fence);
-            fail(&mut entries.violation, "F2", text);
+            entries.report(now, "F2", text);
         }
         let (old, until) = entries.orphan;
         if exclusive && now < until {
             let text = format!("member {at} begins with fence {fence} beside the orphan of {old}");
-            fail(&mut entries.violation, "E1", text);
+            entries.report(now, "E1", text);
         }
         if exclusive && fence < entries.highest {
             let text = format!(
                 "member {at} begins with fence {fence} after an act with {}",
                 entries.highest
             );
-            fail(&mut entries.violation, "F1", text);
+            entries.report(now, "F1", text);
         }
         entries.next += 1;
         let number = entries.next;
@@ -260,14 +258,14 @@ impl History {
                 "member {at} acts with {fence} while member {} works exclusively with {}",
                 work.at, work.fence
             );
-            entries.violation.get_or_insert(Violation { property: "E1", time: now, text });
+            entries.report(now, "E1", text);
         }
         if fence < entries.highest {
             let text = format!(
                 "member {at} acts exclusively with fence {fence} after an act with {}",
                 entries.highest
             );
-            entries.violation.get_or_insert(Violation { property: "E1", time: now, text });
+            entries.report(now, "E1", text);
         }
         entries.highest = entries.highest.max(fence);
         true
@@ -287,6 +285,12 @@ impl History {
         entries.calls.insert(number, Call { at, what, left: bound });
         entries.log.user_action(now, at, 0, what);
         Entry { history: self.clone(), what: Kind::Call(number) }
+    }
+}
+
+impl Entries {
+    fn report(&mut self, time: Time, property: &'static str, text: String) {
+        self.violation.get_or_insert(Violation { property, time, text });
     }
 }
 

@@ -34,8 +34,13 @@ impl Machine {
     }
 
     /// The threads that the library has started, the newest of a name last.
-    pub(super) fn threads(&self) -> Vec<LaneId> {
+    fn threads(&self) -> Vec<LaneId> {
         lock(&self.threads).clone()
+    }
+
+    /// The library's threads, then the user's runtime.
+    pub(super) fn lanes(&self) -> Vec<LaneId> {
+        self.threads().into_iter().chain([self.user]).collect()
     }
 
     /// The newest thread of that name.
@@ -60,7 +65,7 @@ impl Machine {
 
     /// Ends all threads of the process.
     pub(super) fn kill(&self) {
-        for lane in self.threads().into_iter().chain([self.user]) {
+        for lane in self.lanes() {
             self.executor.end(lane);
         }
     }

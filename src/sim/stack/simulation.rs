@@ -396,7 +396,7 @@ impl Simulation {
         for at in 0..self.names.len() {
             self.disks[at].set_options(DiskOptions::well());
             if let Some(process) = &self.processes[at] {
-                for lane in process.machine.threads().into_iter().chain([process.machine.user]) {
+                for lane in process.machine.lanes() {
                     self.executor.resume(lane);
                 }
             }
@@ -435,7 +435,7 @@ impl Simulation {
                     format!("member {} was given up in its start, and listens", process.at),
                 );
             }
-            let threads = process.machine.threads().into_iter().chain([process.machine.user]);
+            let threads = process.machine.lanes();
             if let Some(lane) = threads.into_iter().find(|lane| self.executor.tasks(*lane) > 0) {
                 let text = format!(
                     "member {} left tasks on its thread {}",

@@ -133,20 +133,16 @@ impl Process {
 
     fn spawn_users(&self) {
         if self.usage.work.is_some() {
-            let own = self.clone();
-            self.spawn(async move { own.contend().await });
+            self.spawn(self.clone().contend());
         }
         if self.usage.campaigns {
-            let own = self.clone();
-            self.spawn(async move { own.campaign().await });
+            self.spawn(self.clone().campaign());
         }
         if self.usage.orders {
-            let own = self.clone();
-            self.spawn(async move { own.give_orders().await });
+            self.spawn(self.clone().give_orders());
         }
         if self.usage.changes_fitness {
-            let own = self.clone();
-            self.spawn(async move { own.change_fitness().await });
+            self.spawn(self.clone().change_fitness());
         }
         if self.usage.follows_streams {
             self.follow_streams();

@@ -64,6 +64,17 @@ impl Setting {
 /// One direction of a link.
 pub(crate) type Way = (usize, usize);
 
+/// Both ways of all links.
+pub(crate) fn every_way(machines: usize) -> Vec<Way> {
+    let all = 0..machines;
+    all.clone().flat_map(|a| all.clone().map(move |b| (a, b))).filter(|(a, b)| a != b).collect()
+}
+
+/// Rounds down to whole microseconds, the resolution of a script.
+pub(crate) fn micros(duration: Duration) -> Duration {
+    Duration::from_micros(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
+}
+
 /// One command.
 #[derive(Debug, Clone)]
 pub(crate) enum Command {
@@ -178,6 +189,14 @@ pub(crate) struct Inject {
     pub(crate) last: Option<RecordId>,
     /// The members of the record that a heartbeat brings.
     pub(crate) members: Vec<NodeId>,
+}
+
+impl Inject {
+    /// A request under the sender's own identity, with no record given.
+    pub(crate) fn new(way: Way, body: RequestBody, term: Term) -> Inject {
+        let (from, cluster, incarnation, last, members) = Default::default();
+        Inject { way, body, term, from, cluster, incarnation, last, members }
+    }
 }
 
 /// A condition, perhaps negated, over all events or those since the mark.

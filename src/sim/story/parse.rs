@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::command::{
     Change, Command, Compare, DiskChange, EventText, Expectation, Fact, How, Misconfigured,
-    Setting, Show, Way,
+    Setting, Show, Way, every_way,
 };
 use super::{Line, OUTPUT, Story};
 use crate::config::{Config, Timing};
@@ -413,8 +413,7 @@ impl Parser {
     }
 
     fn all_ways(&self) -> Vec<Way> {
-        let all = 0..self.setting.names().len();
-        all.clone().flat_map(|a| all.clone().map(move |b| (a, b))).filter(|(a, b)| a != b).collect()
+        every_way(self.setting.nodes.len())
     }
 }
 

@@ -175,8 +175,7 @@ impl Stage {
     /// suffice to name it.
     fn lose(&mut self, at: usize) {
         let cluster = &self.cluster;
-        let named =
-            |at: usize| cluster.durable(at).is_some_and(|state| state.votes_above.is_some());
+        let named = |at: usize| cluster.is_admitted(at);
         self.founded |= (0..self.founders).all(named);
         let (own, machines) = (cluster.name(at), 0..cluster.len());
         let bears = |voters: &BTreeSet<NodeId>| {
@@ -194,12 +193,9 @@ impl Stage {
 
     fn refuse(&mut self, from: usize, to: usize) {
         // With `trust refused` a refusal proves a death: a false one would break the rules.
-        if self.cluster.config(from).trust_connection_refused {
-            return;
+        if !self.cluster.config(from).trust_connection_refused {
+            self.cluster.refuse(from, to);
         }
-        let peer = self.cluster.name(to).clone();
-        self.cluster.input(from, Input::PeerClosed(peer.clone()));
-        self.cluster.input(from, Input::PeerLost { peer, refused: true });
     }
 
     /// Ends all faults but cut links: links and disks are quick, and every founder runs.

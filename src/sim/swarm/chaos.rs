@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::draw::{every_way, micros, rate, reading, star, user};
+use super::draw::{rate, reading, star, user};
 use super::{Bias, Broken, Swarm};
 use crate::message::RequestBody;
 use crate::node::Input;
@@ -13,7 +13,7 @@ use crate::record::RecordId;
 use crate::sim::Death;
 use crate::sim::cluster::options::DiskOptions;
 use crate::sim::rng::Rng;
-use crate::sim::story::command::{Change, Command, DiskChange, Inject, Way};
+use crate::sim::story::command::{Change, Command, DiskChange, Inject, Way, every_way, micros};
 use crate::types::{NodeId, Term, Time};
 
 /// A disturbance.
@@ -94,20 +94,8 @@ impl Act {
                     AskPromise, Campaign, Crash, Cut, Open, Refuse, Reset, ResetAndCut, Resign,
                     Start, Transfer,
                 };
-                [
-                    Crash,
-                    Start,
-                    Cut,
-                    Open,
-                    Reset,
-                    ResetAndCut,
-                    Refuse,
-                    Campaign,
-                    Resign,
-                    Transfer,
-                    AskPromise,
-                ]
-                .contains(&self)
+                let faults = [Crash, Start, Cut, Open, Reset, ResetAndCut, Refuse];
+                faults.contains(&self) || [Campaign, Resign, Transfer, AskPromise].contains(&self)
             }
             Bias::Disks => {
                 use Act::{Campaign, Crash, Cut, Lose, Open, Proclaim, Reset, SlowDisk, Start};
@@ -133,20 +121,6 @@ pub(super) struct Chaos {
     pub(super) rng: Rng,
     /// Commands for later, in the order of time.
     pub(super) later: BTreeMap<(Time, u64), Command>,
-}
-
-impl Default for Chaos {
-    fn default() -> Self {
-        Chaos {
-            bias: Bias::None,
-            disk: DiskOptions::steady(Duration::ZERO),
-            weights: Vec::new(),
-            pace: Duration::ZERO,
-            length: Duration::ZERO,
-            rng: Rng::stream(0, "chaos"),
-            later: BTreeMap::new(),
-        }
-    }
 }
 
 impl Chaos {
@@ -439,16 +413,8 @@ impl Swarm {
                 index: last.index + ahead,
             })
         };
-        let mut inject = Inject {
-            way: (from, at),
-            body: bodies[rng.index(bodies.len())].clone(),
-            term: Term(node.term().0 + 1),
-            from: None,
-            cluster: None,
-            incarnation: None,
-            last,
-            members: Vec::new(),
-        };
+        let body = bodies[rng.index(bodies.len())].clone();
+        let mut inject = Inject { last, ..Inject::new((from, at), body, Term(node.term().0 + 1)) };
         let stranger = "stranger";
         match rng.below(5) {
             0 => inject.cluster = Some("elsewhere".to_owned()),

@@ -6,7 +6,7 @@ use super::Bias;
 use crate::elector::StartWhen;
 use crate::sim::cluster::options::UserOptions;
 use crate::sim::rng::Rng;
-use crate::sim::story::command::Way;
+use crate::sim::story::command::{Way, micros};
 use crate::types::{Time, nanos};
 
 /// A user: it may start early or late, go on when it must stop, end by itself, or never work.
@@ -36,17 +36,6 @@ pub(super) fn rate(drift_ppm: u32, rng: &mut Rng) -> i32 {
 /// What a clock shows when its machine boots.
 pub(super) fn reading(rng: &mut Rng) -> Time {
     Time(nanos(Duration::from_micros(1 + rng.below(10_000_000))))
-}
-
-/// Both ways of all links.
-pub(super) fn every_way(machines: usize) -> Vec<Way> {
-    let all = 0..machines;
-    all.clone().flat_map(|a| all.clone().map(move |b| (a, b))).filter(|(a, b)| a != b).collect()
-}
-
-/// Stories know whole microseconds.
-pub(super) fn micros(duration: Duration) -> Duration {
-    Duration::from_micros(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
 }
 
 /// All links of one machine, both ways.

@@ -1,15 +1,18 @@
 //! What a seed draws before it begins: its setting, the options of links, disks and users, and how
 //! chaos acts.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Bias;
 use super::chaos::{ACTS, Act, Chaos};
-use super::draw::{every_way, micros, rate, reading, user};
+use super::draw::{rate, reading, user};
 use crate::config::Timing;
 use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions};
 use crate::sim::rng::Rng;
-use crate::sim::story::command::{Change, Command, DiskChange, Misconfigured, Setting};
+use crate::sim::story::command::{
+    Change, Command, DiskChange, Misconfigured, Setting, every_way, micros,
+};
 
 const NAMES: [&str; 7] = ["a", "b", "c", "d", "e", "f", "g"];
 /// Machines that are no members at first.
@@ -47,15 +50,8 @@ pub(super) fn draw(seed: u64, bias: Bias) -> Mix {
         let ppm = if drifts { rate(setting.timing.drift_ppm, &mut rng) } else { 0 };
         setup.push(Command::Boot(at, reading(&mut rng), ppm));
     }
-    let chaos = Chaos {
-        bias,
-        disk,
-        weights,
-        pace,
-        length,
-        rng: Rng::stream(seed, "chaos"),
-        ..Chaos::default()
-    };
+    let (rng, later) = (Rng::stream(seed, "chaos"), BTreeMap::new());
+    let chaos = Chaos { bias, disk, weights, pace, length, rng, later };
     Mix { setting, setup, chaos }
 }
 

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::draw::{every_way, micros, star};
+use super::draw::star;
 use super::{Broken, Swarm};
 use crate::message::RequestBody;
 use crate::node::Input;
 use crate::sim::Death;
 use crate::sim::cluster::options::{DiskOptions, LinkOptions};
 use crate::sim::rng::Rng;
-use crate::sim::story::command::{Change, Command, DiskChange, Inject, Require};
+use crate::sim::story::command::{Change, Command, DiskChange, Inject, Require, every_way, micros};
 use crate::types::Term;
 
 impl Swarm {
@@ -179,16 +179,7 @@ impl Swarm {
         let body = bodies[rng.index(bodies.len())].clone();
         let term = Term(rng.below(term.0.max(1)));
         let (from, to) = if rng.chance(0.5) { (from, to) } else { (to, from) };
-        Command::Inject(Inject {
-            way: (from, to),
-            body,
-            term,
-            from: None,
-            cluster: None,
-            incarnation: None,
-            last: None,
-            members: Vec::new(),
-        })
+        Command::Inject(Inject::new((from, to), body, term))
     }
 
     /// V7.

@@ -59,7 +59,7 @@ impl Simulation {
         for process in self.processes.iter().flatten() {
             if rng.chance(0.8) {
                 let span = rng.between((PERIOD / 20, PERIOD * 6 / 10));
-                for lane in process.machine.threads().into_iter().chain([process.machine.user]) {
+                for lane in process.machine.lanes() {
                     self.executor.stall(lane, span);
                 }
             }

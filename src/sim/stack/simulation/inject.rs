@@ -47,9 +47,9 @@ impl Simulation {
             FaultKind::Others => {
                 self.stand(at, "its other threads stand", span, |process| process.machine.others());
             }
-            FaultKind::Process => self.stand(at, "is stopped", span, |process| {
-                process.machine.threads().into_iter().chain([process.machine.user]).collect()
-            }),
+            FaultKind::Process => {
+                self.stand(at, "is stopped", span, |process| process.machine.lanes())
+            }
             FaultKind::Dies => {
                 self.kill(at);
                 self.back[at] = Some(self.executor.now() + span);

@@ -21,16 +21,7 @@ impl Parser {
             "timeout_now" => RequestBody::TimeoutNow,
             _ => return Err(words.unread(KINDS)),
         };
-        let mut inject = Inject {
-            way,
-            body,
-            term: Term::default(),
-            from: None,
-            cluster: None,
-            incarnation: None,
-            last: None,
-            members: Vec::new(),
-        };
+        let mut inject = Inject::new(way, body, Term::default());
         while !words.is_over() {
             const KEYS: &str =
                 "term=, last=TERM.INDEX, members=NAME,.., from=, cluster= or incarnation=";

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::Parsed;
-use super::words::{Words, duration};
+use super::words::{Words, duration, probability};
 use crate::elector::StartWhen;
 use crate::sim::cluster::options::UserOptions;
 use crate::sim::story::command::Require;
@@ -102,8 +102,4 @@ fn range(text: &str) -> Option<(Duration, Duration)> {
         }
         None => duration(text).map(|one| (one, one)),
     }
-}
-
-fn probability(text: &str) -> Option<f64> {
-    text.parse().ok().filter(|number| (0.0..=1.0).contains(number))
 }

@@ -146,10 +146,7 @@ impl<'a> Words<'a> {
     pub(super) fn probability(&mut self) -> Parsed<f64> {
         const EXPECTED: &str = "a probability, 0 to 1";
         let word = self.word(EXPECTED)?;
-        word.parse()
-            .ok()
-            .filter(|number| (0.0..=1.0).contains(number))
-            .ok_or_else(|| self.unread(EXPECTED))
+        probability(word).ok_or_else(|| self.unread(EXPECTED))
     }
 
     pub(super) fn ppm(&mut self) -> Parsed<i32> {
@@ -185,6 +182,10 @@ impl<'a> Words<'a> {
         let (file, line) = (self.file.to_owned(), self.line);
         ParseError { file, line, column, expected: expected.to_owned(), found: found.to_owned() }
     }
+}
+
+pub(super) fn probability(text: &str) -> Option<f64> {
+    text.parse().ok().filter(|number| (0.0..=1.0).contains(number))
 }
 
 /// A rate: parts per million, less than a half.

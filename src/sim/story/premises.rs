@@ -1,0 +1,123 @@
+//! The premises of the liveness properties, evaluated on the state of the cluster.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::stage::Stage;
+use crate::config::Timing;
+use crate::record::Record;
+use crate::sim::check::arithmetic::majority;
+use crate::sim::cluster::options::FaultOptions;
+use crate::types::NodeId;
+
+/// How long messages from before the calm may still arrive, in election timeouts.
+const AFTERMATH: u32 = 12;
+impl Stage {
+    /// Whether there are no faults but cut links: delays and writes take less than a tenth of an
+    /// election timeout, and clocks are within their bound.
+    pub(super) fn is_calm(&mut self) -> bool {
+        let (tenth, drift) = (self.et / 10, self.cluster.timing.drift_ppm);
+        let cluster = &mut self.cluster;
+        let quiet = *cluster.faults() == FaultOptions::default();
+        quiet
+            && (0..cluster.len()).all(|at| {
+                let links = (0..cluster.len()).all(|to| {
+                    let link = cluster.network.link(at, to);
+                    link.delay.1 <= tenth && link.loss + link.duplicate + link.tail == 0.0
+                });
+                let host = &cluster.hosts[at];
+                let disk = &host.disk.options;
+                let quick = disk.write.1 <= tenth && disk.slow + disk.fail + disk.full == 0.0;
+                let true_to = host.clock.ppm().unsigned_abs() <= drift;
+                let mended = !host.failed || host.process.is_none();
+                let healthy =
+                    mended && host.version.is_none() && host.user.options.length.is_none();
+                links && quick && true_to && healthy && !cluster.is_paused(at)
+            })
+    }
+
+    /// Whether every founder and every member runs, and can reach every other.
+    pub(super) fn is_whole(&self) -> bool {
+        let needed: Vec<usize> = (0..self.cluster.len()).filter(|at| self.is_needed(*at)).collect();
+        let reaches_all = |a: usize| needed.iter().all(|b| a == *b || self.cluster.is_open(a, *b));
+        needed.iter().all(|at| self.cluster.node(*at).is_some() && reaches_all(*at))
+    }
+
+    /// Whether a machine is a founder, or a member by some record.
+    pub(super) fn is_needed(&self, at: usize) -> bool {
+        at < self.founders
+            || self.memberships().iter().any(|voters| voters.contains(self.cluster.name(at)))
+    }
+
+    /// A node with two-way links to a majority of nodes that may vote, itself included, whichever
+    /// record is in force.
+    pub(crate) fn quorum_connected(&self, open: &dyn Fn(usize, usize) -> bool) -> Option<usize> {
+        (0..self.cluster.len()).find(|at| self.is_quorum_connected(*at, open))
+    }
+
+    pub(crate) fn is_quorum_connected(
+        &self,
+        at: usize,
+        open: &dyn Fn(usize, usize) -> bool,
+    ) -> bool {
+        let memberships = self.memberships();
+        !memberships.is_empty()
+            && self.may_vote(at)
+            && memberships.iter().all(|voters| {
+                let reached = voters.iter().filter(|voter| self.reaches(at, voter, open)).count();
+                voters.contains(self.cluster.name(at)) && reached >= majority(voters.len())
+            })
+    }
+
+    fn reaches(&self, at: usize, voter: &NodeId, open: &dyn Fn(usize, usize) -> bool) -> bool {
+        let Some(to) = self.cluster.find(voter.as_str()) else { return false };
+        self.may_vote(to) && (to == at || open(at, to))
+    }
+
+    pub(super) fn may_vote(&self, at: usize) -> bool {
+        self.cluster.is_admitted(at) && self.cluster.node(at).is_some() && !self.is_leaving(at)
+    }
+
+    /// The voters by every record that a process or a disk holds.
+    pub(super) fn memberships(&self) -> BTreeSet<BTreeSet<NodeId>> {
+        let machines = 0..self.cluster.len();
+        let kept = machines.clone().filter_map(|at| self.cluster.durable(at)?.record.as_ref());
+        let decided = machines.filter_map(|at| self.cluster.node(at)?.hard_state().record.as_ref());
+        let voters = |record: &Arc<Record>| {
+            record.members.iter().filter(|m| m.voter).map(|m| m.node.clone()).collect()
+        };
+        kept.chain(decided).map(voters).collect()
+    }
+
+    /// V4 and V5: whether nobody has reached a majority for so long that everybody must have
+    /// noticed.
+    pub(super) fn is_dark(&mut self) -> bool {
+        let reached = |voters: &BTreeSet<NodeId>, at: usize| {
+            let voting = |to: &usize| voters.contains(self.cluster.name(*to));
+            (0..self.cluster.len())
+                .filter(voting)
+                .filter(|to| at == *to || self.cluster.is_open(at, *to))
+                .count()
+        };
+        let lit = |voters: &BTreeSet<NodeId>| {
+            (0..self.cluster.len()).any(|at| reached(voters, at) >= majority(voters.len()))
+        };
+        if self.memberships().iter().any(lit) || !self.is_calm() {
+            return false;
+        }
+        let now = self.cluster.now();
+        let noticed = self.notices_within(0.04);
+        let long_calm =
+            self.calm_since.is_some_and(|since| now.since(since) >= self.et * AFTERMATH);
+        long_calm && now.since(self.links_changed) >= noticed
+    }
+
+    /// V5: a term has the timing of its leader, which may be the slowest that anybody has.
+    pub(crate) fn notices_within(&mut self, margin: f64) -> Duration {
+        let within =
+            |timing: &Timing| timing.election_timeout_min.mul_f64(1.5 + margin) + timing.heartbeat;
+        let all = (0..self.cluster.len()).map(|at| within(&self.cluster.config(at).timing));
+        all.max().unwrap_or_default()
+    }
+}
