@@ -83,7 +83,7 @@ pub fn side_by_side<T: Send>(
     numbers: std::ops::Range<u64>,
     jobs: usize,
     run: &(dyn Fn(u64) -> T + Sync),
-    taken: &mut dyn FnMut(u64, T) -> bool,
+    on_result: &mut dyn FnMut(u64, T) -> bool,
 ) {
-    run_parallel(numbers, jobs, run, taken);
+    run_parallel(numbers, jobs, run, on_result);
 }

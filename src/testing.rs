@@ -46,7 +46,7 @@ pub struct TestCluster {
     host: Arc<Host>,
     network: MemoryNetwork,
     /// Carries heartbeats, and is never paused.
-    carrier: Arc<Process>,
+    network_process: Arc<Process>,
     /// The ambient clock, which nothing else may keep alive.
     _ambient: Arc<dyn Simulated>,
     members: Vec<Member>,
@@ -112,7 +112,7 @@ impl TestClusterBuilder {
         Fut: Future<Output = Result<(), BoxError>> + Send + 'static,
     {
         let host = Host::new(self.seed);
-        let carrier = Process::new("the network".to_owned(), &host);
+        let network_process = Process::new("the network".to_owned(), &host);
         let ambient: Arc<dyn Simulated> = Process::new("a gate".to_owned(), &host);
         clock::set_ambient(Arc::downgrade(&ambient));
         let member = |number| Member {
@@ -121,9 +121,9 @@ impl TestClusterBuilder {
             service: Mutex::new(Err("has not started")),
         };
         let cluster = TestCluster {
-            network: MemoryNetwork::with_clock(self.seed, carrier.clock()),
+            network: MemoryNetwork::with_clock(self.seed, network_process.clock()),
             host,
-            carrier,
+            network_process,
             _ambient: ambient,
             members: (0..self.size).map(member).collect(),
             work: Work::new(Arc::new(move |lead| Box::pin(work(lead)))),
@@ -317,14 +317,14 @@ impl TestCluster {
                 if except.is_some() { "other " } else { "" },
                 self.leader_timeout
             );
-            let news = async {
+            let wake_up = async {
                 tokio::select! {
                     biased;
                     () = begun => {}
                     () = self.host.until(wake_at) => {}
                 }
             };
-            self.unless_panicked(news).await;
+            self.unless_panicked(wake_up).await;
         }
     }
 
@@ -403,7 +403,7 @@ impl Drop for TestCluster {
                 service.kill();
             }
         }
-        self.carrier.kill();
+        self.network_process.kill();
         self.members.iter().for_each(|member| self.network.kill(&member.name));
         if !std::thread::panicking() {
             self.check();

@@ -20,7 +20,7 @@ pub use self::triggers::Chains;
 
 use self::actions::{Action, Target};
 use self::plans::Reaction;
-use self::triggers::{Context, Memory, News};
+use self::triggers::{ChainCounter, Context, TriggerEvent};
 use super::rng::Rng;
 use super::swarm::Report;
 use super::{Cluster, Detail};
@@ -40,7 +40,7 @@ pub fn run(seed: u64, detail: Detail) -> Report {
 #[must_use]
 pub fn run_counting(seed: u64, detail: Detail) -> (Report, Chains) {
     let mut adversary = Adversary::draw(seed, detail);
-    adversary.play();
+    adversary.run();
     adversary.report(seed)
 }
 
@@ -50,8 +50,8 @@ pub fn run_counting(seed: u64, detail: Detail) -> (Report, Chains) {
 #[must_use]
 pub fn run_for_overlaps(seed: u64, detail: Detail) -> Report {
     let mut adversary = Adversary::draw(seed, detail);
-    adversary.cluster.checker().judge_overlaps_only();
-    adversary.play();
+    adversary.cluster.checker().check_overlaps_only();
+    adversary.run();
     adversary.report(seed).0
 }
 
@@ -82,7 +82,7 @@ struct Adversary {
     /// When each of the `tasks` is due, and its index.
     queue: BinaryHeap<Reverse<(Time, usize)>>,
     tasks: Vec<Task>,
-    news: Vec<News>,
+    events: Vec<TriggerEvent>,
     /// Every link that was not tampered with.
     link: LinkOptions,
     /// The promise that leaders ask for, the unit of all times here; and the longest and the
@@ -92,12 +92,12 @@ struct Adversary {
     shortest: Duration,
     /// How far a clock may be off, in parts per million.
     drift: i32,
-    trusts: bool,
+    trusts_refused: bool,
     /// Each start draws its timing anew: a rolling change that never ends.
     retimes: Option<Rng>,
-    founded: bool,
+    bootstrapped: bool,
     wipes: usize,
-    memory: Memory,
+    counter: ChainCounter,
 }
 
 impl Adversary {
@@ -109,7 +109,7 @@ impl Adversary {
         let Ok(mut cluster) = Cluster::new(seed, &NAMES[..nodes], &timing, detail) else {
             unreachable!("the names are valid");
         };
-        cluster.watch();
+        cluster.record_triggers();
         let high = timing.promise.mul_f64([0.002, 0.01, 0.05, 0.15][rng.index(4)]);
         let sometimes = |rng: &mut Rng, probability: f64, max: f64| {
             if rng.chance(probability) { rng.fraction() * max } else { 0.0 }
@@ -123,24 +123,24 @@ impl Adversary {
             tail: sometimes(&mut rng, 0.3, 0.2),
             tail_max: timing.election_timeout_min * 3,
         };
-        let lasts = timing.outlasting(timing.heartbeat + timing.round_trip_max);
+        let promise_min = timing.outlasting(timing.heartbeat + timing.round_trip_max);
         let mut adversary = Adversary {
             reactions: plans::draw(&mut rng),
             reacted: 0,
             cluster,
             queue: BinaryHeap::new(),
             tasks: Vec::new(),
-            news: Vec::new(),
+            events: Vec::new(),
             link,
             promise: timing.promise,
             longest: timing.promise_max,
-            shortest: (lasts + Duration::from_millis(1)).min(timing.promise),
+            shortest: (promise_min + Duration::from_millis(1)).min(timing.promise),
             drift: i32::try_from(drift).unwrap_or(0),
-            trusts: rng.chance(0.1),
+            trusts_refused: rng.chance(0.1),
             retimes: Some(Rng::stream(seed, "retiming")).filter(|_| seed % 4 == 3),
-            founded: false,
+            bootstrapped: false,
             wipes: 0,
-            memory: Memory::new(nodes, timing.promise),
+            counter: ChainCounter::new(nodes, timing.promise),
             rng,
         };
         adversary.set_up();
@@ -156,7 +156,7 @@ impl Adversary {
         let late_replies = if self.rng.chance(0.4) { self.rng.fraction() } else { 0.0 };
         *self.cluster.faults() = FaultOptions {
             crash_in_step: dies,
-            absence: (Duration::ZERO, promise),
+            downtime: (Duration::ZERO, promise),
             late_reply: late_replies,
             ..FaultOptions::default()
         };
@@ -168,12 +168,12 @@ impl Adversary {
             let linger = promise.mul_f64([0.0, 0.1, 1.0, 5.0][self.rng.index(4)]);
             *self.cluster.user(at) = UserOptions {
                 start: (!self.rng.chance(0.2)).then_some(when),
-                hesitation: (Duration::ZERO, promise.mul_f64([0.0, 0.3][self.rng.index(2)])),
+                start_delay: (Duration::ZERO, promise.mul_f64([0.0, 0.3][self.rng.index(2)])),
                 linger: (linger / 2, linger),
                 length: None,
             };
-            let trusts = self.trusts;
-            self.cluster.config(at).trust_connection_refused = trusts;
+            let trusts_refused = self.trusts_refused;
+            self.cluster.config(at).trust_connection_refused = trusts_refused;
             let reading = Time(1 + self.rng.below(10_000_000_000));
             let ppm = self.extreme_rate();
             self.cluster.reset_clock(at, reading, ppm);
@@ -183,16 +183,16 @@ impl Adversary {
         }
     }
 
-    fn play(&mut self) {
+    fn run(&mut self) {
         for at in 0..self.cluster.len() {
             self.cluster.start(at);
         }
         // Most seeds begin with a cluster that stands: a first start needs every member at once.
         if self.rng.chance(0.9) {
             let limit = self.promise * 8;
-            let stands = |cluster: &Cluster| (0..cluster.len()).any(|at| cluster.is_exclusive(at));
+            let is_led = |cluster: &Cluster| (0..cluster.len()).any(|at| cluster.is_exclusive(at));
             self.cluster
-                .run_until(limit, |cluster| stands(cluster) || cluster.steps() >= STEPS_MAX);
+                .run_until(limit, |cluster| is_led(cluster) || cluster.steps() >= STEPS_MAX);
         }
         let length = self.promise * (6 + u32::try_from(self.rng.below(14)).unwrap_or(0));
         let end = self.cluster.now() + length;
@@ -205,9 +205,9 @@ impl Adversary {
                 return self
                     .cluster
                     .checker()
-                    .judge(now, Err(("V10", format!("takes {STEPS_MAX} inputs"))));
+                    .report_err(now, Err(("V10", format!("takes {STEPS_MAX} inputs"))));
             }
-            self.react_to_news();
+            self.react_to_triggers();
             if self.cluster.now() >= due {
                 self.run_due_tasks();
             }
@@ -215,11 +215,11 @@ impl Adversary {
     }
 
     /// A reaction may be a trigger, too: that one is for the next time.
-    fn react_to_news(&mut self) {
-        let mut news = std::mem::take(&mut self.news);
-        self.cluster.seen(&mut news);
-        for one in news.drain(..) {
-            self.remember(one);
+    fn react_to_triggers(&mut self) {
+        let mut events = std::mem::take(&mut self.events);
+        self.cluster.take_triggers(&mut events);
+        for one in events.drain(..) {
+            self.count_chains(one);
             for at in 0..self.reactions.len() {
                 let reaction = self.reactions[at];
                 let may = reaction.trigger == one.trigger && self.reacted < REACTIONS_MAX;
@@ -228,7 +228,7 @@ impl Adversary {
                 }
             }
         }
-        self.news = news;
+        self.events = events;
     }
 
     fn react(&mut self, reaction: &Reaction, actor: usize) {
@@ -239,7 +239,7 @@ impl Adversary {
         };
         for at in targets {
             self.reacted += 1;
-            let when = now + self.span(reaction.wait);
+            let when = now + self.random_duration(reaction.wait);
             self.schedule(when, reaction.action, at);
         }
     }
@@ -262,13 +262,13 @@ impl Adversary {
         }
     }
 
-    fn remember(&mut self, news: News) {
+    fn count_chains(&mut self, event: TriggerEvent) {
         let now = self.cluster.now();
         let rival =
-            (0..self.cluster.len()).any(|at| at != news.at && self.cluster.is_exclusive(at));
-        let works_until = self.cluster.works_until(news.at);
-        let owed = self.cluster.must_wait(news.at);
-        self.memory.note(news, &Context { now, rival, works_until, owed });
+            (0..self.cluster.len()).any(|at| at != event.at && self.cluster.is_exclusive(at));
+        let works_until = self.cluster.works_until(event.at);
+        let must_wait = self.cluster.must_wait(event.at);
+        self.counter.record(event, &Context { now, rival, works_until, must_wait });
     }
 
     fn schedule(&mut self, when: Time, action: Action, at: usize) {
@@ -323,13 +323,13 @@ impl Adversary {
                 if self.rng.chance(0.6) { self.target(Target::Leader, actor) } else { actor };
             self.react(&Reaction { wait: 0.0, ..reaction }, actor);
         }
-        let next = self.cluster.now() + self.promise / 10 + self.span(4.0);
+        let next = self.cluster.now() + self.promise / 10 + self.random_duration(4.0);
         self.schedule_task(next, Task::Random);
     }
 
     fn report(mut self, seed: u64) -> (Report, Chains) {
         let report = Report { wipes: self.wipes, ..Report::of(seed, &mut self.cluster) };
-        (report, self.memory.chains)
+        (report, self.counter.chains)
     }
 }
 

@@ -88,7 +88,7 @@ impl Snapshot {
 #[derive(Debug)]
 pub(crate) struct Step<'a> {
     pub(crate) host: usize,
-    pub(crate) truth: Time,
+    pub(crate) true_time: Time,
     /// The node's clock.
     pub(crate) now: Time,
     pub(crate) before: Snapshot,
@@ -173,20 +173,20 @@ impl Checker {
     }
 
     /// From now on only E1 is judged, in true time: no two nodes lead exclusively at once.
-    pub(crate) fn judge_overlaps_only(&mut self) {
+    pub(crate) fn check_overlaps_only(&mut self) {
         self.overlaps_only = true;
     }
 
     /// Keeps the first violation.
-    pub(crate) fn judge(&mut self, time: Time, held: Held) {
-        if let Err((property, text)) = held
+    pub(crate) fn report_err(&mut self, time: Time, result: Held) {
+        if let Err((property, text)) = result
             && !self.overlaps_only
         {
             self.report(time, property, text);
         }
     }
 
-    fn judge_all<const N: usize>(&mut self, time: Time, at: usize, all: [Held; N]) {
+    fn report_errs<const N: usize>(&mut self, time: Time, at: usize, all: [Held; N]) {
         if self.overlaps_only {
             return;
         }
@@ -198,16 +198,16 @@ impl Checker {
 
     pub(crate) fn counts(&self) -> Counts {
         Counts {
-            exclusive: self.claims.seen(),
-            elections: self.elections.seen(),
-            commits: self.records.seen(),
+            exclusive: self.claims.total(),
+            elections: self.elections.total(),
+            commits: self.records.total(),
         }
     }
 
     /// A process starts with that recovered state. A new disk may have promised `least`.
     pub(crate) fn started(
         &mut self,
-        truth: Time,
+        true_time: Time,
         at: usize,
         local: Time,
         state: &HardState,
@@ -217,10 +217,10 @@ impl Checker {
         self.debts[at].started(local, state, least);
         self.claims.ended(at);
         self.records.written(&name, state).ok();
-        let held = self.elections.started(at, &name, state);
-        self.judge(truth, held);
-        let held = self.starts.started(at, &name, state, least);
-        self.judge(truth, held);
+        let result = self.elections.started(at, &name, state);
+        self.report_err(true_time, result);
+        let result = self.starts.started(at, &name, state, least);
+        self.report_err(true_time, result);
     }
 
     /// An older image of a disk was restored: what the disk did since does not count any more.
@@ -231,36 +231,36 @@ impl Checker {
     }
 
     /// The process is gone; what its disk was writing may have reached it.
-    pub(crate) fn died(&mut self, truth: Time, at: usize, disk: &Disk) {
+    pub(crate) fn died(&mut self, true_time: Time, at: usize, disk: &Disk) {
         self.claims.ended(at);
-        self.wrote(truth, at, disk);
+        self.wrote(true_time, at, disk);
     }
 
     /// A write has ended.
-    pub(crate) fn wrote(&mut self, truth: Time, at: usize, disk: &Disk) {
+    pub(crate) fn wrote(&mut self, true_time: Time, at: usize, disk: &Disk) {
         if let Some(state) = disk.durable() {
-            let held = self.records.written(&self.members[at], state);
-            self.judge(truth, held);
+            let result = self.records.written(&self.members[at], state);
+            self.report_err(true_time, result);
         }
     }
 
     /// A node has taken a step; nothing has left yet.
     pub(crate) fn step(&mut self, step: &Step<'_>, disk: &Disk) {
         // All of them, even after a violation: it may be exempt, and each checker keeps count.
-        let held = [
+        let result = [
             self.elections.step(step, disk, &self.debts[step.host]),
             self.records.step(step, disk),
             self.debts[step.host].step(step),
             self.claims.step(step),
             self.starts.step(step),
         ];
-        self.judge_all(step.truth, step.host, held);
+        self.report_errs(step.true_time, step.host, result);
     }
 
     /// What a host may claim from now on.
-    pub(crate) fn claims(&mut self, truth: Time, at: usize, host: &Host) {
-        let held = self.claims.published(truth, at, host);
-        self.judge(truth, held);
+    pub(crate) fn publish_claims(&mut self, true_time: Time, at: usize, host: &Host) {
+        let result = self.claims.published(true_time, at, host);
+        self.report_err(true_time, result);
     }
 
     /// Nothing happens from `from` to `to`.
@@ -273,17 +273,17 @@ impl Checker {
     /// A request leaves.
     pub(crate) fn request_leaves(
         &mut self,
-        truth: Time,
+        true_time: Time,
         at: usize,
         request: &Request,
         host: &Host,
     ) {
-        let held = self
+        let result = self
             .elections
             .request_leaves(at, request)
             .and_then(|()| self.records.request_leaves(at, request, host.disk.durable()))
             .and_then(|()| self.claims.request_leaves(at, request, host));
-        self.judge(truth, held);
+        self.report_err(true_time, result);
     }
 
     /// The term that an open call named.
@@ -293,20 +293,20 @@ impl Checker {
 
     /// A reply leaves.
     pub(crate) fn reply_leaves(&mut self, at: usize, leaving: &Leaving<'_>) {
-        let held = [
+        let result = [
             self.elections.reply_leaves(leaving),
             self.records.reply_leaves(leaving),
             self.debts[at].reply_leaves(leaving),
             self.starts.reply_leaves(at, leaving),
         ];
-        self.judge_all(leaving.truth, at, held);
+        self.report_errs(leaving.true_time, at, result);
     }
 }
 
 /// A reply on its way out.
 #[derive(Debug)]
 pub(crate) struct Leaving<'a> {
-    pub(crate) truth: Time,
+    pub(crate) true_time: Time,
     /// The node's clock.
     pub(crate) now: Time,
     pub(crate) call: CallId,

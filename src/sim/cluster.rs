@@ -21,7 +21,7 @@ use self::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
 use self::schedule::{Schedule, SimEvent};
 use self::telemetry::Telemetry;
 use self::user::User;
-use super::adversary::triggers::Watch;
+use super::adversary::triggers::TriggerQueue;
 use super::check::{Checker, Violation};
 use super::clock::Clock;
 use super::log::{Detail, Log};
@@ -75,11 +75,11 @@ pub struct Cluster {
     starts: u64,
     steps: u64,
     /// What an adversary reacts to, if there is one.
-    watch: Option<Watch>,
+    triggers: Option<TriggerQueue>,
     /// Who else watches, if anybody does.
     telemetry: Option<Telemetry>,
     /// Kept for its memory.
-    spare: Output,
+    spare_output: Output,
 }
 
 impl Cluster {
@@ -156,9 +156,9 @@ impl Cluster {
             codec: Rng::stream(seed, "codec"),
             starts: 0,
             steps: 0,
-            watch: None,
+            triggers: None,
             telemetry: None,
-            spare: Output::default(),
+            spare_output: Output::default(),
         })
     }
 
@@ -276,7 +276,7 @@ impl Cluster {
     pub(crate) fn set_rate(&mut self, at: usize, ppm: i32) {
         let now = self.now;
         self.hosts[at].clock.set_rate(now, ppm);
-        self.checker.claims(now, at, &self.hosts[at]);
+        self.checker.publish_claims(now, at, &self.hosts[at]);
         self.schedule_tick(at);
     }
 
@@ -308,7 +308,7 @@ impl Cluster {
         host.failed = false;
         let local = host.clock.read(self.now);
         let seed = Rng::stream(self.seed, &format!("node {at} start {}", host.starts)).next_u64();
-        let mut out = std::mem::take(&mut self.spare);
+        let mut out = std::mem::take(&mut self.spare_output);
         let node = Node::new(host.config.clone(), state.clone(), seed, local, &mut out);
         host.user.forget();
         host.process = Some(Process::new(start_id, node));
@@ -318,7 +318,7 @@ impl Cluster {
         }
         let least = host.config.timing.promise_max;
         self.checker.started(self.now, at, local, &state, least);
-        self.carry_out(at, out);
+        self.apply_output(at, out);
         for to in (0..self.hosts.len()).filter(|to| *to != at) {
             *self.network.connected(at, to) = false;
             self.schedule
@@ -394,7 +394,7 @@ impl Cluster {
     }
 
     /// The write under way at `at` ends within a millisecond.
-    pub(crate) fn hurry_write(&mut self, at: usize) {
+    pub(crate) fn finish_write_soon(&mut self, at: usize) {
         let host = &self.hosts[at];
         if let (Some(process), Some(write)) = (&host.process, host.disk.writing()) {
             let soon = self.now + Duration::from_millis(1);
@@ -478,7 +478,7 @@ impl Cluster {
     }
 
     /// Checks no property from now on: for protocols that are known not to hold them.
-    pub(crate) fn check_nothing(&mut self) {
+    pub(crate) fn disable_checks(&mut self) {
         self.checker.is_off = true;
     }
 

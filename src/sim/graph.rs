@@ -142,7 +142,7 @@ struct Run {
     /// Who led when, since the cut.
     led: Vec<(usize, Term)>,
     /// The current leader, and since when it leads.
-    held: Option<(usize, Term, Time)>,
+    current: Option<(usize, Term, Time)>,
     replaced: usize,
 }
 
@@ -156,19 +156,19 @@ impl Run {
             unreachable!("the names are valid");
         };
         let delay = et.mul_f64(0.03);
-        let rho = u64::from(timing.drift_ppm);
+        let drift = u64::from(timing.drift_ppm);
         for at in 0..nodes {
             for other in 0..nodes {
                 *cluster.link(at, other) =
                     LinkOptions { delay: (delay / 5, delay), ..LinkOptions::steady(delay) };
             }
             *cluster.disk(at) = DiskOptions::steady(et.mul_f64(0.02));
-            let ppm =
-                i32::try_from(rng.below(2 * rho)).unwrap_or(0) - i32::try_from(rho).unwrap_or(0);
+            let ppm = i32::try_from(rng.below(2 * drift)).unwrap_or(0)
+                - i32::try_from(drift).unwrap_or(0);
             cluster.set_rate(at, ppm);
         }
         if !rules.checked {
-            cluster.check_nothing();
+            cluster.disable_checks();
         }
         let cut_at = cluster.now();
         Run {
@@ -179,7 +179,7 @@ impl Run {
             rng,
             cut_at,
             led: Vec::new(),
-            held: None,
+            current: None,
             replaced: 0,
         }
     }
@@ -194,7 +194,7 @@ impl Run {
         self.watch();
         let growth = self.highest_term().0 - before.0;
         let broken = self.cluster.violation().map(ToString::to_string);
-        let settled = self.held.map(|(.., since)| since.since(self.cut_at));
+        let settled = self.current.map(|(.., since)| since.since(self.cut_at));
         let settled = settled.map(|took| took.as_secs_f64() / self.et.as_secs_f64());
         let in_time = |took: &f64| *took <= f64::from(self.rules.horizon);
         Outcome {
@@ -211,10 +211,10 @@ impl Run {
         let (et, leader) = (self.et, self.case.leader);
         let nodes = self.cluster.len();
         (0..nodes).for_each(|at| self.cluster.start(at));
-        let founded = |cluster: &Cluster| {
+        let bootstrapped = |cluster: &Cluster| {
             (0..nodes).all(|at| cluster.node(at).is_some_and(|node| !node.is_amnesiac()))
         };
-        if !self.cluster.run_until(et * 10, founded) {
+        if !self.cluster.run_until(et * 10, bootstrapped) {
             return false;
         }
         self.cluster.input(leader, Input::Campaign);
@@ -264,7 +264,7 @@ impl Run {
 
     /// Runs until a leader has stayed long enough, or it is too late.
     fn watch(&mut self) {
-        let Run { case, rules, cluster, et, cut_at, led, held, replaced, .. } = self;
+        let Run { case, rules, cluster, et, cut_at, led, current, replaced, .. } = self;
         let (graph, wanted, window) = (case.graph, rules.wanted, *et * rules.window);
         let before = leaders(cluster);
         let limit = *et * rules.horizon + window;
@@ -276,17 +276,17 @@ impl Run {
             }
             let now = cluster.now();
             let found = wanted_leader(cluster, &graph, wanted);
-            let old = held.map(|(at, term, _)| (at, term));
+            let old = current.map(|(at, term, _)| (at, term));
             if old != found {
                 *replaced += usize::from(old.is_some_and(|old| !before.contains(&old)));
-                *held = found.map(|(at, term)| (at, term, now));
+                *current = found.map(|(at, term)| (at, term, now));
             }
-            held.is_some_and(|(.., since)| now.since(since) >= window)
+            current.is_some_and(|(.., since)| now.since(since) >= window)
                 && now.since(*cut_at) >= window
         });
         let now = cluster.now();
-        if held.is_some_and(|(.., since)| now.since(since) < window) {
-            *held = None;
+        if current.is_some_and(|(.., since)| now.since(since) < window) {
+            *current = None;
         }
     }
 

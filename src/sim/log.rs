@@ -21,14 +21,14 @@ pub enum Detail {
 #[derive(Debug)]
 pub(crate) struct Log {
     detail: Detail,
-    hash: Words,
+    hash: WordHasher,
     lines: Vec<String>,
     events: Vec<Event>,
 }
 
 impl Log {
     pub(crate) fn new(detail: Detail) -> Log {
-        Log { detail, hash: Words::new(), lines: Vec::new(), events: Vec::new() }
+        Log { detail, hash: WordHasher::new(), lines: Vec::new(), events: Vec::new() }
     }
 
     pub(crate) fn fingerprint(&self) -> u64 {
@@ -51,39 +51,39 @@ impl Log {
     }
 
     /// Records an event.
-    pub(crate) fn event(&mut self, truth: Time, event: &Event) {
-        (truth, event.sequence, event.term, event.role, &event.kind).hash(&mut self.hash);
+    pub(crate) fn event(&mut self, true_time: Time, event: &Event) {
+        (true_time, event.sequence, event.term, event.role, &event.kind).hash(&mut self.hash);
         if self.detail != Detail::Hash {
             self.events.push(event.clone());
         }
         match self.detail {
             Detail::Hash => {}
             Detail::Events => self.lines.push(event.to_string()),
-            Detail::All => self.lines.push(format!("{truth} {event}")),
+            Detail::All => self.lines.push(format!("{true_time} {event}")),
         }
     }
 
     /// Records an input of a node.
-    pub(crate) fn input(&mut self, truth: Time, name: &NodeId, input: &Input) {
-        (truth, name, std::mem::discriminant(input)).hash(&mut self.hash);
+    pub(crate) fn input(&mut self, true_time: Time, name: &NodeId, input: &Input) {
+        (true_time, name, std::mem::discriminant(input)).hash(&mut self.hash);
         if self.detail == Detail::All {
-            self.lines.push(format!("{truth}     > {name}  {input:?}"));
+            self.lines.push(format!("{true_time}     > {name}  {input:?}"));
         }
     }
 
     /// Records what a user does under a fencing token.
-    pub(crate) fn user_action(&mut self, truth: Time, at: usize, fence: u64, what: &str) {
-        (truth, at, fence, what).hash(&mut self.hash);
+    pub(crate) fn user_action(&mut self, true_time: Time, at: usize, fence: u64, what: &str) {
+        (true_time, at, fence, what).hash(&mut self.hash);
         if self.detail == Detail::All {
-            self.lines.push(format!("{truth}     * member {at} {what} {fence}"));
+            self.lines.push(format!("{true_time}     * member {at} {what} {fence}"));
         }
     }
 
     /// Records what happens to a machine.
-    pub(crate) fn note(&mut self, truth: Time, name: &NodeId, what: &str) {
-        (truth, name, what).hash(&mut self.hash);
+    pub(crate) fn note(&mut self, true_time: Time, name: &NodeId, what: &str) {
+        (true_time, name, what).hash(&mut self.hash);
         if self.detail == Detail::All {
-            self.lines.push(format!("{truth}     ! {name} {what}"));
+            self.lines.push(format!("{true_time}     ! {name} {what}"));
         }
     }
 }
@@ -91,16 +91,16 @@ impl Log {
 /// A hash that mixes in each word with one multiplication. Hashing formatted text would take longer
 /// than the run itself.
 #[derive(Debug)]
-struct Words(u64);
+struct WordHasher(u64);
 
-impl Words {
+impl WordHasher {
     /// Not 0, which zeros would leave as it is.
-    fn new() -> Words {
-        Words(0xcbf2_9ce4_8422_2325)
+    fn new() -> WordHasher {
+        WordHasher(0xcbf2_9ce4_8422_2325)
     }
 }
 
-impl Hasher for Words {
+impl Hasher for WordHasher {
     fn write_u64(&mut self, word: u64) {
         self.0 = (self.0.rotate_left(23) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     }
@@ -135,9 +135,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_hash_tells_contents_and_order_apart() {
+    fn hash_depends_on_content_and_order() {
         let hash = |words: &[u64]| {
-            let mut hash = Words::new();
+            let mut hash = WordHasher::new();
             words.iter().for_each(|word| word.hash(&mut hash));
             hash.finish()
         };

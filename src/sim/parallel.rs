@@ -10,7 +10,7 @@ pub fn run_parallel<T: Send>(
     numbers: std::ops::Range<u64>,
     jobs: usize,
     run: &(dyn Fn(u64) -> T + Sync),
-    taken: &mut dyn FnMut(u64, T) -> bool,
+    on_result: &mut dyn FnMut(u64, T) -> bool,
 ) {
     let (next, stopped) = (AtomicU64::new(numbers.start), AtomicBool::new(false));
     std::thread::scope(|scope| {
@@ -29,7 +29,7 @@ pub fn run_parallel<T: Send>(
         }
         drop(sender);
         for (number, result) in receiver {
-            if !taken(number, result) {
+            if !on_result(number, result) {
                 stopped.store(true, Ordering::Relaxed);
             }
         }
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_number_runs_once_until_somebody_says_no() {
+    fn each_number_runs_once_until_the_callback_returns_false() {
         let mut seen = Vec::new();
         run_parallel(3..50, 4, &|number| number * 2, &mut |number, twice| {
             assert_eq!(twice, number * 2);

@@ -8,17 +8,17 @@ use std::time::Duration;
 
 use super::Detail;
 use super::check::Violation;
-use super::story::command::{Change, Command, DiskChange, Setting, micros};
-use super::story::stage::Stage;
+use super::story::command::{Command, DiskChange, LinkChange, Setting, micros};
+use super::story::engine::Engine;
 use super::story::{Story, keys, print};
 use super::swarm::{self, Bias};
 use crate::config::Timing;
 use crate::sim::cluster::options::{DiskOptions, LinkOptions, UserOptions};
 use crate::types::Time;
 
-mod cuts;
+mod remove_node;
 
-use cuts::without_node;
+use remove_node::without_node;
 
 /// A failing seed, made short.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,10 +49,11 @@ pub fn shrink(seed: u64, bias: Bias, runs: usize) -> Option<Shrunk> {
     let script = print::script(&best.setting, &best.commands);
     let header = format!("# Seed {seed}, bias {}: {violation}.\n", bias.code());
     let property = violation.property;
-    let told = Story::parse("story", &(header.clone() + &script)).map(|story| story.tell().text);
+    let with_output =
+        Story::parse("story", &(header.clone() + &script)).map(|story| story.tell().text);
     Some(Shrunk {
         property,
-        story: told.unwrap_or(header + &script),
+        story: with_output.unwrap_or(header + &script),
         commands: script.lines().count(),
         commands_before,
         runs: runs - left,
@@ -69,10 +70,10 @@ struct Candidate {
 impl Candidate {
     /// Runs it. What follows the violation is of no use.
     fn run(&self) -> Option<(Violation, usize)> {
-        let mut stage = Stage::new(&self.setting, Detail::Hash).ok()?;
+        let mut engine = Engine::new(&self.setting, Detail::Hash).ok()?;
         for (at, command) in self.commands.iter().enumerate() {
-            stage.execute(command);
-            if let Some(violation) = stage.cluster.violation() {
+            engine.execute(command);
+            if let Some(violation) = engine.cluster.violation() {
                 return Some((violation.clone(), at + 1));
             }
         }
@@ -231,10 +232,10 @@ fn merged(commands: Vec<Command>) -> Vec<Command> {
 /// The same with fewer faults, the simplest first.
 fn simpler(command: &Command) -> Vec<Command> {
     match command {
-        Command::Links(ways, Change::Options(link)) => {
+        Command::Links(edges, LinkChange::Options(link)) => {
             let steady = LinkOptions::steady(micros(link.delay.0.max(Duration::from_millis(1))));
             let links = [steady].into_iter().chain(keys::simpler(link));
-            links.map(|link| Command::Links(ways.clone(), Change::Options(link))).collect()
+            links.map(|link| Command::Links(edges.clone(), LinkChange::Options(link))).collect()
         }
         Command::Disk(nodes, DiskChange::Options(disk)) => {
             let steady = DiskOptions::steady(Duration::from_millis(1));
@@ -246,7 +247,7 @@ fn simpler(command: &Command) -> Vec<Command> {
             let linger = options.linger.1;
             let fewer = [
                 UserOptions { length: None, ..options.clone() },
-                UserOptions { hesitation: (Duration::ZERO, Duration::ZERO), ..options.clone() },
+                UserOptions { start_delay: (Duration::ZERO, Duration::ZERO), ..options.clone() },
                 UserOptions { linger: (linger, linger), ..options.clone() },
             ];
             let fewer = fewer.into_iter().filter(|fewer| fewer != options);

@@ -121,8 +121,8 @@ pub fn steady(seed: u64, timing: &Timing, detail: Detail) -> Report {
     )
 }
 
-fn finish(seed: u64, mut simulation: Simulation, play: impl FnOnce(&mut Simulation)) -> Report {
-    play(&mut simulation);
+fn finish(seed: u64, mut simulation: Simulation, run: impl FnOnce(&mut Simulation)) -> Report {
+    run(&mut simulation);
     let violation = simulation.history.violation();
     let fingerprint = simulation.history.fingerprint();
     let report = Report {

@@ -21,14 +21,14 @@
 
 pub(crate) mod command;
 mod diff;
+pub(crate) mod engine;
 mod expect;
 pub(crate) mod keys;
 mod parse;
 mod premises;
 pub(crate) mod print;
 mod require;
-pub(crate) mod stage;
-mod teller;
+mod runner;
 
 pub use self::parse::ParseError;
 
@@ -144,13 +144,13 @@ impl Story {
     /// Runs it without telling it.
     #[must_use]
     pub fn run(&self) -> Outcome {
-        teller::run(self)
+        runner::run(self)
     }
 
     /// Runs it, from the beginning.
     #[must_use]
     pub fn tell(&self) -> Told {
-        teller::tell(self, |_| {})
+        runner::run_with_output(self, |_| {})
     }
 
     /// The same, and shows what each process does to an observer of its own, as
@@ -160,7 +160,7 @@ impl Story {
         &self,
         observers: impl FnMut(&NodeId) -> T + Send + 'static,
     ) -> Told {
-        teller::tell(self, |cluster| cluster.observe(observers))
+        runner::run_with_output(self, |cluster| cluster.observe(observers))
     }
 }
 

@@ -14,8 +14,8 @@ mod phases;
 
 use super::check::Counts;
 use super::story::command::{Command, Setting};
+use super::story::engine::Engine;
 use super::story::print;
-use super::story::stage::Stage;
 use super::{Cluster, Detail, Figures, Violation};
 use crate::observer::{Observer, Propagator};
 use crate::types::NodeId;
@@ -107,9 +107,9 @@ impl Bias {
 /// Runs a seed. With [`Detail::All`] the report holds everything that happened.
 #[must_use]
 pub fn run(seed: u64, bias: Bias, detail: Detail) -> Report {
-    let Swarm { mut stage, .. } = Swarm::play(seed, bias, detail);
-    let Stage { losses, figures, .. } = stage;
-    Report { wipes: losses, figures, ..Report::of(seed, &mut stage.cluster) }
+    let Swarm { mut engine, .. } = Swarm::run(seed, bias, detail);
+    let Engine { losses, figures, .. } = engine;
+    Report { wipes: losses, figures, ..Report::of(seed, &mut engine.cluster) }
 }
 
 impl Report {
@@ -138,64 +138,65 @@ pub fn observe<T: Observer + Propagator>(
     bias: Bias,
     observers: impl FnMut(&NodeId) -> T + Send + 'static,
 ) {
-    let (mut swarm, setup) = Swarm::set(seed, bias, Detail::Hash);
-    swarm.stage.cluster.check_nothing();
-    swarm.stage.cluster.observe(observers);
-    let _ = swarm.trouble(setup);
+    let (mut swarm, setup) = Swarm::new(seed, bias, Detail::Hash);
+    swarm.engine.cluster.disable_checks();
+    swarm.engine.cluster.observe(observers);
+    let _ = swarm.chaos_and_heal(setup);
 }
 
 /// The run of a seed as a story. It gives the same events, and the same violation if there is one.
 #[must_use]
 pub fn story(seed: u64, bias: Bias) -> String {
-    let swarm = Swarm::play(seed, bias, Detail::Hash);
-    let came_to = swarm
-        .stage
+    let swarm = Swarm::run(seed, bias, Detail::Hash);
+    let outcome = swarm
+        .engine
         .cluster
         .violation()
         .map_or("every property holds".to_owned(), ToString::to_string);
     let script = print::script(&swarm.setting, &swarm.script);
-    format!("# Seed {seed}, bias {}: {came_to}.\n{script}", bias.code())
+    format!("# Seed {seed}, bias {}: {outcome}.\n{script}", bias.code())
 }
 
 /// The setting of a seed and what was done in it, up to the violation.
 pub(super) fn script(seed: u64, bias: Bias) -> (Setting, Vec<Command>, Option<Violation>) {
-    let swarm = Swarm::play(seed, bias, Detail::Hash);
-    let violation = swarm.stage.cluster.violation().cloned();
+    let swarm = Swarm::run(seed, bias, Detail::Hash);
+    let violation = swarm.engine.cluster.violation().cloned();
     (swarm.setting, swarm.script, violation)
 }
 
 /// A seed's run.
 struct Swarm {
     setting: Setting,
-    stage: Stage,
+    engine: Engine,
     chaos: Chaos,
     /// What was done.
     script: Vec<Command>,
 }
 
 /// Nothing more is to be done: a property did not hold.
-struct Broken;
+struct Violated;
 
 impl Swarm {
-    fn play(seed: u64, bias: Bias, detail: Detail) -> Swarm {
-        let (mut swarm, setup) = Swarm::set(seed, bias, detail);
-        let _ = if bias == Bias::Losses { swarm.lose_messages(setup) } else { swarm.phases(setup) };
+    fn run(seed: u64, bias: Bias, detail: Detail) -> Swarm {
+        let (mut swarm, setup) = Swarm::new(seed, bias, detail);
+        let _ =
+            if bias == Bias::Losses { swarm.lose_messages(setup) } else { swarm.run_phases(setup) };
         swarm
     }
 
     /// Everything is in its place, and nothing runs yet.
-    fn set(seed: u64, bias: Bias, detail: Detail) -> (Swarm, Vec<Command>) {
+    fn new(seed: u64, bias: Bias, detail: Detail) -> (Swarm, Vec<Command>) {
         let Mix { setting, setup, chaos } = mix::draw(seed, bias);
-        let Ok(stage) = Stage::new(&setting, detail) else {
+        let Ok(engine) = Engine::new(&setting, detail) else {
             unreachable!("the names are valid");
         };
-        (Swarm { setting, stage, chaos, script: Vec::new() }, setup)
+        (Swarm { setting, engine, chaos, script: Vec::new() }, setup)
     }
 
     /// Executes a command, and adds it to the script.
-    fn execute(&mut self, command: Command) -> Result<(), Broken> {
-        self.stage.execute(&command);
+    fn execute(&mut self, command: Command) -> Result<(), Violated> {
+        self.engine.execute(&command);
         self.script.push(command);
-        if self.stage.is_broken() { Err(Broken) } else { Ok(()) }
+        if self.engine.has_violation() { Err(Violated) } else { Ok(()) }
     }
 }

@@ -118,7 +118,7 @@ impl Adversary {
             | Action::Pause
             | Action::Wipe
             | Action::SlowDisk => {
-                self.harm_machine(action, at);
+                self.inject_host_fault(action, at);
             }
             Action::Isolate
             | Action::IsolateOnly
@@ -126,12 +126,12 @@ impl Adversary {
             | Action::CutInbound
             | Action::CutOutbound
             | Action::CutOneLink => {
-                self.harm_network(action, at);
-                self.memory.harmed(self.cluster.now());
+                self.inject_network_fault(action, at);
+                self.counter.record_fault(self.cluster.now());
                 let later = self.time_within(3.0);
                 self.schedule(later, Action::Heal, at);
             }
-            Action::Heal => self.join_all(),
+            Action::Heal => self.heal_all(),
             Action::Delay => self.delay_messages(at),
             Action::RefuseFalsely => self.refuse_falsely(at),
             Action::SkewClocks | Action::SkewAgainst => self.skew_clocks(action, at),
@@ -142,15 +142,15 @@ impl Adversary {
             | Action::AskLong
             | Action::AskShort
             | Action::Heartbeat
-            | Action::Proclaim => self.order(action, at),
+            | Action::Proclaim => self.send_command(action, at),
         }
     }
 
-    fn harm_machine(&mut self, action: Action, at: usize) {
+    fn inject_host_fault(&mut self, action: Action, at: usize) {
         match action {
             Action::Pause => {
                 let longest = [0.3, 1.0, 3.0][self.rng.index(3)];
-                let length = self.span(longest);
+                let length = self.random_duration(longest);
                 return self.cluster.pause(at, length);
             }
             Action::SlowDisk => {
@@ -164,9 +164,10 @@ impl Adversary {
             Action::Vanish => self.cluster.crash(at, Death::Vanished),
             _ => self.cluster.crash(at, Death::Killed),
         }
-        self.memory.harmed(self.cluster.now());
-        let absence = if action == Action::Restart { Duration::ZERO } else { self.span(1.5) };
-        let later = self.cluster.now() + absence;
+        self.counter.record_fault(self.cluster.now());
+        let downtime =
+            if action == Action::Restart { Duration::ZERO } else { self.random_duration(1.5) };
+        let later = self.cluster.now() + downtime;
         self.schedule_start(later, at);
     }
 
@@ -174,21 +175,21 @@ impl Adversary {
     /// suffice to name it.
     fn wipe(&mut self, at: usize) {
         let nodes = self.cluster.len();
-        let named = |at: usize| self.cluster.is_admitted(at);
-        self.founded |= (0..nodes).all(named);
-        let lost = (0..nodes).filter(|other| *other != at && !named(*other)).count();
-        if self.founded && lost < nodes - majority(nodes) {
-            self.memory.wiped(self.cluster.now(), at);
+        let admitted = |at: usize| self.cluster.is_admitted(at);
+        self.bootstrapped |= (0..nodes).all(admitted);
+        let lost = (0..nodes).filter(|other| *other != at && !admitted(*other)).count();
+        if self.bootstrapped && lost < nodes - majority(nodes) {
+            self.counter.record_wipe(self.cluster.now(), at);
             self.cluster.wipe(at);
             self.wipes += 1;
         }
     }
 
-    fn harm_network(&mut self, action: Action, at: usize) {
+    fn inject_network_fault(&mut self, action: Action, at: usize) {
         let nodes = self.cluster.len();
         let others: Vec<usize> = (0..nodes).filter(|other| *other != at).collect();
         if action == Action::IsolateOnly {
-            self.join_all();
+            self.heal_all();
         }
         match action {
             Action::Isolate | Action::IsolateOnly => {
@@ -219,7 +220,7 @@ impl Adversary {
         }
     }
 
-    fn join_all(&mut self) {
+    fn heal_all(&mut self) {
         for a in 0..self.cluster.len() {
             for b in 0..self.cluster.len() {
                 *self.cluster.link(a, b) = self.link.clone();
@@ -229,7 +230,7 @@ impl Adversary {
 
     /// What was sent arrives, up to three timeouts later.
     fn delay_messages(&mut self, at: usize) {
-        let longest = self.span(3.0);
+        let longest = self.random_duration(3.0);
         for other in 0..self.cluster.len() {
             for (from, to) in [(at, other), (other, at)] {
                 let LinkOptions { delay, .. } = self.cluster.link(from, to);
@@ -242,7 +243,7 @@ impl Adversary {
 
     fn refuse_falsely(&mut self, at: usize) {
         // Where a refusal proves a death, nobody may lie about it.
-        if self.trusts {
+        if self.trusts_refused {
             return;
         }
         for one in (0..self.cluster.len()).filter(|one| *one != at) {
@@ -263,7 +264,7 @@ impl Adversary {
         }
     }
 
-    fn order(&mut self, action: Action, at: usize) {
+    fn send_command(&mut self, action: Action, at: usize) {
         let input = match action {
             Action::Campaign => Input::Campaign,
             Action::Resign => Input::Resign,
@@ -288,12 +289,12 @@ impl Adversary {
     }
 
     /// Some time up to `promises` times the promise.
-    pub(super) fn span(&mut self, promises: f64) -> Duration {
+    pub(super) fn random_duration(&mut self, promises: f64) -> Duration {
         self.promise.mul_f64(promises * self.rng.fraction())
     }
 
     fn time_within(&mut self, promises: f64) -> Time {
-        self.cluster.now() + self.span(promises)
+        self.cluster.now() + self.random_duration(promises)
     }
 
     /// A rate that is as far off as it may be, or none.

@@ -54,7 +54,7 @@ const RESIGN_AT_ONCE: Plan = &[
     (Trigger::Exclusive, Action::Isolate, Target::Itself, 0.7, 0.3),
 ];
 /// Voters restart right after a promise, while the leader that has it cannot be reached.
-const RESTART_OWING: Plan = &[
+const RESTART_AFTER_GRANT: Plan = &[
     (Trigger::PromiseGiven, Action::Restart, Target::Itself, 0.1, 0.0),
     (Trigger::Exclusive, Action::Isolate, Target::Itself, 0.5, 0.5),
     (Trigger::Started, Action::Campaign, Target::Other, 0.5, 0.6),
@@ -85,7 +85,7 @@ const DEPOSED_WORKING: Plan = &[
     (Trigger::LeadershipEndedWorking, Action::Resign, Target::Leader, 0.4, 0.1),
 ];
 /// A candidate is isolated with its new term, and returns when another leads exclusively.
-const OUTSIDER: Plan = &[
+const ISOLATED_CANDIDATE: Plan = &[
     (Trigger::Campaigns, Action::IsolateOnly, Target::Itself, 0.4, 0.0),
     (Trigger::Exclusive, Action::Heal, Target::Itself, 0.8, 0.3),
     (Trigger::Exclusive, Action::Campaign, Target::Others, 0.3, 0.4),
@@ -125,7 +125,7 @@ const CLOCKS: Plan = &[
     (Trigger::LeadershipEndedWorking, Action::SkewClocks, Target::Itself, 0.5, 0.1),
 ];
 /// Old answers arrive late.
-const LATE: Plan = &[
+const LATE_REPLIES: Plan = &[
     (Trigger::Exclusive, Action::Delay, Target::Itself, 0.6, 0.2),
     (Trigger::Elected, Action::Delay, Target::Itself, 0.3, 0.0),
     (Trigger::Elected, Action::CutInbound, Target::Itself, 0.3, 0.1),
@@ -133,7 +133,7 @@ const LATE: Plan = &[
     (Trigger::Exclusive, Action::Heartbeat, Target::Itself, 0.5, 0.5),
 ];
 /// False evidence that a leader is dead.
-const ACCUSED: Plan = &[
+const FALSE_EVIDENCE: Plan = &[
     (Trigger::Exclusive, Action::RefuseFalsely, Target::Itself, 0.7, 0.5),
     (Trigger::Elected, Action::RefuseFalsely, Target::Itself, 0.4, 0.1),
     (Trigger::EvidenceFound, Action::Campaign, Target::Itself, 0.5, 0.0),
@@ -142,17 +142,17 @@ const ACCUSED: Plan = &[
 const PLANS: [Plan; 13] = [
     THREE_LEADERS,
     RESIGN_AT_ONCE,
-    RESTART_OWING,
+    RESTART_AFTER_GRANT,
     BROKEN_TRANSFER,
     TRANSFER_PAST_A_PROMISE,
     DEPOSED_WORKING,
-    OUTSIDER,
+    ISOLATED_CANDIDATE,
     ADAPTIVE,
     LONG_THEN_SHORT,
     LOST_DISK,
     CLOCKS,
-    LATE,
-    ACCUSED,
+    LATE_REPLIES,
+    FALSE_EVIDENCE,
 ];
 
 /// Up to three known plans, and some random reactions.

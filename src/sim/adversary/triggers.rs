@@ -43,7 +43,7 @@ pub(crate) enum Trigger {
 
 /// What the node at `at` has done.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct News {
+pub(crate) struct TriggerEvent {
     pub(crate) at: usize,
     pub(crate) trigger: Trigger,
     /// For how long it has promised to follow.
@@ -52,20 +52,20 @@ pub(crate) struct News {
 
 /// What has happened since the adversary was last asked.
 #[derive(Debug, Default)]
-pub(crate) struct Watch(Vec<News>);
+pub(crate) struct TriggerQueue(Vec<TriggerEvent>);
 
-impl Watch {
+impl TriggerQueue {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Gives what was noted in exchange for an empty list.
-    pub(crate) fn swap(&mut self, empty: &mut Vec<News>) {
+    pub(crate) fn swap(&mut self, empty: &mut Vec<TriggerEvent>) {
         std::mem::swap(&mut self.0, empty);
     }
 
     /// Notes what a step of the node at `at` came to.
-    pub(crate) fn note(&mut self, at: usize, out: &Output) {
+    pub(crate) fn record(&mut self, at: usize, out: &Output) {
         for event in &out.events {
             let trigger = match &event.kind {
                 EventKind::Started { .. } => Trigger::Started,
@@ -99,7 +99,7 @@ impl Watch {
                 EventKind::DiskAdmitted { .. } => Trigger::DiskAdmitted,
                 _ => continue,
             };
-            self.0.push(News { at, trigger, length: Duration::ZERO });
+            self.0.push(TriggerEvent { at, trigger, length: Duration::ZERO });
         }
         let promised = |body: &ReplyBody| match body {
             ReplyBody::Append { promised, .. } => *promised,
@@ -107,7 +107,7 @@ impl Watch {
         };
         let longest = out.replies.iter().map(|(_, reply)| promised(&reply.body)).max();
         if let Some(length) = longest.filter(|length| !length.is_zero()) {
-            self.0.push(News { at, trigger: Trigger::PromiseGiven, length });
+            self.0.push(TriggerEvent { at, trigger: Trigger::PromiseGiven, length });
         }
     }
 }
@@ -177,17 +177,17 @@ impl Chains {
 
 /// What is remembered of a run to tell its chains.
 #[derive(Debug)]
-pub(super) struct Memory {
+pub(super) struct ChainCounter {
     promise: Duration,
     pub(super) chains: Chains,
     elected: Vec<Time>,
     /// By node.
-    nodes: Vec<Node>,
+    nodes: Vec<NodeHistory>,
 }
 
 /// What is remembered of a node.
 #[derive(Debug, Clone, Copy, Default)]
-struct Node {
+struct NodeHistory {
     elected: Option<Time>,
     waits: bool,
     promised_until: Time,
@@ -204,24 +204,24 @@ pub(super) struct Context {
     /// When the work that runs here ends at the latest.
     pub(super) works_until: Time,
     /// Whether the new leader must wait for the lease of a former one.
-    pub(super) owed: bool,
+    pub(super) must_wait: bool,
 }
 
-impl Memory {
-    pub(super) fn new(nodes: usize, promise: Duration) -> Memory {
-        Memory {
+impl ChainCounter {
+    pub(super) fn new(nodes: usize, promise: Duration) -> ChainCounter {
+        ChainCounter {
             promise,
             chains: Chains::default(),
             elected: Vec::new(),
-            nodes: vec![Node::default(); nodes],
+            nodes: vec![NodeHistory::default(); nodes],
         }
     }
 
-    pub(super) fn note(&mut self, news: News, context: &Context) {
+    pub(super) fn record(&mut self, event: TriggerEvent, context: &Context) {
         let now = context.now;
         let chains = &mut self.chains;
-        let node = &mut self.nodes[news.at];
-        match news.trigger {
+        let node = &mut self.nodes[event.at];
+        match event.trigger {
             Trigger::Elected => {
                 let recent = self
                     .elected
@@ -232,14 +232,14 @@ impl Memory {
                 chains.three_leaders += u64::from(recent >= 2);
                 chains.rivals += u64::from(context.rival);
                 self.elected.push(now);
-                *node = Node { elected: Some(now), waits: context.owed, ..*node };
+                *node = NodeHistory { elected: Some(now), waits: context.must_wait, ..*node };
                 let longest =
                     self.nodes.iter().map(|node| node.promised_until).max().unwrap_or_default();
                 chains.short_after_long += u64::from(longest > now + self.promise * 5 / 4);
             }
             Trigger::Exclusive => chains.waits += u64::from(std::mem::take(&mut node.waits)),
             Trigger::PromiseGiven => {
-                node.promised_until = node.promised_until.max(now + news.length);
+                node.promised_until = node.promised_until.max(now + event.length);
             }
             Trigger::VoteGivenEarly => {
                 chains.early_grants += 1;
@@ -267,8 +267,9 @@ impl Memory {
     }
 
     /// Something was cut off, or ended.
-    pub(super) fn harmed(&mut self, now: Time) {
-        let recent = |node: &Node| node.handed_over.is_some_and(|then| then + self.promise > now);
+    pub(super) fn record_fault(&mut self, now: Time) {
+        let recent =
+            |node: &NodeHistory| node.handed_over.is_some_and(|then| then + self.promise > now);
         if self.nodes.iter().any(recent) {
             self.chains.broken_transfers += 1;
             self.nodes.iter_mut().for_each(|node| node.handed_over = None);
@@ -276,7 +277,7 @@ impl Memory {
     }
 
     /// A disk was lost.
-    pub(super) fn wiped(&mut self, now: Time, at: usize) {
+    pub(super) fn record_wipe(&mut self, now: Time, at: usize) {
         self.chains.wipes_owing += u64::from(self.nodes[at].promised_until > now);
     }
 }

@@ -34,7 +34,7 @@ struct Leadership {
     /// By node: a new disk owes what the old one promised (D2).
     promised: Vec<(NodeId, Time)>,
     /// Whether the guard has said no after a yes, or has been revoked.
-    over: bool,
+    was_revoked: bool,
     was_exclusive: bool,
 }
 
@@ -46,7 +46,7 @@ impl Leadership {
         Some(self.sent[at].1)
     }
 
-    fn take_promise(&mut self, node: &NodeId, end: Time) {
+    fn record_grant(&mut self, node: &NodeId, end: Time) {
         match self.promised.iter_mut().find(|(known, _)| known == node) {
             Some((_, known)) => *known = end.max(*known),
             None => self.promised.push((node.clone(), end)),
@@ -81,7 +81,7 @@ impl Claims {
     }
 
     /// How many terms were exclusive.
-    pub(crate) fn seen(&self) -> usize {
+    pub(crate) fn total(&self) -> usize {
         self.exclusive_terms.len()
     }
 
@@ -92,7 +92,7 @@ impl Claims {
     }
 
     /// What a host claims after a step, in true time.
-    pub(crate) fn published(&mut self, truth: Time, at: usize, host: &Host) -> Held {
+    pub(crate) fn published(&mut self, true_time: Time, at: usize, host: &Host) -> Held {
         self.claims[at].clear();
         let Some(process) = &host.process else { return Ok(()) };
         if let Some(lease) = process.node.lease().filter(|lease| !lease.revoked) {
@@ -103,7 +103,7 @@ impl Claims {
                 end: host.clock.when(lease.end),
                 work: false,
             };
-            self.claim(truth, at, claim);
+            self.claim(true_time, at, claim);
         }
         if let Some(work) = host.user.work.as_ref().filter(|work| work.exclusive) {
             let claim = Claim {
@@ -112,13 +112,13 @@ impl Claims {
                 end: host.clock.when(work.until),
                 work: true,
             };
-            self.claim(truth, at, claim);
+            self.claim(true_time, at, claim);
         }
         Ok(())
     }
 
-    fn claim(&mut self, truth: Time, at: usize, claim: Claim) {
-        if claim.begin.max(truth) < claim.end {
+    fn claim(&mut self, true_time: Time, at: usize, claim: Claim) {
+        if claim.begin.max(true_time) < claim.end {
             self.claims[at].push(claim);
         }
     }
@@ -136,8 +136,8 @@ impl Claims {
                 if begin >= claim.end.min(to) {
                     continue;
                 }
-                found.extend(self.is_alone(at, claim, begin, to).err().map(|it| ("E1", it)));
-                found.extend(self.in_order(at, claim, begin).err().map(|it| ("F1", it)));
+                found.extend(self.check_overlap(at, claim, begin, to).err().map(|e| ("E1", e)));
+                found.extend(self.check_order(at, claim, begin).err().map(|e| ("F1", e)));
             }
         }
         let claims = self
@@ -155,7 +155,7 @@ impl Claims {
     }
 
     /// F1: fencing tokens grow in the order in which leaders become exclusive.
-    fn in_order(&self, at: usize, claim: &Claim, begin: Time) -> Result<(), (Time, String)> {
+    fn check_order(&self, at: usize, claim: &Claim, begin: Time) -> Result<(), (Time, String)> {
         match self.exclusive_terms.last() {
             Some((term, who)) if *term > claim.term && !claim.work => {
                 let (name, other) = (&self.names[at], &self.names[*who]);
@@ -168,7 +168,7 @@ impl Claims {
         }
     }
 
-    fn is_alone(
+    fn check_overlap(
         &self,
         at: usize,
         claim: &Claim,
@@ -206,7 +206,7 @@ impl Claims {
             && let ReplyBody::Append { promised, .. } = reply.body
             && let Some(sent) = leadership.sent_at(reply.id)
         {
-            leadership.take_promise(&reply.from.node, lease_end(&self.timing, sent, promised));
+            leadership.record_grant(&reply.from.node, lease_end(&self.timing, sent, promised));
         }
         if step.node.role() == Role::Leader {
             for request in &step.out.requests {
@@ -217,9 +217,9 @@ impl Claims {
             let superfluous = leadership.sent.len().saturating_sub(SENT_MAX);
             leadership.sent.drain(..superfluous);
         }
-        latched(step, leadership)?;
-        lease_is_promised(step, leadership)?;
-        established(step, leadership)
+        check_guard_stays_invalid(step, leadership)?;
+        check_lease_is_granted(step, leadership)?;
+        check_established(step, leadership)
     }
 
     /// E4 and E5: nothing is released before the guard is revoked and the work has ended.
@@ -256,7 +256,7 @@ impl Claims {
 }
 
 /// E4 and E6: a guard that has said no stays at no, and a lapsed lease ends the leadership.
-fn latched(step: &Step<'_>, leadership: &mut Leadership) -> Held {
+fn check_guard_stays_invalid(step: &Step<'_>, leadership: &mut Leadership) -> Held {
     let (term, now) = (step.node.term(), step.now);
     if leadership.term != term {
         return Ok(());
@@ -270,17 +270,17 @@ fn latched(step: &Step<'_>, leadership: &mut Leadership) -> Held {
             "leads {term} at {now}, and its lease lapsed at {}",
             before.end
         );
-        leadership.over |= before.revoked;
+        leadership.was_revoked |= before.revoked;
     }
     let exclusive = step.node.lease().is_some_and(|lease| lease.is_exclusive(now));
-    hold!(!(leadership.over && exclusive), "E4", "is exclusive again in {term}");
+    hold!(!(leadership.was_revoked && exclusive), "E4", "is exclusive again in {term}");
     leadership.was_exclusive |= exclusive;
     Ok(())
 }
 
 /// The lease follows from the promises that were acknowledged, counted from the sending of what
 /// they answer.
-fn lease_is_promised(step: &Step<'_>, leadership: &Leadership) -> Held {
+fn check_lease_is_granted(step: &Step<'_>, leadership: &Leadership) -> Held {
     let Some(lease) = step.node.lease().filter(|_| leadership.term == step.node.term()) else {
         return Ok(());
     };
@@ -302,15 +302,15 @@ fn lease_is_promised(step: &Step<'_>, leadership: &Leadership) -> Held {
 }
 
 /// How many election timeouts a leader may take at most, on disks that were slow before.
-const PATIENCE_MAX: u32 = 16;
+const ESTABLISH_TIMEOUTS_MAX: u32 = 16;
 
 /// E8: a leader whose no-op is not committed in time resigns.
-fn established(step: &Step<'_>, leadership: &Leadership) -> Held {
+fn check_established(step: &Step<'_>, leadership: &Leadership) -> Held {
     if step.node.role() != Role::Leader || leadership.term != step.node.term() {
         return Ok(());
     }
     let committed = step.node.committed().is_some_and(|record| record.id.term == leadership.term);
-    let longest = step.node.timing().election_timeout_min * PATIENCE_MAX;
+    let longest = step.node.timing().election_timeout_min * ESTABLISH_TIMEOUTS_MAX;
     let late = step.now > leadership.elected_at + longest;
     let stays = step.node.lease().is_some_and(|lease| !lease.revoked);
     let ticked = matches!(step.input, Input::Tick);

@@ -15,19 +15,19 @@ use crate::sim::cluster::disk::Disk;
 use crate::types::{DiskId, NodeId, Term, Time};
 
 /// An honest term never jumps by this.
-const ABSURD: u64 = 1 << 32;
+const TERM_JUMP_MAX: u64 = 1 << 32;
 
 /// What one process has asked for and been granted.
 #[derive(Debug, Default)]
-struct Canvass {
+struct Campaign {
     /// The term that the pre-vote round asks for, its requests, and who granted.
     round: Term,
-    asked: Vec<RequestId>,
-    willing: Vec<NodeId>,
+    pre_vote_ids: Vec<RequestId>,
+    pre_votes: Vec<NodeId>,
     /// The term that votes are asked for, the requests, and who granted: when it came, and the end
     /// of what is owed.
     term: Term,
-    requested: Vec<RequestId>,
+    vote_ids: Vec<RequestId>,
     granted: BTreeMap<(NodeId, DiskId), Time>,
     /// The requests of a life are numbered upward.
     last_request: RequestId,
@@ -40,7 +40,7 @@ pub(crate) struct Elections {
     led: BTreeMap<Term, Instance>,
     /// The highest term in which a disk voted or led.
     floors: BTreeMap<(NodeId, DiskId), Term>,
-    canvasses: Vec<Canvass>,
+    campaigns: Vec<Campaign>,
 }
 
 impl Elections {
@@ -49,7 +49,7 @@ impl Elections {
             votes: BTreeMap::new(),
             led: BTreeMap::new(),
             floors: BTreeMap::new(),
-            canvasses: (0..nodes).map(|_| Canvass::default()).collect(),
+            campaigns: (0..nodes).map(|_| Campaign::default()).collect(),
         }
     }
 
@@ -59,12 +59,12 @@ impl Elections {
     }
 
     /// How many terms had a leader.
-    pub(crate) fn seen(&self) -> usize {
+    pub(crate) fn total(&self) -> usize {
         self.led.len()
     }
 
     pub(crate) fn started(&mut self, at: usize, name: &NodeId, state: &HardState) -> Held {
-        self.canvasses[at] = Canvass::default();
+        self.campaigns[at] = Campaign::default();
         let floor = self.floors.get(&(name.clone(), state.disk)).copied().unwrap_or_default();
         hold!(
             state.term >= floor,
@@ -76,80 +76,80 @@ impl Elections {
     }
 
     pub(crate) fn step(&mut self, step: &Step<'_>, disk: &Disk, debts: &Debts) -> Held {
-        terms_and_votes(step)?;
-        strangers(step)?;
-        pre_vote_is_pure(step)?;
+        check_terms_and_votes(step)?;
+        check_rejected_requests(step)?;
+        check_pre_vote_is_pure(step)?;
         if let Input::Reply(reply) = step.input {
-            self.count(step, reply);
+            self.record_grant(step, reply);
         }
         // A cluster of one begins a round and wins it in one step.
-        self.note_rounds(step);
+        self.record_rounds(step);
         if step.entered(Role::Candidate) {
-            self.entered_candidacy(step)?;
+            self.check_new_candidate(step)?;
         }
         if step.entered(Role::Leader) {
-            self.entered_leadership(step, disk, debts)?;
+            self.check_new_leader(step, disk, debts)?;
         }
-        self.note_requests(step);
+        self.record_requests(step);
         Ok(())
     }
 
     /// Takes note of a grant to this life, for a request of the current round or term.
-    fn count(&mut self, step: &Step<'_>, reply: &Reply) {
-        let canvass = &mut self.canvasses[step.host];
+    fn record_grant(&mut self, step: &Step<'_>, reply: &Reply) {
+        let campaign = &mut self.campaigns[step.host];
         if !reply.verdict.is_granted() || reply.to != step.instance() {
             return;
         }
         match (reply.kind, &reply.body) {
-            (RequestKind::PreVote, _) if canvass.asked.contains(&reply.id) => {
-                canvass.willing.push(reply.from.node.clone());
+            (RequestKind::PreVote, _) if campaign.pre_vote_ids.contains(&reply.id) => {
+                campaign.pre_votes.push(reply.from.node.clone());
             }
             (RequestKind::RequestVote, ReplyBody::Vote { remainder, .. })
-                if canvass.requested.contains(&reply.id) =>
+                if campaign.vote_ids.contains(&reply.id) =>
             {
                 let voter = (reply.from.node.clone(), reply.from.disk);
-                canvass.granted.entry(voter).or_insert(step.now + *remainder);
+                campaign.granted.entry(voter).or_insert(step.now + *remainder);
             }
             _ => {}
         }
     }
 
     /// S10.
-    fn entered_candidacy(&mut self, step: &Step<'_>) -> Held {
+    fn check_new_candidate(&mut self, step: &Step<'_>) -> Held {
         let term = step.node.term();
-        let ordered = matches!(step.input, Input::Request { request, .. } if request.body == RequestBody::TimeoutNow);
-        let canvass = &mut self.canvasses[step.host];
-        canvass.term = term;
-        canvass.requested.clear();
-        canvass.granted.clear();
-        if ordered {
+        let is_transfer = matches!(step.input, Input::Request { request, .. } if request.body == RequestBody::TimeoutNow);
+        let campaign = &mut self.campaigns[step.host];
+        campaign.term = term;
+        campaign.vote_ids.clear();
+        campaign.granted.clear();
+        if is_transfer {
             return Ok(());
         }
         let Some(record) = &step.before.state.record else {
             return Err(("S10", format!("a candidate in {term} without any record")));
         };
         let own = &step.node.config().node;
-        let willing = record
+        let pre_votes = record
             .members
             .iter()
-            .filter(|m| m.voter && (m.node == *own || canvass.willing.contains(&m.node)));
-        let (willing, needed) = (willing.count(), majority(record.voters()));
+            .filter(|m| m.voter && (m.node == *own || campaign.pre_votes.contains(&m.node)));
+        let (pre_votes, needed) = (pre_votes.count(), majority(record.voters()));
         hold!(
-            (canvass.round == term || needed == 1) && willing >= needed,
+            (campaign.round == term || needed == 1) && pre_votes >= needed,
             "S10",
-            "a candidate in {term} after {willing} of {needed} pre-votes for {}",
-            canvass.round
+            "a candidate in {term} after {pre_votes} of {needed} pre-votes for {}",
+            campaign.round
         );
         Ok(())
     }
 
     /// S1, S3 and S7, and the barrier of the lease.
-    fn entered_leadership(&mut self, step: &Step<'_>, disk: &Disk, debts: &Debts) -> Held {
+    fn check_new_leader(&mut self, step: &Step<'_>, disk: &Disk, debts: &Debts) -> Held {
         let (term, own) = (step.node.term(), step.instance());
         if let Some(other) = self.led.insert(term, own.clone()) {
             hold!(other == own, "S1", "{own} leads in {term}, which {other} also led");
         }
-        self.vote(&own.node, own.disk, term, &own.node)?;
+        self.record_vote(&own.node, own.disk, term, &own.node)?;
         let durable = disk.durable().is_some_and(|state| {
             state.term == term
                 && state.voted_for.as_ref() == Some(&own.node)
@@ -159,55 +159,55 @@ impl Elections {
         let Some(record) = &step.before.state.record else {
             return Err(("S7", format!("leads in {term} without any record")));
         };
-        let canvass = &self.canvasses[step.host];
-        let granted = |node: &NodeId, disk: DiskId| canvass.granted.get(&(node.clone(), disk));
+        let campaign = &self.campaigns[step.host];
+        let granted = |node: &NodeId, disk: DiskId| campaign.granted.get(&(node.clone(), disk));
         let voters = record.members.iter().filter(|m| m.voter && m.node != own.node);
         let mut ends: Vec<Time> =
             voters.filter_map(|m| granted(&m.node, m.disk).copied()).collect();
         let needed = majority(record.voters());
         let others = needed - usize::from(record.has_voter(&own.node, own.disk));
         hold!(
-            canvass.term == term && ends.len() >= others,
+            campaign.term == term && ends.len() >= others,
             "S7",
             "leads in {term} with the votes of {} others, and needs {others}",
             ends.len()
         );
         ends.sort_unstable();
-        let owed = ends
+        let grants_end = ends
             .get(others.saturating_sub(1))
             .copied()
             .unwrap_or_default()
             .max(debts.owed_until(step.now, &own));
         let barrier = step.node.lease().map(|lease| lease.barrier).unwrap_or(Time::NEVER);
         hold!(
-            barrier >= owed || owed <= step.now,
+            barrier >= grants_end || grants_end <= step.now,
             "E1",
-            "the barrier of {term} is {barrier}, but its voters' lease grants last until {owed}"
+            "the barrier of {term} is {barrier}, but its voters' lease grants last until {grants_end}"
         );
         Ok(())
     }
 
-    fn note_rounds(&mut self, step: &Step<'_>) {
+    fn record_rounds(&mut self, step: &Step<'_>) {
         for event in &step.out.events {
             if let EventKind::RoundStarted { ballot: Ballot::PreVote, asked_term, .. } = event.kind
             {
-                let canvass = &mut self.canvasses[step.host];
-                canvass.round = asked_term;
-                canvass.asked.clear();
-                canvass.willing.clear();
+                let campaign = &mut self.campaigns[step.host];
+                campaign.round = asked_term;
+                campaign.pre_vote_ids.clear();
+                campaign.pre_votes.clear();
             }
         }
     }
 
-    fn note_requests(&mut self, step: &Step<'_>) {
+    fn record_requests(&mut self, step: &Step<'_>) {
         for request in &step.out.requests {
-            let canvass = &mut self.canvasses[step.host];
+            let campaign = &mut self.campaigns[step.host];
             match request.body {
-                RequestBody::PreVote { .. } if request.term == canvass.round => {
-                    canvass.asked.push(request.id);
+                RequestBody::PreVote { .. } if request.term == campaign.round => {
+                    campaign.pre_vote_ids.push(request.id);
                 }
-                RequestBody::RequestVote { .. } if request.term == canvass.term => {
-                    canvass.requested.push(request.id);
+                RequestBody::RequestVote { .. } if request.term == campaign.term => {
+                    campaign.vote_ids.push(request.id);
                 }
                 _ => {}
             }
@@ -215,7 +215,7 @@ impl Elections {
     }
 
     /// S2.
-    fn vote(&mut self, node: &NodeId, disk: DiskId, term: Term, candidate: &NodeId) -> Held {
+    fn record_vote(&mut self, node: &NodeId, disk: DiskId, term: Term, candidate: &NodeId) -> Held {
         let floor = self.floors.entry((node.clone(), disk)).or_default();
         *floor = (*floor).max(term);
         let first =
@@ -229,7 +229,7 @@ impl Elections {
     }
 
     pub(crate) fn request_leaves(&mut self, at: usize, request: &Request) -> Held {
-        let last = &mut self.canvasses[at].last_request;
+        let last = &mut self.campaigns[at].last_request;
         let name = &request.from.node;
         hold!(request.id > *last, "S3", "{name} numbers a request {} after {last}", request.id);
         *last = request.id;
@@ -261,12 +261,12 @@ impl Elections {
             "D2",
             "votes in {term}, but may vote only above {floor:?}"
         );
-        self.vote(leaving.name, leaving.state.disk, term, &reply.to.node)
+        self.record_vote(leaving.name, leaving.state.disk, term, &reply.to.node)
     }
 }
 
 /// S4, S5, S6 and S8.
-fn terms_and_votes(step: &Step<'_>) -> Held {
+fn check_terms_and_votes(step: &Step<'_>) -> Held {
     let (before, after) = (&step.before.state, step.node.hard_state());
     hold!(after.term >= before.term, "S4", "the term falls from {} to {}", before.term, after.term);
     hold!(
@@ -317,16 +317,16 @@ fn terms_and_votes(step: &Step<'_>) -> Held {
 }
 
 /// S11.
-fn strangers(step: &Step<'_>) -> Held {
+fn check_rejected_requests(step: &Step<'_>) -> Held {
     let Input::Request { request, .. } = step.input else { return Ok(()) };
     let config = step.node.config();
     let wrong_cluster =
         request.from.cluster != config.cluster || request.from.group != config.group;
     let unknown = !is_known(step, request) || request.to != config.node;
-    let limit = if step.before.state.record.is_some() { ABSURD } else { 1 << 48 };
-    let absurd = request.term.0.saturating_sub(step.before.state.term.0) > limit;
-    if wrong_cluster || unknown || absurd {
-        unchanged(step, "S11")?;
+    let limit = if step.before.state.record.is_some() { TERM_JUMP_MAX } else { 1 << 48 };
+    let implausible = request.term.0.saturating_sub(step.before.state.term.0) > limit;
+    if wrong_cluster || unknown || implausible {
+        check_unchanged(step, "S11")?;
     }
     Ok(())
 }
@@ -341,14 +341,14 @@ fn is_known(step: &Step<'_>, request: &Request) -> bool {
 }
 
 /// S9: answering a pre-vote changes nothing, and what forbids a vote for a while raises no term.
-fn pre_vote_is_pure(step: &Step<'_>) -> Held {
+fn check_pre_vote_is_pure(step: &Step<'_>) -> Held {
     match step.input {
         Input::Request { request, .. }
             if request.body.kind() == RequestKind::PreVote
                 && step.before.state.record.is_some()
                 && step.now < step.before.deadline =>
         {
-            unchanged(step, "S9")?;
+            check_unchanged(step, "S9")?;
         }
         Input::Reply(reply) if reply.kind == RequestKind::PreVote => {
             let waits = [
@@ -369,7 +369,7 @@ fn pre_vote_is_pure(step: &Step<'_>) -> Held {
     Ok(())
 }
 
-fn unchanged(step: &Step<'_>, property: &'static str) -> Held {
+fn check_unchanged(step: &Step<'_>, property: &'static str) -> Held {
     let (before, node) = (&step.before, step.node);
     let Snapshot { role, leader, deadline, state, .. } = before;
     let same =

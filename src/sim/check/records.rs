@@ -34,7 +34,7 @@ pub(crate) struct Records {
 
 impl Records {
     /// How many records were committed.
-    pub(crate) fn seen(&self) -> usize {
+    pub(crate) fn total(&self) -> usize {
         self.committed.len()
     }
 
@@ -55,21 +55,21 @@ impl Records {
 
     pub(crate) fn step(&mut self, step: &Step<'_>, disk: &Disk) -> Held {
         let (before, after) = (&step.before, step.node.hard_state());
-        self.descends(step)?;
+        self.check_origin(step)?;
         if let Some(record) = &after.record {
-            self.meet(record)?;
+            self.check_content(record)?;
         }
         if let Input::Reply(Reply { body: ReplyBody::Vote { record: Some(record), .. }, .. }) =
             step.input
         {
-            self.meet(record)?;
+            self.check_content(record)?;
         }
         if let Input::Reply(reply) = step.input {
-            self.hear_non_voter(step, reply);
+            self.record_non_voter(step, reply);
         }
         let (last, next) = (before.state.last(), after.last());
         hold!(next >= last, "L2", "the record falls from {last:?} to {next:?}");
-        self.amnesia(step, disk)?;
+        self.check_admission(step, disk)?;
         for event in &step.out.events {
             match &event.kind {
                 EventKind::RecordAdopted { id, .. } => self.adopt(step, *id)?,
@@ -80,7 +80,7 @@ impl Records {
             }
         }
         if step.entered(Role::Leader) {
-            self.take_leadership(step)?;
+            self.check_leader_completeness(step)?;
         }
         let committed = step.node.committed().map(|record| record.id);
         if committed != before.committed
@@ -92,7 +92,7 @@ impl Records {
     }
 
     /// S13: whatever a node holds was created by a leader of this cluster, or is the first one.
-    fn descends(&mut self, step: &Step<'_>) -> Held {
+    fn check_origin(&mut self, step: &Step<'_>) -> Held {
         for event in &step.out.events {
             if let EventKind::RecordAppended { id, .. } = &event.kind {
                 self.created.insert(*id);
@@ -108,7 +108,7 @@ impl Records {
     }
 
     /// L1.
-    fn meet(&mut self, record: &Arc<Record>) -> Held {
+    fn check_content(&mut self, record: &Arc<Record>) -> Held {
         let known = self.contents.entry(record.id).or_insert_with(|| record.clone());
         if Arc::ptr_eq(known, record) {
             return Ok(());
@@ -130,7 +130,7 @@ impl Records {
     }
 
     /// L3: a leader's record contains everything that was committed before its term.
-    fn take_leadership(&mut self, step: &Step<'_>) -> Held {
+    fn check_leader_completeness(&mut self, step: &Step<'_>) -> Held {
         let term = step.node.term();
         let Some(with) = step.before.state.last() else { return Ok(()) };
         self.elected_with.insert(term, with);
@@ -159,7 +159,7 @@ impl Records {
             "commits {id} beside {newest:?}"
         );
         if id != FIRST {
-            self.durable_on_quorum(id)?;
+            self.check_durable_on_quorum(id)?;
         }
         let lost = self
             .elected_with
@@ -175,7 +175,7 @@ impl Records {
     }
 
     /// L5, and D2: a disk counts once it may vote, or for what it held when it became able to.
-    fn durable_on_quorum(&self, id: RecordId) -> Held {
+    fn check_durable_on_quorum(&self, id: RecordId) -> Held {
         let Some(record) = self.contents.get(&id) else {
             return Err(("L1", format!("{id} is unknown")));
         };
@@ -216,7 +216,7 @@ impl Records {
         let Some(old) = old else {
             return Err(("L1", format!("{id} replaces {parent}, which is unknown")));
         };
-        let voters = one_member_changes(id, cause, old, &record.members)?;
+        let voters = check_single_change(id, cause, old, &record.members)?;
         hold!(
             majority(voters.before) + majority(voters.after) > voters.all,
             "L6",
@@ -239,18 +239,18 @@ impl Records {
             "changes a member in {id} while {parent} is not committed"
         );
         if cause == RecordCause::AddVoter {
-            self.heard_before(step, id, old, &record.members)?;
+            self.check_voter(step, id, old, &record.members)?;
         }
         Ok(())
     }
 
     /// L6: who becomes a voter has answered heartbeats of this leader as a member without a vote,
     /// its disk is admitted, and it holds the record before.
-    fn heard_before(&self, step: &Step<'_>, id: RecordId, old: &[Member], new: &[Member]) -> Held {
+    fn check_voter(&self, step: &Step<'_>, id: RecordId, old: &[Member], new: &[Member]) -> Held {
         let Some(voter) = new.iter().find(|member| !old.contains(member)) else { return Ok(()) };
-        let heard = (step.host, step.node.term(), voter.node.clone(), voter.disk);
+        let key = (step.host, step.node.term(), voter.node.clone(), voter.disk);
         hold!(
-            self.non_voters.contains(&heard),
+            self.non_voters.contains(&key),
             "L6",
             "{} votes from {id} on, and answered nothing before",
             voter.node
@@ -265,7 +265,7 @@ impl Records {
     }
 
     /// Takes note of a member without a vote that follows this leader.
-    fn hear_non_voter(&mut self, step: &Step<'_>, reply: &Reply) {
+    fn record_non_voter(&mut self, step: &Step<'_>, reply: &Reply) {
         let promises =
             matches!(reply.body, ReplyBody::Append { promised, .. } if !promised.is_zero());
         let listed = |record: &Arc<Record>| {
@@ -277,9 +277,8 @@ impl Records {
             && reply.verdict.is_granted()
             && step.before.state.record.as_ref().is_some_and(listed)
         {
-            let heard =
-                (step.host, step.before.state.term, reply.from.node.clone(), reply.from.disk);
-            self.non_voters.insert(heard);
+            let key = (step.host, step.before.state.term, reply.from.node.clone(), reply.from.disk);
+            self.non_voters.insert(key);
         }
     }
 
@@ -351,11 +350,11 @@ impl Records {
     }
 
     /// D2.
-    fn amnesia(&self, step: &Step<'_>, disk: &Disk) -> Held {
+    fn check_admission(&self, step: &Step<'_>, disk: &Disk) -> Held {
         let (before, after) = (&step.before.state, step.node.hard_state());
         let Some(floor) = after.votes_above else {
-            let stands = matches!(step.node.role(), Role::Candidate | Role::Leader);
-            hold!(!stands, "D2", "is {:?} although it has lost its stored votes", step.node.role());
+            let active = matches!(step.node.role(), Role::Candidate | Role::Leader);
+            hold!(!active, "D2", "is {:?} although it has lost its stored votes", step.node.role());
             return Ok(());
         };
         if before.votes_above == Some(floor) {
@@ -384,11 +383,11 @@ impl Records {
             "is admitted by {:?}, and its disk holds {held:?}",
             after.last()
         );
-        let told = self.committed.iter().any(|id| {
+        let is_committed = self.committed.iter().any(|id| {
             let record = self.contents.get(id);
             record.is_some_and(lists)
         });
-        hold!(told, "D2", "is admitted, and no record that names its disk was committed");
+        hold!(is_committed, "D2", "is admitted, and no record that names its disk was committed");
         Ok(())
     }
 }
@@ -402,29 +401,29 @@ struct Voters {
 }
 
 /// L6: at most one member changes, and in the way that was said.
-fn one_member_changes(
+fn check_single_change(
     id: RecordId,
     cause: RecordCause,
     old: &[Member],
     new: &[Member],
 ) -> Result<Voters, (&'static str, String)> {
-    let gone: Vec<&Member> = old.iter().filter(|member| !new.contains(member)).collect();
-    let come: Vec<&Member> = new.iter().filter(|member| !old.contains(member)).collect();
+    let removed: Vec<&Member> = old.iter().filter(|member| !new.contains(member)).collect();
+    let added: Vec<&Member> = new.iter().filter(|member| !old.contains(member)).collect();
     let same = |voter: bool, other: bool| {
-        gone.len() == 1
-            && come.len() == 1
-            && gone[0].node == come[0].node
-            && gone[0].voter == voter
-            && come[0].voter == other
+        removed.len() == 1
+            && added.len() == 1
+            && removed[0].node == added[0].node
+            && removed[0].voter == voter
+            && added[0].voter == other
     };
     let fits = match cause {
-        RecordCause::NoOp | RecordCause::Proclaim => gone.is_empty() && come.is_empty(),
+        RecordCause::NoOp | RecordCause::Proclaim => removed.is_empty() && added.is_empty(),
         RecordCause::DiskAdmission => same(true, true) || same(false, false),
-        RecordCause::AddNonVoter => gone.is_empty() && come.len() == 1 && !come[0].voter,
-        RecordCause::AddVoter => same(false, true) && gone[0].disk == come[0].disk,
-        RecordCause::Remove => gone.len() == 1 && come.is_empty(),
+        RecordCause::AddNonVoter => removed.is_empty() && added.len() == 1 && !added[0].voter,
+        RecordCause::AddVoter => same(false, true) && removed[0].disk == added[0].disk,
+        RecordCause::Remove => removed.len() == 1 && added.is_empty(),
     };
-    hold!(fits, "L6", "{id} ({cause}) changes {gone:?} into {come:?}");
+    hold!(fits, "L6", "{id} ({cause}) changes {removed:?} into {added:?}");
     let voters = |members: &[Member]| members.iter().filter(|member| member.voter).count();
     let all: BTreeSet<&NodeId> =
         old.iter().chain(new).filter(|member| member.voter).map(|m| &m.node).collect();

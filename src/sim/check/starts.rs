@@ -63,12 +63,12 @@ impl Starts {
         }
         match step.input {
             Input::Reply(reply) => {
-                if let ReplyBody::Vote { leader_hint: Some(told), .. } = &reply.body {
-                    self.contact(
+                if let ReplyBody::Vote { leader_hint: Some(hint), .. } = &reply.body {
+                    self.record_contact(
                         step.host,
-                        told.leader.clone(),
-                        told.term,
-                        step.now.before(told.age),
+                        hint.leader.clone(),
+                        hint.term,
+                        step.now.before(hint.age),
                     );
                 }
             }
@@ -77,7 +77,7 @@ impl Starts {
             {
                 let (leader, term) = (&request.from.node, step.node.term());
                 if step.node.leader() == Some(leader) && request.term == term {
-                    self.contact(step.host, leader.clone(), term, step.now);
+                    self.record_contact(step.host, leader.clone(), term, step.now);
                 }
             }
             _ => {}
@@ -85,27 +85,27 @@ impl Starts {
         Ok(())
     }
 
-    fn contact(&mut self, at: usize, leader: NodeId, term: Term, when: Time) {
+    fn record_contact(&mut self, at: usize, leader: NodeId, term: Term, when: Time) {
         let known = self.contacts[at].entry((leader, term)).or_default();
         *known = when.max(*known);
     }
 
     /// V6: hearsay is as old as the last direct contact, however often it is told.
     pub(crate) fn reply_leaves(&self, at: usize, leaving: &Leaving<'_>) -> Held {
-        let ReplyBody::Vote { leader_hint: Some(told), .. } = &leaving.reply.body else {
+        let ReplyBody::Vote { leader_hint: Some(hint), .. } = &leaving.reply.body else {
             return Ok(());
         };
-        if told.leader == *leaving.name {
+        if hint.leader == *leaving.name {
             return Ok(());
         }
         let known =
-            self.contacts[at].get(&(told.leader.clone(), told.term)).copied().unwrap_or_default();
-        let claimed = leaving.now.before(told.age);
+            self.contacts[at].get(&(hint.leader.clone(), hint.term)).copied().unwrap_or_default();
+        let claimed = leaving.now.before(hint.age);
         hold!(
             claimed <= known,
             "V6",
             "reports {} as seen at {claimed}, but knows of {known}",
-            told.leader
+            hint.leader
         );
         Ok(())
     }

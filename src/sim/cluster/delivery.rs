@@ -21,7 +21,7 @@ impl Cluster {
         let deadline = self.timing.election_timeout_min;
         let host = &mut self.hosts[at];
         let Some(process) = &mut host.process else { return };
-        process.asked.insert(request.id, to);
+        process.outbound.insert(request.id, to);
         let from = Caller { host: at, start_id: process.start_id, id: request.id };
         claim_version(&mut request.from, host.version);
         if let Some(telemetry) = &mut self.telemetry {
@@ -80,7 +80,7 @@ impl Cluster {
         let Some(process) = &mut host.process else { return };
         let Some(to) = process.calls.remove(&call) else { return };
         let leaving = Leaving {
-            truth: self.now,
+            true_time: self.now,
             now,
             call,
             asked: self.checker.asked(at, call),
@@ -107,7 +107,7 @@ impl Cluster {
     pub(super) fn receive_reply(&mut self, to: Caller, frame: Frame<Reply>) {
         let Some(reply) = read(frame, decode_reply) else { return };
         let Some(process) = &mut self.hosts[to.host].process else { return };
-        let expected = process.start_id == to.start_id && process.asked.remove(&to.id).is_some();
+        let expected = process.start_id == to.start_id && process.outbound.remove(&to.id).is_some();
         if expected || self.late_replies.chance(self.faults.late_reply) {
             self.input(to.host, Input::Reply(reply));
         }
@@ -136,7 +136,7 @@ impl Cluster {
         else {
             return;
         };
-        let Some(to) = process.asked.remove(&caller.id) else { return };
+        let Some(to) = process.outbound.remove(&caller.id) else { return };
         let to = self.hosts[to].name.clone();
         self.input(caller.host, Input::CallFailed { id: caller.id, to, error });
     }
@@ -208,7 +208,7 @@ impl Cluster {
         *self.network.connected(from, to) = false;
         let peer = self.hosts[to].name.clone();
         let process = self.hosts[from].process.as_ref();
-        let open = process.into_iter().flat_map(|process| process.asked.iter());
+        let open = process.into_iter().flat_map(|process| process.outbound.iter());
         let lost: Vec<_> = open.filter(|(_, asked)| **asked == to).map(|(id, _)| *id).collect();
         for id in lost {
             self.fail_call(Caller { host: from, start_id, id }, CallError::Closed);

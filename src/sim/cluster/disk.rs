@@ -81,7 +81,7 @@ impl Disk {
         if config.volatile {
             return Ok(self.begin_volatile(promise_max));
         }
-        self.keep_image();
+        self.save_image();
         let mut state = match self.durable.take() {
             Some(held) => {
                 self.rot();
@@ -97,7 +97,7 @@ impl Disk {
             }
         };
         state.incarnation.0 += 1;
-        self.keep(state.clone());
+        self.store(state.clone());
         self.copy();
         Ok(state)
     }
@@ -110,7 +110,7 @@ impl Disk {
             incarnation: Incarnation(self.starts),
             ..HardState::new(DiskId::NONE, promise_max)
         };
-        self.keep(state.clone());
+        self.store(state.clone());
         self.copy();
         state
     }
@@ -137,7 +137,7 @@ impl Disk {
             return Some(Err("no space left on device"));
         }
         if !self.rng.chance(self.options.fail) {
-            self.keep(persist.state);
+            self.store(persist.state);
             if persist.afresh {
                 self.copy();
             }
@@ -146,12 +146,12 @@ impl Disk {
         if persist.afresh {
             // The new file took the old one's place, or it did not.
             if self.rng.below(2) == 0 {
-                self.keep(persist.state);
+                self.store(persist.state);
                 self.copy();
             }
             return Some(Err("input/output error"));
         }
-        self.leave(persist.state);
+        self.interrupt_write(persist.state);
         Some(Err("input/output error"))
     }
 
@@ -165,13 +165,13 @@ impl Disk {
             }
             return;
         };
-        self.leave(persist.state);
+        self.interrupt_write(persist.state);
     }
 
     /// A state has reached the disk, or some bytes of it, or nothing.
-    fn leave(&mut self, state: HardState) {
+    fn interrupt_write(&mut self, state: HardState) {
         match self.rng.below(3) {
-            0 => self.keep(state),
+            0 => self.store(state),
             1 => {
                 let frame = slot::encode(&self.owner, self.sequence + 1, &state);
                 self.tear(&frame);
@@ -180,7 +180,7 @@ impl Disk {
         }
     }
 
-    fn keep_image(&mut self) {
+    fn save_image(&mut self) {
         let Some(durable) = self.durable.clone() else { return };
         self.images.retain(|image| image.durable.disk == durable.disk);
         if self.images.len() == IMAGES {
@@ -211,7 +211,7 @@ impl Disk {
     }
 
     /// D3: a state is written to the slot that does not hold the newest one.
-    fn keep(&mut self, state: HardState) {
+    fn store(&mut self, state: HardState) {
         self.sequence += 1;
         let at = 1 - self.newest;
         self.slots[at] = slot::encode(&self.owner, self.sequence, &state);
@@ -273,7 +273,7 @@ mod tests {
 
     /// D3: neither a crash at any moment nor the rot of one slot loses an acknowledged state.
     #[test]
-    fn crashes_and_rot_lose_nothing_that_was_acknowledged() {
+    fn crashes_and_bit_rot_lose_no_acknowledged_state() {
         for seed in 0..200 {
             let mut disk = disk(seed);
             let mut acknowledged = Term(0);

@@ -60,7 +60,7 @@ pub(crate) struct Process {
     pub(crate) calls: BTreeMap<CallId, Caller>,
     pub(crate) next_call: u64,
     /// Outbound calls that are not answered yet, and who was asked.
-    pub(crate) asked: BTreeMap<RequestId, usize>,
+    pub(crate) outbound: BTreeMap<RequestId, usize>,
     /// When the next tick is planned, in true time.
     pub(crate) tick: Time,
     /// Inputs that came while the process was paused.
@@ -82,7 +82,7 @@ impl Process {
             node,
             calls: BTreeMap::new(),
             next_call: 0,
-            asked: BTreeMap::new(),
+            outbound: BTreeMap::new(),
             tick: Time::NEVER,
             paused: None,
         }
@@ -104,7 +104,7 @@ impl Host {
     }
 
     /// The machine's clock.
-    pub(crate) fn local(&self, truth: Time) -> Time {
-        self.clock.read(truth)
+    pub(crate) fn local(&self, true_time: Time) -> Time {
+        self.clock.read(true_time)
     }
 }

@@ -80,7 +80,7 @@ pub(crate) struct UserOptions {
     /// When work starts; `None` never works.
     pub(crate) start: Option<StartWhen>,
     /// How long after that moment.
-    pub(crate) hesitation: (Duration, Duration),
+    pub(crate) start_delay: (Duration, Duration),
     /// How long work goes on after its guard was revoked; the end of the lease ends it in any case.
     pub(crate) linger: (Duration, Duration),
     /// After how long work returns, or panics, by itself; `None` works until its guard is revoked.
@@ -90,7 +90,7 @@ pub(crate) struct UserOptions {
 impl UserOptions {
     /// A user that never works.
     pub(crate) fn idle() -> UserOptions {
-        UserOptions { start: None, hesitation: NO_TIME, linger: NO_TIME, length: None }
+        UserOptions { start: None, start_delay: NO_TIME, linger: NO_TIME, length: None }
     }
 
     /// A user that works whenever its node is the exclusive leader, and stops when it must.
@@ -105,7 +105,7 @@ pub(crate) struct FaultOptions {
     /// The probability that a process dies while it carries out what a step asked of it.
     pub(crate) crash_in_step: f64,
     /// How long a process that died in this way stays away.
-    pub(crate) absence: (Duration, Duration),
+    pub(crate) downtime: (Duration, Duration),
     /// The probability that a reply reaches the asker after it gave up, or its next process.
     pub(crate) late_reply: f64,
     /// The probability that a message is cut short.

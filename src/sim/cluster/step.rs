@@ -5,18 +5,18 @@ use super::host::{Death, StartId};
 use super::schedule::SimEvent;
 use crate::event::Role;
 use crate::node::{Input, Output};
-use crate::sim::adversary::triggers::{News, Watch};
+use crate::sim::adversary::triggers::{TriggerEvent, TriggerQueue};
 use crate::sim::check::{Snapshot, Step};
 use crate::types::Time;
 
 // ---- time ----
 impl Cluster {
-    pub(super) fn run_while(&mut self, end: Time, mut going: impl FnMut(&Cluster) -> bool) {
+    pub(super) fn run_while(&mut self, end: Time, mut proceed: impl FnMut(&Cluster) -> bool) {
         while self.checker.violation().is_none() {
             let Some((at, event)) = self.schedule.pop(end) else { break };
             self.advance_to(at);
             self.dispatch(event);
-            if !going(self) {
+            if !proceed(self) {
                 break;
             }
         }
@@ -110,19 +110,26 @@ impl Cluster {
             host.user.work = None;
         }
         let before = Snapshot::of(&process.node);
-        let mut out = std::mem::take(&mut self.spare);
+        let mut out = std::mem::take(&mut self.spare_output);
         self.log.input(self.now, &host.name, &input);
-        let seen = input.clone();
+        let copy = input.clone();
         process.node.step(local, input, &mut out);
         let node = &process.node;
-        let step =
-            Step { host: at, truth: self.now, now: local, before, input: &seen, node, out: &out };
+        let step = Step {
+            host: at,
+            true_time: self.now,
+            now: local,
+            before,
+            input: &copy,
+            node,
+            out: &out,
+        };
         self.checker.step(&step, &host.disk);
-        self.carry_out(at, out);
+        self.apply_output(at, out);
     }
 
     /// In the order that [`Output`] asks for: guard, write, events, messages.
-    pub(super) fn carry_out(&mut self, at: usize, mut out: Output) {
+    pub(super) fn apply_output(&mut self, at: usize, mut out: Output) {
         self.publish_guard(at);
         for event in &out.events {
             self.log.event(self.now, event);
@@ -130,8 +137,8 @@ impl Cluster {
                 telemetry.observe(at, event);
             }
         }
-        if let Some(watch) = &mut self.watch {
-            watch.note(at, &out);
+        if let Some(triggers) = &mut self.triggers {
+            triggers.record(at, &out);
         }
         let dies =
             self.crashes.chance(self.faults.crash_in_step) && self.hosts[at].process.is_some();
@@ -164,11 +171,11 @@ impl Cluster {
         }
         self.drop_calls(at, &out.dropped);
         out.clear();
-        self.spare = out;
+        self.spare_output = out;
         if dies {
             self.crash(at, Death::Killed);
-            let absence = self.crashes.between(self.faults.absence);
-            self.schedule.push(self.now + absence, SimEvent::Starts(at));
+            let downtime = self.crashes.between(self.faults.downtime);
+            self.schedule.push(self.now + downtime, SimEvent::Starts(at));
         } else if self.node(at).is_some_and(|node| node.role() == Role::Stopped) {
             self.crash(at, Death::Killed);
         }
@@ -194,28 +201,29 @@ impl Cluster {
 // ---- for an adversary ----
 impl Cluster {
     /// Records from now on what an adversary reacts to.
-    pub(crate) fn watch(&mut self) {
-        self.watch = Some(Watch::default());
+    pub(crate) fn record_triggers(&mut self) {
+        self.triggers = Some(TriggerQueue::default());
     }
 
     /// Lets virtual time pass to `end`, or until there is something to react to, or until so many
     /// steps were taken. Stops early at a violation.
     pub(crate) fn run_to(&mut self, end: Time, steps: u64) {
-        let seen =
-            |cluster: &Cluster| cluster.watch.as_ref().is_some_and(|watch| !watch.is_empty());
-        if seen(self) {
+        let triggered = |cluster: &Cluster| {
+            cluster.triggers.as_ref().is_some_and(|triggers| !triggers.is_empty())
+        };
+        if triggered(self) {
             return;
         }
-        self.run_while(end, |cluster| !seen(cluster) && cluster.steps < steps);
-        if self.checker.violation().is_none() && !seen(self) && self.steps < steps {
+        self.run_while(end, |cluster| !triggered(cluster) && cluster.steps < steps);
+        if self.checker.violation().is_none() && !triggered(self) && self.steps < steps {
             self.advance_to(end);
         }
     }
 
     /// Gives what was noted in exchange for an empty list.
-    pub(crate) fn seen(&mut self, empty: &mut Vec<News>) {
-        if let Some(watch) = &mut self.watch {
-            watch.swap(empty);
+    pub(crate) fn take_triggers(&mut self, empty: &mut Vec<TriggerEvent>) {
+        if let Some(triggers) = &mut self.triggers {
+            triggers.swap(empty);
         }
     }
 }

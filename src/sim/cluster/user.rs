@@ -91,7 +91,7 @@ impl User {
         }
         self.planned = Some(term);
         let from = if when == StartWhen::Exclusive { lease.begin() } else { now };
-        Some(Intent::Start(term, from.max(now) + self.rng.between(self.options.hesitation)))
+        Some(Intent::Start(term, from.max(now) + self.rng.between(self.options.start_delay)))
     }
 
     /// The planned start has come: whether the guard still permits it.

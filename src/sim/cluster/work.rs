@@ -27,7 +27,7 @@ impl Cluster {
             }
             None => {}
         }
-        self.checker.claims(self.now, at, &self.hosts[at]);
+        self.checker.publish_claims(self.now, at, &self.hosts[at]);
     }
 
     pub(super) fn start_work(&mut self, at: usize, start_id: StartId, term: Term) {

@@ -1,11 +1,11 @@
 //! What is checked whenever no task is ready, over all members and in true time.
 
-mod claims;
+mod reports;
 
 use std::sync::Mutex;
 use std::time::Duration;
 
-use self::claims::Claims;
+use self::reports::ReportChecker;
 use super::disk::Disk;
 use super::executor::{Executor, lock};
 use super::history::{History, Work};
@@ -30,9 +30,9 @@ pub(super) struct Checker {
     listed: usize,
     /// For how long each has contended without a break.
     contends: Vec<Duration>,
-    claims: Claims,
+    reports: ReportChecker,
     /// Kept for its memory.
-    seen: Vec<Option<Status>>,
+    statuses: Vec<Option<Status>>,
 }
 
 impl Checker {
@@ -42,51 +42,57 @@ impl Checker {
             leaderless: Duration::ZERO,
             listed: members,
             contends: vec![Duration::ZERO; members],
-            claims: Claims::new(members),
-            seen: Vec::new(),
+            reports: ReportChecker::new(members),
+            statuses: Vec::new(),
         }
     }
 
     /// After a long time without faults.
-    pub(super) fn settled(&self, snapshot: &Snapshot<'_>) {
-        self.claims.settled(snapshot);
+    pub(super) fn check_settled(&self, snapshot: &Snapshot<'_>) {
+        self.reports.check_settled(snapshot);
     }
 
     /// No task is ready before `until`.
-    pub(super) fn rest(&mut self, snapshot: &Snapshot<'_>, until: Time) {
+    pub(super) fn on_idle(&mut self, snapshot: &Snapshot<'_>, until: Time) {
         if until == Time::NEVER {
             return;
         }
-        let rest = until.since(snapshot.executor.now());
-        snapshot.nobody_works_beside_another();
-        snapshot.reported_work_runs();
-        self.seen.clear();
-        self.seen.extend(snapshot.processes.iter().map(|process| process.as_ref().map(Status::of)));
-        let seen = std::mem::take(&mut self.seen);
-        self.note_leader(snapshot, &seen, rest);
-        self.note_contenders(snapshot, rest);
-        self.claims.rest(snapshot, &seen, rest);
-        for at in 0..seen.len() {
-            self.note_idle(snapshot, &seen, at, rest);
-            if let Some(status) = &seen[at] {
-                note_health(snapshot, at, status);
+        let interval = until.since(snapshot.executor.now());
+        snapshot.check_exclusive_work();
+        snapshot.check_reported_work();
+        self.statuses.clear();
+        self.statuses
+            .extend(snapshot.processes.iter().map(|process| process.as_ref().map(Status::of)));
+        let statuses = std::mem::take(&mut self.statuses);
+        self.check_leader_exists(snapshot, &statuses, interval);
+        self.track_contenders(snapshot, interval);
+        self.reports.on_idle(snapshot, &statuses, interval);
+        for at in 0..statuses.len() {
+            self.check_idle_leader(snapshot, &statuses, at, interval);
+            if let Some(status) = &statuses[at] {
+                check_health(snapshot, at, status);
             }
         }
-        snapshot.charge_calls(&seen, rest);
-        self.seen = seen;
+        snapshot.check_call_bounds(&statuses, interval);
+        self.statuses = statuses;
     }
 
     /// V1: without faults, and with a quorum that can vote, somebody leads.
-    fn note_leader(&mut self, snapshot: &Snapshot<'_>, seen: &[Option<Status>], rest: Duration) {
+    fn check_leader_exists(
+        &mut self,
+        snapshot: &Snapshot<'_>,
+        statuses: &[Option<Status>],
+        interval: Duration,
+    ) {
         let serves = |status: &Option<Status>| {
-            status.as_ref().is_some_and(|status| status.fit && status.serves())
+            status.as_ref().is_some_and(|status| status.unstalled && status.serves())
         };
         let leads = |status: &Option<Status>| {
             status.as_ref().is_some_and(|status| status.role() == Some(Role::Leader))
         };
-        let leaderless = snapshot.calm
-            && snapshot.members.iter().all(|at| serves(&seen[*at]))
-            && !seen.iter().any(leads);
+        let leaderless = snapshot.links_ok
+            && snapshot.members.iter().all(|at| serves(&statuses[*at]))
+            && !statuses.iter().any(leads);
         // Who has started anew does not know who the members are.
         self.listed = snapshot
             .electors()
@@ -95,27 +101,27 @@ impl Checker {
             .filter(|len| *len > 0)
             .unwrap_or(self.listed);
         let leaderless = leaderless && snapshot.has_quorum(self.listed);
-        self.leaderless = if leaderless { self.leaderless + rest } else { Duration::ZERO };
+        self.leaderless = if leaderless { self.leaderless + interval } else { Duration::ZERO };
         if self.leaderless > snapshot.timing.election_timeout_min * 10 {
-            let lacks =
+            let reason =
                 snapshot.electors().map(|elector| elector.readiness()).map(|it| match it.reason {
                     None => format!("{} is ready", it.node),
-                    Some(lacks) => format!("{}: {lacks}", it.node),
+                    Some(reason) => format!("{}: {reason}", it.node),
                 });
-            let lacks: Vec<String> = lacks.collect();
+            let reason: Vec<String> = reason.collect();
             let text = format!(
                 "no leader after 10 election timeouts without faults; {}",
-                lacks.join("; ")
+                reason.join("; ")
             );
             snapshot.history.report("V1", text);
         }
     }
 
-    fn note_contenders(&mut self, snapshot: &Snapshot<'_>, rest: Duration) {
+    fn track_contenders(&mut self, snapshot: &Snapshot<'_>, interval: Duration) {
         snapshot.history.with(|entries| {
             for (at, contends) in self.contends.iter_mut().enumerate() {
                 *contends = if entries.contenders[at] > 0 && !entries.unfit[at] {
-                    *contends + rest
+                    *contends + interval
                 } else {
                     Duration::ZERO
                 };
@@ -124,32 +130,32 @@ impl Checker {
     }
 
     /// E11 and E12: no leader without work while somebody else contends in contact.
-    fn note_idle(
+    fn check_idle_leader(
         &mut self,
         snapshot: &Snapshot<'_>,
-        seen: &[Option<Status>],
+        statuses: &[Option<Status>],
         at: usize,
-        rest: Duration,
+        interval: Duration,
     ) {
-        let Some((term, drains)) = snapshot.leads_without_work(seen, &self.contends, at) else {
+        let Some((term, drains)) = snapshot.leads_without_work(statuses, &self.contends, at) else {
             self.idle[at] = None;
             return;
         };
         let waiting = match self.idle[at] {
-            Some((same, same_way, waiting)) if (same, same_way) == (term, drains) => waiting,
+            Some((same, drained, waiting)) if (same, drained) == (term, drains) => waiting,
             _ => Duration::ZERO,
         };
-        let could = seen[at].as_ref().is_some_and(|status| status.fit)
-            && (drains || snapshot.could_elect(seen));
-        let waiting = waiting + if could { rest } else { Duration::ZERO };
+        let could = statuses[at].as_ref().is_some_and(|status| status.unstalled)
+            && (drains || snapshot.could_elect(statuses));
+        let waiting = waiting + if could { interval } else { Duration::ZERO };
         self.idle[at] = Some((term, drains, waiting));
         // The barrier of a new leader may take a whole promise before any work may begin.
-        let patience = snapshot.timing.election_timeout_min * 2 + snapshot.timing.promise_max;
+        let bound = snapshot.timing.election_timeout_min * 2 + snapshot.timing.promise_max;
         // A leader whose own work has failed or stalled waits out its backoff.
         let backs_off =
             snapshot.watches_progress || snapshot.history.with(|entries| entries.has_failed[at]);
         let backoff = if backs_off { RETRY_MAX } else { Duration::ZERO };
-        if drains && waiting > patience + snapshot.drain_limit {
+        if drains && waiting > bound + snapshot.drain_limit {
             let calls: Vec<&str> = snapshot.history.with(|entries| {
                 entries.calls.values().filter(|call| call.at == at).map(|call| call.what).collect()
             });
@@ -158,7 +164,7 @@ impl Checker {
                 term.0
             );
             snapshot.history.report("E11", text);
-        } else if !drains && waiting > patience + backoff {
+        } else if !drains && waiting > bound + backoff {
             let user = snapshot.processes[at].as_ref().map(|process| process.usage.work);
             let text = format!(
                 "member {at} ({user:?}) leads term {} without work for {waiting:?}, although a contender is waiting",
@@ -170,7 +176,7 @@ impl Checker {
 }
 
 /// A member whose driver is stalled does not report that it serves.
-fn note_health(snapshot: &Snapshot<'_>, at: usize, status: &Status) {
+fn check_health(snapshot: &Snapshot<'_>, at: usize, status: &Status) {
     if status.driver_stalled_for > snapshot.timing.election_timeout_max * 5 && status.serves() {
         let text = format!(
             "member {at} reports itself as serving, but has stalled for {:?}",
@@ -184,27 +190,27 @@ fn note_health(snapshot: &Snapshot<'_>, at: usize, status: &Status) {
 #[derive(Debug)]
 struct Status {
     /// Its view and its health, unless it has not started.
-    says: Option<(View, Health)>,
+    reported: Option<(View, Health)>,
     /// Whether all its threads run.
-    fit: bool,
+    unstalled: bool,
     /// For how long its driver has been stalled.
     driver_stalled_for: Duration,
 }
 
 impl Status {
     fn of(process: &Process) -> Status {
-        let says =
+        let reported =
             lock(&process.elector).as_ref().map(|elector| (elector.view(), elector.health()));
-        let (fit, driver_stalled_for) = process.machine.is_stalled();
-        Status { says, fit, driver_stalled_for }
+        let (unstalled, driver_stalled_for) = process.machine.stall_status();
+        Status { reported, unstalled, driver_stalled_for }
     }
 
     fn role(&self) -> Option<Role> {
-        self.says.as_ref().map(|(view, _)| view.role)
+        self.reported.as_ref().map(|(view, _)| view.role)
     }
 
     fn serves(&self) -> bool {
-        self.says.as_ref().is_some_and(|(_, health)| *health == Health::Serving)
+        self.reported.as_ref().is_some_and(|(_, health)| *health == Health::Serving)
     }
 }
 
@@ -222,18 +228,18 @@ pub(super) struct Snapshot<'a> {
     /// Which of them are expected to take part. Others may be members for a while.
     pub(super) members: &'a [usize],
     /// All faults are over for good.
-    pub(super) after: bool,
+    pub(super) faults_over: bool,
     /// No user does anything that ends a leadership.
     pub(super) quiet: bool,
     /// No link is cut or lossy at this moment, and no operator is at work.
-    pub(super) calm: bool,
+    pub(super) links_ok: bool,
     /// There is a `work_timeout`.
     pub(super) watches_progress: bool,
 }
 
 impl Snapshot<'_> {
     /// E1: exclusive work runs at one member only. Work on a stalled thread does nothing.
-    fn nobody_works_beside_another(&self) {
+    fn check_exclusive_work(&self) {
         let works =
             |work: &&Work| work.exclusive && work.acts && self.executor.is_running(work.lane);
         let both = self.history.with(|entries| {
@@ -251,7 +257,7 @@ impl Snapshot<'_> {
     }
 
     /// V14: no member reports work that does not run.
-    fn reported_work_runs(&self) {
+    fn check_reported_work(&self) {
         for process in self.processes.iter().flatten() {
             let runs = self
                 .history
@@ -275,12 +281,12 @@ impl Snapshot<'_> {
     /// still ending there.
     fn leads_without_work(
         &self,
-        seen: &[Option<Status>],
+        statuses: &[Option<Status>],
         contends: &[Duration],
         at: usize,
     ) -> Option<(Term, bool)> {
-        let (view, health) = seen[at].as_ref()?.says.as_ref()?;
-        if !self.calm || view.role != Role::Leader || *health != Health::Serving {
+        let (view, health) = statuses[at].as_ref()?.reported.as_ref()?;
+        if !self.links_ok || view.role != Role::Leader || *health != Health::Serving {
             return None;
         }
         self.history.with(|entries| {
@@ -292,7 +298,9 @@ impl Snapshot<'_> {
                 drains = true;
             }
             let follows = |(other, status): (usize, &Option<Status>)| {
-                let Some(Status { says: Some((theirs, Health::Serving)), fit: true, .. }) = status
+                let Some(Status {
+                    reported: Some((theirs, Health::Serving)), unstalled: true, ..
+                }) = status
                 else {
                     return false;
                 };
@@ -303,7 +311,7 @@ impl Snapshot<'_> {
             };
             self.members
                 .iter()
-                .map(|at| (*at, &seen[*at]))
+                .map(|at| (*at, &statuses[*at]))
                 .any(follows)
                 .then_some((view.term, drains))
         })
@@ -325,7 +333,7 @@ impl Snapshot<'_> {
             Unready::DiskNotAdmitted,
         ];
         let votes = |elector: &Elector| {
-            elector.readiness().reason.is_none_or(|lacks| !gives_no_vote.contains(&lacks))
+            elector.readiness().reason.is_none_or(|reason| !gives_no_vote.contains(&reason))
         };
         self.electors().filter(votes).count() >= quorum(listed)
     }
@@ -335,26 +343,27 @@ impl Snapshot<'_> {
     }
 
     /// Whether a quorum is ready to vote: without one nobody else can be elected.
-    fn could_elect(&self, seen: &[Option<Status>]) -> bool {
+    fn could_elect(&self, statuses: &[Option<Status>]) -> bool {
         let votes = |(process, status): &(&Option<Process>, &Option<Status>)| {
             let elector = process.as_ref().and_then(Process::elector);
-            status.as_ref().is_some_and(|status| status.fit)
+            status.as_ref().is_some_and(|status| status.unstalled)
                 && elector.is_some_and(|it| it.readiness().is_ready())
         };
-        let members = self.members.iter().map(|at| (&self.processes[*at], &seen[*at]));
+        let members = self.members.iter().map(|at| (&self.processes[*at], &statuses[*at]));
         members.filter(votes).count() >= quorum(self.members.len())
     }
 
     /// Every call returns within its bound, not counting the time in which its process was stalled.
-    fn charge_calls(&self, seen: &[Option<Status>], rest: Duration) {
+    fn check_call_bounds(&self, statuses: &[Option<Status>], interval: Duration) {
         let late = self.history.with(|entries| {
             let mut late = None;
-            let fit = |at: usize| seen[at].as_ref().is_some_and(|status| status.fit);
-            for call in entries.calls.values_mut().filter(|call| fit(call.at)) {
+            let unstalled =
+                |at: usize| statuses[at].as_ref().is_some_and(|status| status.unstalled);
+            for call in entries.calls.values_mut().filter(|call| unstalled(call.at)) {
                 if call.left.is_zero() {
                     late.get_or_insert((call.what, call.at));
                 }
-                call.left = call.left.saturating_sub(rest);
+                call.left = call.left.saturating_sub(interval);
             }
             late
         });

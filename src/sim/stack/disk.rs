@@ -30,7 +30,7 @@ pub(super) struct DiskOptions {
 
 impl DiskOptions {
     /// A disk without faults.
-    pub(super) fn well() -> DiskOptions {
+    pub(super) fn healthy() -> DiskOptions {
         DiskOptions {
             takes: (Duration::from_micros(100), Duration::from_millis(4)),
             ..DiskOptions::default()
@@ -48,7 +48,7 @@ struct Content {
     addresses: Option<String>,
     held: bool,
     /// Its lock is released then.
-    lingers: Time,
+    locked_until: Time,
     options: DiskOptions,
     rng: Rng,
     /// Every record of `main` that was ever stored here, repetitions left out.
@@ -67,7 +67,7 @@ impl Disk {
             stores_addresses,
             addresses: None,
             held: false,
-            lingers: Time::ZERO,
+            locked_until: Time::ZERO,
             options: DiskOptions::default(),
             rng,
             records: Vec::new(),
@@ -78,13 +78,13 @@ impl Disk {
     /// Behaves like that from now on; a call that hangs returns.
     pub(super) fn set_options(&self, options: DiskOptions) {
         let mut content = lock(&self.0);
-        (content.options, content.lingers) = (options, Time::ZERO);
+        (content.options, content.locked_until) = (options, Time::ZERO);
     }
 
     /// Whether a process holds its lock.
     pub(super) fn is_held(&self, now: Time) -> bool {
         let content = lock(&self.0);
-        content.held || content.lingers > now
+        content.held || content.locked_until > now
     }
 
     /// Opens it for a process, unless one holds it.
@@ -99,7 +99,7 @@ impl Disk {
     /// The process was killed: a write under way was completed, or lost.
     pub(super) fn kill(&self, now: Time) {
         let mut content = lock(&self.0);
-        (content.held, content.lingers) = (false, Time::ZERO);
+        (content.held, content.locked_until) = (false, Time::ZERO);
         if let Some((_, before)) = content.before.take_if(|(until, _)| *until > now)
             && content.rng.chance(0.5)
         {
@@ -130,7 +130,7 @@ impl Disk {
         let owner = Owner { cluster, group: group.clone(), node: node.clone() };
         let slot = Slot { sequence: 0, owner, state: state.clone() };
         let state = HardState { cluster_hash, ..recovery::recovered(&slot, fence_floor)? };
-        content.keep(Time::ZERO, &[(group.clone(), state)]);
+        content.store(Time::ZERO, &[(group.clone(), state)]);
         Ok(())
     }
 
@@ -166,7 +166,7 @@ impl Disk {
 }
 
 impl Content {
-    fn keep(&mut self, until: Time, states: &[(GroupId, HardState)]) {
+    fn store(&mut self, until: Time, states: &[(GroupId, HardState)]) {
         self.before = Some((until, self.states.clone()));
         self.states.extend(states.iter().cloned());
         let main = states.iter().filter(|(group, _)| *group == GroupId::default());
@@ -209,7 +209,7 @@ impl OpenDisk {
         if content.rng.chance(fails) {
             return Err(StorageError::Other("the disk failed".into()));
         }
-        content.keep(until, states);
+        content.store(until, states);
         Ok(())
     }
 
@@ -262,6 +262,6 @@ impl Drop for OpenDisk {
     fn drop(&mut self) {
         let takes = self.take_time();
         let mut content = lock(&self.disk.0);
-        (content.held, content.lingers) = (false, self.executor.now() + takes);
+        (content.held, content.locked_until) = (false, self.executor.now() + takes);
     }
 }

@@ -213,15 +213,18 @@ impl Executor {
 
     /// Whether driver, writer and user's runtime all go on, and for how long the driver stands
     /// still.
-    pub(super) fn stand(&self, threads: &[LaneId], user: LaneId) -> (bool, Duration) {
+    pub(super) fn stall_status(&self, threads: &[LaneId], user: LaneId) -> (bool, Duration) {
         let core = self.core();
         let is_stalled = |lane: &LaneId| core.lanes[lane.0].stalled_until > core.now;
-        let stand =
+        let any_stalled =
             |name| threads.iter().filter(|lane| core.lanes[lane.0].name == name).any(is_stalled);
         let driver =
             threads.iter().filter(|lane| core.lanes[lane.0].name == DRIVER && is_stalled(lane));
-        let stood = driver.map(|lane| core.now.since(core.lanes[lane.0].polled_at)).next();
-        (stood.is_none() && !stand(WRITER) && !is_stalled(&user), stood.unwrap_or_default())
+        let stalled_for = driver.map(|lane| core.now.since(core.lanes[lane.0].polled_at)).next();
+        (
+            stalled_for.is_none() && !any_stalled(WRITER) && !is_stalled(&user),
+            stalled_for.unwrap_or_default(),
+        )
     }
 
     /// How many tasks a lane has.
@@ -283,13 +286,13 @@ impl Executor {
         let mut woken = lock(&self.0.woken);
         woken.retain(|id| core.tasks.contains_key(id));
         let (tasks, lanes, now) = (&core.tasks, &core.lanes, core.now);
-        let able =
+        let runnable =
             |id: &&TaskId| tasks.get(id).is_some_and(|task| lanes[task.lane.0].free_at() <= now);
-        let count = woken.iter().filter(able).count();
+        let count = woken.iter().filter(runnable).count();
         if count == 0 {
             return None;
         }
-        let id = *woken.iter().filter(able).nth(core.order.index(count))?;
+        let id = *woken.iter().filter(runnable).nth(core.order.index(count))?;
         woken.retain(|other| *other != id);
         core.polls += 1;
         let task = core.tasks.get_mut(&id)?;

@@ -21,7 +21,7 @@ pub(super) enum FaultKind {
     /// The whole process.
     Process,
     /// The process dies.
-    Dies,
+    Killed,
     /// It dies, and its disk is lost, unless another one is not ready.
     LosesDisk,
     /// It shuts down.
@@ -94,7 +94,7 @@ pub(super) fn draw(seed: u64, options: &Options, timing: &Timing) -> (Vec<Fault>
         (FaultKind::User, Source::draw(seed, "user", 0.3, 0.5)),
         (FaultKind::Others, Source::draw(seed, "others", 0.15, 0.5)),
         (FaultKind::Process, Source::draw(seed, "process", 0.2, 0.3)),
-        (FaultKind::Dies, Source::draw(seed, "dies", 0.3, 0.4)),
+        (FaultKind::Killed, Source::draw(seed, "dies", 0.3, 0.4)),
         (FaultKind::LosesDisk, Source::draw(seed, "disk", 0.15, 0.5)),
         (FaultKind::Leaves, Source::draw(seed, "leaves", 0.2, 0.3)),
         (FaultKind::Cut(0), Source::draw(seed, "cut", 0.4, 0.5)),
@@ -109,7 +109,7 @@ pub(super) fn draw(seed: u64, options: &Options, timing: &Timing) -> (Vec<Fault>
     while at < length {
         for (kind, source) in &mut sources {
             if let Some(fault) = source.fault(at, *kind, options.members, timeout) {
-                elaborate(fault, &mut source.rng, options.members, timing, &mut faults);
+                add_details(fault, &mut source.rng, options.members, timing, &mut faults);
             }
         }
         at += pace.between((timeout / 4, timeout * 3));
@@ -118,7 +118,7 @@ pub(super) fn draw(seed: u64, options: &Options, timing: &Timing) -> (Vec<Fault>
 }
 
 /// Draws what only some kinds have.
-fn elaborate(
+fn add_details(
     mut fault: Fault,
     rng: &mut Rng,
     members: usize,
@@ -171,7 +171,7 @@ impl fmt::Display for Fault {
             FaultKind::User => write!(f, "blocks its runtime for {span:.1?}"),
             FaultKind::Others => write!(f, "has other threads that stall for {span:.1?}"),
             FaultKind::Process => write!(f, "is stopped for {span:.1?}"),
-            FaultKind::Dies => write!(f, "is killed, and is back after {span:.1?}"),
+            FaultKind::Killed => write!(f, "is killed, and is back after {span:.1?}"),
             FaultKind::LosesDisk => {
                 write!(f, "is killed, loses its disk, and is back after {span:.1?}")
             }

@@ -16,7 +16,7 @@ pub(super) fn message(
 ) -> Option<(Request, Option<NodeId>)> {
     let copy = traffic.copies.get(rng.index(traffic.copies.len()))?.clone();
     if strangers {
-        return Some((made_up(copy, to, rng), None));
+        return Some((forge(copy, to, rng), None));
     }
     let sender = copy.from.node.clone();
     (copy.to == *to).then_some((copy, Some(sender)))
@@ -24,7 +24,7 @@ pub(super) fn message(
 
 /// What somebody sends who has read a message and is no member: not in the name of one, which only
 /// TLS would tell apart, unless it is refused for another reason.
-fn made_up(copy: Request, to: &NodeId, rng: &mut Rng) -> Request {
+fn forge(copy: Request, to: &NodeId, rng: &mut Rng) -> Request {
     let mut from: Identity = (*copy.from).clone();
     let mut term = copy.term;
     match rng.below(4) {

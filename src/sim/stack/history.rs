@@ -30,9 +30,9 @@ pub(super) struct Entries {
     /// The members whose work has failed in their current process.
     pub(super) has_failed: Vec<bool>,
     /// The leaderships that each process was given.
-    given: Vec<Vec<(u64, CancelToken)>>,
+    leaderships: Vec<Vec<(u64, CancelToken)>>,
     /// The highest fence of an exclusive act.
-    highest: u64,
+    highest_fence: u64,
     /// The fence of the last work that outlived its process, and when it ends.
     orphan: (u64, Time),
     elected: BTreeMap<Term, NodeId>,
@@ -87,8 +87,8 @@ impl History {
             contenders: vec![0; members],
             unfit: vec![false; members],
             has_failed: vec![false; members],
-            given: vec![Vec::new(); members],
-            highest: 0,
+            leaderships: vec![Vec::new(); members],
+            highest_fence: 0,
             orphan: (0, Time::ZERO),
             elected: BTreeMap::new(),
             exclusive: 0,
@@ -101,7 +101,7 @@ impl History {
 
     /// An empty one, for another group of the same members.
     pub(super) fn of_another_group(&self) -> History {
-        History::new(&self.executor, lock(&self.entries).given.len(), Detail::Hash)
+        History::new(&self.executor, lock(&self.entries).leaderships.len(), Detail::Hash)
     }
 
     /// Reads or changes what was recorded.
@@ -172,7 +172,7 @@ impl History {
     /// A new process at `at` has been given no leadership yet, and is fit.
     pub(super) fn forget(&self, at: usize) {
         let mut entries = lock(&self.entries);
-        entries.given[at].clear();
+        entries.leaderships[at].clear();
         (entries.unfit[at], entries.has_failed[at]) = (false, false);
     }
 
@@ -196,16 +196,17 @@ impl History {
         let now = self.executor.now();
         let entries = &mut *lock(&self.entries);
 
-        if let Some((old, _)) =
-            entries.given[at].iter().find(|(old, token)| *old != fence && !token.is_cancelled())
+        if let Some((old, _)) = entries.leaderships[at]
+            .iter()
+            .find(|(old, token)| *old != fence && !token.is_cancelled())
         {
             let text = format!(
                 "member {at} has work of term {fence}, and was not told that {old} is lost"
             );
             entries.report(now, "F2", text);
         }
-        if entries.given[at].iter().all(|(old, _)| *old != fence) {
-            entries.given[at].push((fence, lead.token()));
+        if entries.leaderships[at].iter().all(|(old, _)| *old != fence) {
+            entries.leaderships[at].push((fence, lead.token()));
             entries.exclusive += usize::from(exclusive);
         }
         if let Some(old) =
@@ -220,10 +221,10 @@ impl History {
             let text = format!("member {at} begins with fence {fence} beside the orphan of {old}");
             entries.report(now, "E1", text);
         }
-        if exclusive && fence < entries.highest {
+        if exclusive && fence < entries.highest_fence {
             let text = format!(
                 "member {at} begins with fence {fence} after an act with {}",
-                entries.highest
+                entries.highest_fence
             );
             entries.report(now, "F1", text);
         }
@@ -260,14 +261,14 @@ impl History {
             );
             entries.report(now, "E1", text);
         }
-        if fence < entries.highest {
+        if fence < entries.highest_fence {
             let text = format!(
                 "member {at} acts exclusively with fence {fence} after an act with {}",
-                entries.highest
+                entries.highest_fence
             );
             entries.report(now, "E1", text);
         }
-        entries.highest = entries.highest.max(fence);
+        entries.highest_fence = entries.highest_fence.max(fence);
         true
     }
 

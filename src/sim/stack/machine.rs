@@ -59,8 +59,8 @@ impl Machine {
 
     /// Whether driver, writer and user's runtime all run, and for how long the driver has been
     /// stalled.
-    pub(super) fn is_stalled(&self) -> (bool, Duration) {
-        self.executor.stand(&lock(&self.threads), self.user)
+    pub(super) fn stall_status(&self) -> (bool, Duration) {
+        self.executor.stall_status(&lock(&self.threads), self.user)
     }
 
     /// Ends all threads of the process.

@@ -84,7 +84,7 @@ pub(super) struct Usage {
     /// The probability that it transfers the leadership that `campaign` returned.
     pub(super) hands_over: f64,
     /// Gives commands of every kind.
-    pub(super) orders: bool,
+    pub(super) sends_commands: bool,
     /// Reports now and then that it is unfit, and that it is fit again.
     pub(super) changes_fitness: bool,
     /// Follows views, events and health.
@@ -104,15 +104,15 @@ impl Usage {
             again: !(varied && rng.chance(0.3)),
             campaigns: rng.chance(if varied { 0.2 } else { 0.05 }),
             hands_over: if rng.chance(0.5) { 0.3 } else { 0.0 },
-            orders: rng.chance(if varied { 0.4 } else { 0.1 }),
+            sends_commands: rng.chance(if varied { 0.4 } else { 0.1 }),
             changes_fitness: varied && rng.chance(0.15),
             follows_streams: rng.chance(0.1),
         }
     }
 
     /// In words, behind the member's name.
-    fn tell(&self) -> String {
-        let mut told = match self.work {
+    fn describe(&self) -> String {
+        let mut text = match self.work {
             Some(kind) => format!(" has work that {}", format!("{kind:?}").to_lowercase()),
             None => " has no work".to_owned(),
         };
@@ -120,22 +120,22 @@ impl Usage {
             (!self.again, "once"),
             (self.campaigns, "waits by `campaign`, too"),
             (self.campaigns && self.hands_over > 0.0, "hands over what it got"),
-            (self.orders, "gives orders"),
+            (self.sends_commands, "gives orders"),
             (self.changes_fitness, "is fit now and then"),
             (self.follows_streams, "follows views, events and health"),
         ];
         for (_, other) in others.into_iter().filter(|(is, _)| *is) {
-            told.push_str(", ");
-            told.push_str(other);
+            text.push_str(", ");
+            text.push_str(other);
         }
-        told
+        text
     }
 
     /// Whether nothing that it does ends a leadership.
     fn is_quiet(&self) -> bool {
         self.work.is_some_and(WorkKind::lasts)
             && !self.campaigns
-            && !self.orders
+            && !self.sends_commands
             && !self.changes_fitness
     }
 }
@@ -177,7 +177,7 @@ pub(super) struct Options {
     /// The driver is a task of the user's runtime.
     pub(super) on_current_runtime: bool,
     /// How much later the first fault comes. Leaders learn meanwhile how quick heartbeats can be.
-    pub(super) peace: Duration,
+    pub(super) warm_up: Duration,
     /// Set in the seeds in which work fails, finishes or hangs, and users do nothing else. A member
     /// without work is a witness there.
     pub(super) work_timeout: Option<Duration>,
@@ -211,7 +211,7 @@ impl Options {
             poll_time: Duration::ZERO,
             clocks: true,
             on_current_runtime: false,
-            peace: Duration::ZERO,
+            warm_up: Duration::ZERO,
             work_timeout: None,
             changes_timing: false,
         }
@@ -279,7 +279,7 @@ impl Options {
             clocks: rng.chance(0.6),
             on_current_runtime: rng.chance(0.15),
             admits: rng.chance(0.5),
-            peace: Duration::from_secs([0, 0, 0, 12][rng.index(4)]),
+            warm_up: Duration::from_secs([0, 0, 0, 12][rng.index(4)]),
             work_timeout: None,
             changes_timing: false,
         }
@@ -330,7 +330,7 @@ impl Options {
         |options| options.poll_time = Duration::ZERO,
         |options| options.clocks = false,
         |options| options.on_current_runtime = false,
-        |options| options.peace = Duration::ZERO,
+        |options| options.warm_up = Duration::ZERO,
         |options| options.elected = false,
         |options| options.delay = (Duration::from_micros(100), Duration::from_micros(101)),
     ];
@@ -339,7 +339,7 @@ impl Options {
     pub(super) const SIMPLER: &[fn(&mut Usage)] = &[
         |usage| *usage = Usage { work: None, again: true, ..Usage::SIMPLE },
         |usage| *usage = Usage::SIMPLE,
-        |usage| usage.orders = false,
+        |usage| usage.sends_commands = false,
         |usage| usage.campaigns = false,
         |usage| usage.hands_over = 0.0,
         |usage| usage.changes_fitness = false,
@@ -350,22 +350,22 @@ impl Options {
     ];
 
     /// The options in sentences.
-    pub(super) fn tell(&self) -> Vec<String> {
+    pub(super) fn describe(&self) -> Vec<String> {
         let share = |share: f64, what: &str| {
             (share > 0.0).then(|| format!("{:.2} % of {what}", share * 100.0))
         };
         let has = |is: bool, what: &str| is.then(|| what.to_owned());
-        let mut told =
+        let mut text =
             vec![format!("{} members; work may take {:?} to end", self.members, self.drain_limit)];
         let count = self.members + usize::from(self.spare);
-        told.extend(
+        text.extend(
             self.usage
                 .iter()
                 .take(count)
                 .enumerate()
-                .map(|(at, usage)| format!("member {at}{}", usage.tell())),
+                .map(|(at, usage)| format!("member {at}{}", usage.describe())),
         );
-        told.extend(
+        text.extend(
             [
                 has(self.spare, "one more node may be added and removed"),
                 has(
@@ -392,12 +392,15 @@ impl Options {
                     .then(|| format!("each turn of a driver takes {:?}", self.poll_time)),
                 has(self.clocks, "clocks run fast and slow"),
                 has(self.on_current_runtime, "drivers run on the runtimes of their users"),
-                has(!self.peace.is_zero(), "leaders had time to learn how quick heartbeats can be"),
+                has(
+                    !self.warm_up.is_zero(),
+                    "leaders had time to learn how quick heartbeats can be",
+                ),
             ]
             .into_iter()
             .flatten(),
         );
-        told
+        text
     }
 }
 
@@ -407,7 +410,7 @@ impl Usage {
         again: true,
         campaigns: false,
         hands_over: 0.0,
-        orders: false,
+        sends_commands: false,
         changes_fitness: false,
         follows_streams: false,
     };

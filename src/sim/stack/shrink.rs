@@ -37,7 +37,7 @@ fn shrink_plan(seed: u64, plan: Plan, runs: usize) -> Option<String> {
         search.simplify_options();
         if search.plan == best || search.left == 0 {
             let Search { plan, violation, .. } = search;
-            return Some(tell(seed, &plan, &violation, before, runs - left));
+            return Some(describe(seed, &plan, &violation, before, runs - left));
         }
     }
 }
@@ -122,14 +122,14 @@ impl Search {
     }
 }
 
-fn tell(seed: u64, plan: &Plan, violation: &Violation, before: usize, runs: usize) -> String {
+fn describe(seed: u64, plan: &Plan, violation: &Violation, before: usize, runs: usize) -> String {
     let mut text = format!("# Seed {seed} of the whole stack: {violation}.\n");
     let _ =
         writeln!(text, "# Reduced to {} of {} faults in {runs} runs.\n", plan.faults.len(), before);
     let schedule = plan.schedule.iter().map(ToString::to_string);
     let faults = plan.faults.iter().map(ToString::to_string);
-    for transport in plan.options.tell().into_iter().chain(schedule).chain(faults) {
-        let _ = writeln!(text, "- {transport}");
+    for line in plan.options.describe().into_iter().chain(schedule).chain(faults) {
+        let _ = writeln!(text, "- {line}");
     }
     let mut simulation = Simulation::new(seed, plan.clone(), Timing::default(), Detail::All);
     simulation.simulate();
@@ -137,8 +137,8 @@ fn tell(seed: u64, plan: &Plan, violation: &Violation, before: usize, runs: usiz
     simulation.end();
     let skipped = log.len().saturating_sub(LINES_MAX);
     let _ = writeln!(text, "\nEvents ({skipped} earlier lines omitted):\n");
-    for transport in &log[skipped..] {
-        let _ = writeln!(text, "{transport}");
+    for line in &log[skipped..] {
+        let _ = writeln!(text, "{line}");
     }
     text
 }

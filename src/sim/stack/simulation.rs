@@ -106,11 +106,11 @@ pub(super) struct Simulation {
     disks: Vec<Disk>,
     clocks: Vec<Clock>,
     processes: Vec<Option<Process>>,
-    back: Vec<Option<Time>>,
+    restart_at: Vec<Option<Time>>,
     cuts: Vec<(Time, usize, usize)>,
     checker: Checker,
     /// Faults are over.
-    after: bool,
+    faults_over: bool,
     polls_max: u64,
     /// `None` for what an elector does by default.
     pub(super) fastest_heartbeat: Option<Duration>,
@@ -148,7 +148,7 @@ impl Simulation {
             hang: timing.election_timeout_min * 8,
             fails: options.disk_fails,
             panics: options.disk_panics,
-            ..DiskOptions::well()
+            ..DiskOptions::healthy()
         };
         let disk = |at| {
             let disk = Disk::new(Rng::stream(seed, &format!("disk {at}")), plan.schedule.is_some());
@@ -169,10 +169,10 @@ impl Simulation {
             disks: (0..count).map(disk).collect(),
             clocks: clocks.collect(),
             processes: vec![None; count],
-            back: vec![None; count],
+            restart_at: vec![None; count],
             cuts: Vec::new(),
             checker: Checker::new(count),
-            after: false,
+            faults_over: false,
             polls_max: POLLS_MAX,
             fastest_heartbeat: None,
             executor,
@@ -194,22 +194,22 @@ impl Simulation {
         for at in 0..self.names.len() {
             self.start(at);
         }
-        self.run(self.timeouts(8) + self.plan.options.peace);
+        self.run(self.timeouts(8) + self.plan.options.warm_up);
         let begin = self.executor.now();
         for fault in std::mem::take(&mut self.plan.faults) {
-            self.pass(begin + fault.at);
+            self.run_until(begin + fault.at);
             if self.history.violation().is_some() {
                 return;
             }
             self.inject(&fault);
         }
-        self.pass(begin + self.plan.length);
+        self.run_until(begin + self.plan.length);
         self.end_faults();
         self.run(self.timeouts(20));
-        self.expect_sound_work_to_run();
+        self.check_good_work_runs();
         if self.history.violation().is_none() {
-            self.checker.settled(&self.snapshot());
-            self.shut_down();
+            self.checker.check_settled(&self.snapshot());
+            self.shut_down_all();
         }
     }
 
@@ -248,7 +248,7 @@ impl Simulation {
         let Some(disk) = self.disks[at].open(&self.executor) else { return };
         self.starts += 1;
         self.history.forget(at);
-        lock(&self.traffic).led.remove(&self.names[at]);
+        lock(&self.traffic).contacted.remove(&self.names[at]);
         let (start_id, options) = (self.starts, &self.plan.options);
         let rng = |what: &str| Rng::stream(self.seed, &format!("{what} of life {start_id}"));
         let machine = Machine::new(&self.executor, self.clocks[at].clone(), rng("chance"));
@@ -302,7 +302,7 @@ impl Simulation {
             Some(fastest) => builder.fastest_heartbeat(fastest),
             None => builder,
         };
-        let builder = self.watched(builder, &process, &rng);
+        let builder = self.with_observers(builder, &process, &rng);
         self.executor
             .spawn(machine.user, Box::pin(process.clone().start(builder, options.poll_time)));
         self.history.note(&self.names[at], "starts");
@@ -328,14 +328,14 @@ impl Simulation {
     }
 
     /// Adds the observers, the propagator and telemetry.
-    fn watched(
+    fn with_observers(
         &self,
         builder: ElectorBuilder,
         process: &Process,
         rng: &dyn Fn(&str) -> Rng,
     ) -> ElectorBuilder {
         let options = &self.plan.options;
-        let witness = self.history.clone();
+        let main_history = self.history.clone();
         let others: Vec<_> = process
             .others
             .iter()
@@ -343,9 +343,9 @@ impl Simulation {
             .collect();
         let mut builder = builder.observer(move |event: &Event| {
             let Some((_, own)) = others.iter().find(|(group, _)| *group == event.who.group) else {
-                return witness.event(event);
+                return main_history.event(event);
             };
-            witness.log_event(event);
+            main_history.log_event(event);
             own.event(event);
         });
         let mut panicking = rng("fragile");
@@ -367,7 +367,7 @@ impl Simulation {
         }
         #[cfg(feature = "telemetry")]
         if options.telemetry {
-            builder = builder.telemetry(folds());
+            builder = builder.telemetry(spans());
         }
         if options.propagator_panics {
             builder.propagator(PanickingObserver(panicking.below(100)))
@@ -394,16 +394,16 @@ impl Simulation {
         self.plan.options.loss = 0.0;
         self.blocks.store(false, Ordering::Relaxed);
         for at in 0..self.names.len() {
-            self.disks[at].set_options(DiskOptions::well());
+            self.disks[at].set_options(DiskOptions::healthy());
             if let Some(process) = &self.processes[at] {
                 for lane in process.machine.lanes() {
                     self.executor.resume(lane);
                 }
             }
-            self.back[at] = None;
+            self.restart_at[at] = None;
             self.restart(at);
         }
-        self.after = true;
+        self.faults_over = true;
     }
 
     /// Starts a process at `at` unless one is alive there, and kills what is left of a stopped one.
@@ -415,9 +415,9 @@ impl Simulation {
     }
 
     /// All members shut down, and leave nothing behind.
-    fn shut_down(&mut self) {
+    fn shut_down_all(&mut self) {
         for at in 0..self.names.len() {
-            self.leave(at);
+            self.shut_down(at);
         }
         self.run(self.shutdown_bound());
         self.processes.iter().flatten().for_each(Process::release);
@@ -455,7 +455,7 @@ impl Simulation {
     }
 
     /// A member shuts down, and leaves nothing behind but what hangs.
-    fn leave(&self, at: usize) {
+    fn shut_down(&self, at: usize) {
         let Some(process) = self.processes[at].clone() else { return };
         let (disk, network, name, executor) = (
             self.disks[at].clone(),
@@ -464,7 +464,7 @@ impl Simulation {
             self.executor.clone(),
         );
         let (machine, user) = (process.machine.clone(), process.machine.user);
-        let is_left = move || {
+        let leftovers = move || {
             let hangs = machine.thread_named(WRITER).is_some_and(|lane| executor.is_stalled(lane));
             let left = [
                 (disk.is_held(executor.now()) && !hangs, "the lock of its disk"),
@@ -472,7 +472,7 @@ impl Simulation {
             ];
             left.into_iter().filter_map(|(left, what)| left.then_some(what)).collect()
         };
-        self.executor.spawn(user, Box::pin(process.leave(self.shutdown_bound(), is_left)));
+        self.executor.spawn(user, Box::pin(process.shut_down(self.shutdown_bound(), leftovers)));
     }
 
     /// Runs for so long, or until a property does not hold.
@@ -486,7 +486,7 @@ impl Simulation {
                 Step::Polled => {}
                 Step::Idle(next) => {
                     let next = next.min(end);
-                    self.rest(next);
+                    self.on_idle(next);
                     if self.executor.now() >= end || self.history.violation().is_some() {
                         return;
                     }
@@ -496,9 +496,9 @@ impl Simulation {
         }
     }
 
-    fn rest(&mut self, until: Time) {
+    fn on_idle(&mut self, until: Time) {
         let mut checker = std::mem::take(&mut self.checker);
-        checker.rest(&self.snapshot(), until);
+        checker.on_idle(&self.snapshot(), until);
         self.checker = checker;
     }
 
@@ -513,10 +513,10 @@ impl Simulation {
             traffic: &self.traffic,
             names: &self.names,
             members: &self.members,
-            after: self.after,
+            faults_over: self.faults_over,
             watches_progress: self.plan.options.work_timeout.is_some(),
             quiet: self.plan.options.is_quiet(),
-            calm: self.plan.options.loss == 0.0
+            links_ok: self.plan.options.loss == 0.0
                 && !self.plan.options.changes_timing
                 && self.cuts.is_empty()
                 && self.operator.as_ref().is_none_or(|operator| operator.busy.is_none()),
@@ -533,7 +533,7 @@ impl Simulation {
 
 /// What users attach, without anybody who collects it.
 #[cfg(feature = "telemetry")]
-fn folds() -> crate::telemetry::Spans {
+fn spans() -> crate::telemetry::Spans {
     use crate::clock::Anchor;
     use std::time::SystemTime;
     crate::telemetry::Spans::builder()

@@ -45,7 +45,7 @@ impl AddressBook {
 #[derive(Debug, Default)]
 pub(super) struct Traffic {
     /// The nodes that have received a heartbeat since their start, or have sent one.
-    pub(super) led: BTreeSet<NodeId>,
+    pub(super) contacted: BTreeSet<NodeId>,
     /// Every record that somebody has sent, each once in a row.
     pub(super) records: Vec<Arc<Record>>,
     /// Copies of the newest requests.
@@ -62,8 +62,8 @@ impl Traffic {
         self.heartbeats += 1;
         self.note_record(record.as_ref());
         for node in [&request.from.node, &request.to] {
-            if !self.led.contains(node) {
-                self.led.insert(node.clone());
+            if !self.contacted.contains(node) {
+                self.contacted.insert(node.clone());
             }
         }
     }

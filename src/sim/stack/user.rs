@@ -78,7 +78,7 @@ impl Process {
     }
 
     /// A call of the library that has to return within `bound`, unless it is cancelled.
-    async fn ask<T>(
+    async fn call<T>(
         &self,
         what: &'static str,
         bound: Duration,
@@ -98,7 +98,7 @@ impl Process {
         sleep.await;
     }
 
-    fn span(&self, most: u32) -> Duration {
+    fn random_duration(&self, most: u32) -> Duration {
         lock(&self.rng).between((self.timeout / 20, self.timeout * most))
     }
 
@@ -138,8 +138,8 @@ impl Process {
         if self.usage.campaigns {
             self.spawn(self.clone().campaign());
         }
-        if self.usage.orders {
-            self.spawn(self.clone().give_orders());
+        if self.usage.sends_commands {
+            self.spawn(self.clone().send_commands());
         }
         if self.usage.changes_fitness {
             self.spawn(self.clone().change_fitness());
@@ -173,7 +173,7 @@ impl Process {
             if matches!(result, Some(Err(LeadError::Stopped))) || !self.usage.again {
                 return;
             }
-            self.sleep(self.span(2)).await;
+            self.sleep(self.random_duration(2)).await;
         }
     }
 
@@ -184,15 +184,18 @@ impl Process {
             WorkKind::Watches | WorkKind::Asks => {
                 while !token.is_cancelled() {
                     self.history.act(self.at, &lead);
-                    let pace =
-                        if kind == WorkKind::Asks { self.timeout / 100 } else { self.span(1) };
+                    let pace = if kind == WorkKind::Asks {
+                        self.timeout / 100
+                    } else {
+                        self.random_duration(1)
+                    };
                     tokio::select! {
                         biased;
                         () = token.cancelled() => {}
                         () = self.sleep(pace) => {}
                     }
                 }
-                self.sleep(self.span(1) / 4).await;
+                self.sleep(self.random_duration(1) / 4).await;
             }
             WorkKind::Children => self.wait_for_children(&lead).await,
             WorkKind::Keeps => {
@@ -219,7 +222,7 @@ impl Process {
             WorkKind::Blocks => loop {
                 self.act_for(&lead, 1).await;
                 if self.chance(0.2) {
-                    self.executor.stall(self.machine.user, self.span(3));
+                    self.executor.stall(self.machine.user, self.random_duration(3));
                 }
             },
             WorkKind::Ignores => loop {
@@ -232,12 +235,12 @@ impl Process {
             WorkKind::Verifies => {
                 while !token.is_cancelled()
                     && !matches!(
-                        self.ask("verify", self.timeout * 4, lead.verify()).await,
+                        self.call("verify", self.timeout * 4, lead.verify()).await,
                         Some(Err(_))
                     )
                 {
                     self.history.act(self.at, &lead);
-                    self.sleep(self.span(1)).await;
+                    self.sleep(self.random_duration(1)).await;
                 }
             }
         }
@@ -246,10 +249,10 @@ impl Process {
 
     /// Acts for a while, whatever its token says.
     async fn act_for(&self, lead: &Leadership, most: u32) {
-        let end = self.machine.now() + self.span(most);
+        let end = self.machine.now() + self.random_duration(most);
         while self.machine.now() < end {
             self.history.act(self.at, lead);
-            self.sleep(self.span(1) / 2).await;
+            self.sleep(self.random_duration(1) / 2).await;
         }
     }
 
@@ -260,7 +263,7 @@ impl Process {
             let (own, lead) = (self.clone(), lead.clone());
             self.spawn(async move {
                 while own.history.act(own.at, &lead) {
-                    own.sleep(own.span(1)).await;
+                    own.sleep(own.random_duration(1)).await;
                 }
                 let _ = done.send(());
             });
@@ -278,12 +281,12 @@ impl Process {
         // may first be called off, if the successor does not catch up.
         let bound = self.timeout * 4;
         match kind {
-            WorkKind::Resigns => drop(self.ask("resign inside", bound, elector.resign()).await),
-            WorkKind::Leaves => drop(self.ask("shutdown inside", bound, elector.shutdown()).await),
+            WorkKind::Resigns => drop(self.call("resign inside", bound, elector.resign()).await),
+            WorkKind::Leaves => drop(self.call("shutdown inside", bound, elector.shutdown()).await),
             _ if self.chance(0.5) => {
-                drop(self.ask("transfer inside", bound, elector.transfer_to(None)).await);
+                drop(self.call("transfer inside", bound, elector.transfer_to(None)).await);
             }
-            _ => drop(self.ask("lead transfer inside", bound, lead.transfer_to(None)).await),
+            _ => drop(self.call("lead transfer inside", bound, lead.transfer_to(None)).await),
         }
     }
 
@@ -298,53 +301,53 @@ impl Process {
                 Some(Err(_)) => return,
                 Some(Ok(lead)) => {
                     let runs = self.history.begin(self.at, self.machine.user, &lead);
-                    let until = self.machine.now() + self.span(20);
+                    let until = self.machine.now() + self.random_duration(20);
                     if self.chance(self.usage.hands_over) {
                         // Nothing ends this wait when the leadership is lost: no act meanwhile.
                         runs.acts(false);
-                        self.sleep(self.span(4)).await;
+                        self.sleep(self.random_duration(4)).await;
                         let bound = self.drain_limit + self.timeout * 8;
-                        self.ask("lead transfer", bound, lead.transfer_to(None)).await;
+                        self.call("lead transfer", bound, lead.transfer_to(None)).await;
                         runs.acts(true);
                     }
                     while self.history.act(self.at, &lead) && self.machine.now() < until {
                         tokio::select! {
                             biased;
                             _ = lead.lost() => break,
-                            () = self.sleep(self.span(1)) => {}
+                            () = self.sleep(self.random_duration(1)) => {}
                         }
                     }
                 }
             }
             drop(contends);
-            self.sleep(self.span(2)).await;
+            self.sleep(self.random_duration(2)).await;
         }
     }
 
     /// Gives a random command, again and again.
-    async fn give_orders(self) {
+    async fn send_commands(self) {
         loop {
-            self.sleep(self.span(8)).await;
+            self.sleep(self.random_duration(8)).await;
             let Some(elector) = self.elector() else { return };
             let bound = self.drain_limit + self.timeout * 8;
             match self.pick(9) {
-                0 => drop(self.ask("resign", bound, elector.resign()).await),
+                0 => drop(self.call("resign", bound, elector.resign()).await),
                 1 => {
                     let to = Some(self.members[self.pick(self.members.len())].clone())
                         .filter(|_| self.chance(0.5));
-                    self.ask("transfer_to", bound, elector.transfer_to(to)).await;
+                    self.call("transfer_to", bound, elector.transfer_to(to)).await;
                 }
-                2 => drop(self.ask("proclaim", bound, elector.proclaim(vec![7; 10])).await),
-                3 => drop(self.ask("collective_state", bound, elector.collective_state()).await),
+                2 => drop(self.call("proclaim", bound, elector.proclaim(vec![7; 10])).await),
+                3 => drop(self.call("collective_state", bound, elector.collective_state()).await),
                 4 => {
                     let kept = lock(&self.kept).last().cloned();
                     if let Some(lead) = kept {
-                        self.ask("verify", bound, lead.verify()).await;
+                        self.call("verify", bound, lead.verify()).await;
                     }
                 }
                 5 => {
                     let Ok(ghost) = NodeId::new("ghost") else { return };
-                    self.ask(
+                    self.call(
                         "add_member",
                         bound + self.timeout * 30,
                         elector.add_member(ghost, "nowhere"),
@@ -353,7 +356,7 @@ impl Process {
                 }
                 6 => {
                     let Ok(ghost) = NodeId::new("ghost") else { return };
-                    self.ask(
+                    self.call(
                         "remove_member",
                         bound + self.timeout * 30,
                         elector.remove_member(ghost),
@@ -370,7 +373,7 @@ impl Process {
     async fn change_fitness(self) {
         let mut fit = true;
         loop {
-            self.sleep(self.span(12)).await;
+            self.sleep(self.random_duration(12)).await;
             let Some(elector) = self.elector() else { return };
             fit = !fit;
             // Recorded before it can have an effect, and taken back after it had.
@@ -385,7 +388,11 @@ impl Process {
     }
 
     /// Shuts down, and reports what is left behind.
-    pub(super) async fn leave(self, bound: Duration, is_left: impl Fn() -> Vec<&'static str>) {
+    pub(super) async fn shut_down(
+        self,
+        bound: Duration,
+        leftovers: impl Fn() -> Vec<&'static str>,
+    ) {
         let Some(elector) = self.elector() else { return };
         let _call = self.history.call(self.at, "shutdown", bound);
         for other in self.others.iter().filter_map(Process::elector) {
@@ -395,7 +402,7 @@ impl Process {
             // The cancelled call may have had no effect.
             elector.shutdown().await;
         }
-        for what in is_left() {
+        for what in leftovers() {
             self.history.report("shutdown", format!("member {} has left, but for {what}", self.at));
         }
         if elector.health() != Health::Stopped {
@@ -414,9 +421,11 @@ impl Process {
             let Some(elector) = own.elector() else { return };
             match joins {
                 true => {
-                    drop(own.ask("add_member", bound, elector.add_member(node, "somewhere")).await);
+                    drop(
+                        own.call("add_member", bound, elector.add_member(node, "somewhere")).await,
+                    );
                 }
-                false => drop(own.ask("remove_member", bound, elector.remove_member(node)).await),
+                false => drop(own.call("remove_member", bound, elector.remove_member(node)).await),
             }
         });
     }

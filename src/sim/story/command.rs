@@ -62,10 +62,10 @@ impl Setting {
 }
 
 /// One direction of a link.
-pub(crate) type Way = (usize, usize);
+pub(crate) type Edge = (usize, usize);
 
 /// Both ways of all links.
-pub(crate) fn every_way(machines: usize) -> Vec<Way> {
+pub(crate) fn all_edges(machines: usize) -> Vec<Edge> {
     let all = 0..machines;
     all.clone().flat_map(|a| all.clone().map(move |b| (a, b))).filter(|(a, b)| a != b).collect()
 }
@@ -89,11 +89,11 @@ pub(crate) enum Command {
     Restore(usize),
     Retime(Timing),
     Pause(usize, Duration),
-    Tell(usize, Input),
-    Links(Vec<Way>, Change),
-    Reset(Vec<Way>),
+    Input(usize, Input),
+    Links(Vec<Edge>, LinkChange),
+    Reset(Vec<Edge>),
     /// A firewall refuses the reconnect: evidence that a node is dead, which may live.
-    Refuse(Vec<Way>),
+    Refuse(Vec<Edge>),
     Disk(Vec<usize>, DiskChange),
     Clock(usize, i32),
     /// A machine that is down boots: its clock starts again, from that reading, with that rate.
@@ -114,7 +114,7 @@ pub(crate) enum Command {
 
 /// What a link does from now on.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Change {
+pub(crate) enum LinkChange {
     Cut,
     /// As it was at the beginning of a story.
     Heal,
@@ -143,27 +143,27 @@ pub(crate) enum DiskChange {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Require {
     /// V1 and V11: an exclusive leader comes within this time.
-    Settled(&'static str, Duration),
+    LeaderElected(&'static str, Duration),
     /// V2, V3 and V8: whoever leads is not replaced, nor does its lease lapse, for this time.
-    Kept(&'static str, Duration),
+    LeaderKept(&'static str, Duration),
     /// V3: the leader is who it was at the mark.
-    Unmoved,
+    SameLeader,
     /// V4: terms do not grow for this time.
-    Barren(Duration),
+    NoTermGrowth(Duration),
     /// V5: nobody leads.
-    Silent,
+    NoLeader,
     /// V6: whoever can reach somebody that knows the leader knows it.
-    Known,
+    LeaderKnown,
     /// V7: a transfer has been completed or called off within this time.
     HandedOver(Duration),
     /// V9: a leader whose disk fails leads no more within this time.
     Resigned(Duration),
     /// V10: what a node keeps is bounded.
-    Bounded,
+    MemoryBounded,
     /// V12: at most one change within this time.
-    Steady(Duration),
+    FewChanges(Duration),
     /// D2: every disk is named within this time.
-    Named(Duration),
+    DisksAdmitted(Duration),
 }
 
 /// How much of the events is shown.
@@ -179,7 +179,7 @@ pub(crate) enum Show {
 /// A message made by hand, that one node seems to send.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Inject {
-    pub(crate) way: Way,
+    pub(crate) edge: Edge,
     pub(crate) body: RequestBody,
     pub(crate) term: Term,
     pub(crate) from: Option<String>,
@@ -193,9 +193,9 @@ pub(crate) struct Inject {
 
 impl Inject {
     /// A request under the sender's own identity, with no record given.
-    pub(crate) fn new(way: Way, body: RequestBody, term: Term) -> Inject {
+    pub(crate) fn new(edge: Edge, body: RequestBody, term: Term) -> Inject {
         let (from, cluster, incarnation, last, members) = Default::default();
-        Inject { way, body, term, from, cluster, incarnation, last, members }
+        Inject { edge, body, term, from, cluster, incarnation, last, members }
     }
 }
 
@@ -242,13 +242,13 @@ pub(crate) struct EventText {
 /// A comparison with a number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Compare {
-    pub(crate) how: How,
+    pub(crate) comparison: Comparison,
     pub(crate) number: u64,
 }
 
 /// How to compare.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum How {
+pub(crate) enum Comparison {
     Equal,
     AtMost,
     AtLeast,
@@ -256,10 +256,10 @@ pub(crate) enum How {
 
 impl Compare {
     pub(crate) fn holds(self, seen: u64) -> bool {
-        match self.how {
-            How::Equal => seen == self.number,
-            How::AtMost => seen <= self.number,
-            How::AtLeast => seen >= self.number,
+        match self.comparison {
+            Comparison::Equal => seen == self.number,
+            Comparison::AtMost => seen <= self.number,
+            Comparison::AtLeast => seen >= self.number,
         }
     }
 }

@@ -21,26 +21,27 @@ impl Texts {
 ///
 /// # Errors
 /// It is not met: what was seen.
-pub(super) fn judge(
+pub(super) fn evaluate(
     expectation: &Expectation,
     cluster: &Cluster,
     texts: &Texts,
     from: usize,
 ) -> Result<(), String> {
-    let court = Court { cluster, events: &cluster.events()[from..], texts: &texts.0[from..] };
-    let (holds, seen) = court.judge(&expectation.fact);
+    let evaluator =
+        Evaluator { cluster, events: &cluster.events()[from..], texts: &texts.0[from..] };
+    let (holds, seen) = evaluator.evaluate(&expectation.fact);
     if holds != expectation.not { Ok(()) } else { Err(seen) }
 }
 
-struct Court<'a> {
+struct Evaluator<'a> {
     cluster: &'a Cluster,
     events: &'a [Event],
     texts: &'a [String],
 }
 
-impl Court<'_> {
+impl Evaluator<'_> {
     // tidy: a table, one arm for each fact
-    fn judge(&self, fact: &Fact) -> (bool, String) {
+    fn evaluate(&self, fact: &Fact) -> (bool, String) {
         let cluster = self.cluster;
         match fact {
             Fact::Leader(wanted) => {

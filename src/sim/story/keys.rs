@@ -9,14 +9,14 @@ use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions};
 #[derive(Debug)]
 pub(crate) struct Key<T: 'static> {
     pub(crate) name: &'static str,
-    pub(crate) place: Place<T>,
+    pub(crate) field: Field<T>,
     /// The probability without which the option means nothing.
     pub(crate) only_with: Option<fn(&T) -> f64>,
 }
 
 /// Where an option is kept, by its type.
 #[derive(Debug)]
-pub(crate) enum Place<T: 'static> {
+pub(crate) enum Field<T: 'static> {
     Probability(fn(&mut T) -> &mut f64),
     Time(fn(&mut T) -> &mut Duration),
     Range(fn(&mut T) -> &mut (Duration, Duration)),
@@ -29,7 +29,7 @@ pub(crate) trait Keyed: Clone + PartialEq + 'static {
 }
 
 const fn probability<T>(name: &'static str, of: fn(&mut T) -> &mut f64) -> Key<T> {
-    Key { name, place: Place::Probability(of), only_with: None }
+    Key { name, field: Field::Probability(of), only_with: None }
 }
 
 const fn range<T>(
@@ -37,7 +37,7 @@ const fn range<T>(
     of: fn(&mut T) -> &mut (Duration, Duration),
     only_with: Option<fn(&T) -> f64>,
 ) -> Key<T> {
-    Key { name, place: Place::Range(of), only_with }
+    Key { name, field: Field::Range(of), only_with }
 }
 
 const fn time<T>(
@@ -45,7 +45,7 @@ const fn time<T>(
     of: fn(&mut T) -> &mut Duration,
     only_with: fn(&T) -> f64,
 ) -> Key<T> {
-    Key { name, place: Place::Time(of), only_with: Some(only_with) }
+    Key { name, field: Field::Time(of), only_with: Some(only_with) }
 }
 
 impl Keyed for LinkOptions {
@@ -76,7 +76,7 @@ impl Keyed for FaultOptions {
         probability("truncate", |faults| &mut faults.truncate),
         probability("corrupt", |faults| &mut faults.corrupt),
         probability("replay", |faults| &mut faults.replay),
-        range("absence", |faults| &mut faults.absence, Some(|faults| faults.crash_in_step)),
+        range("absence", |faults| &mut faults.downtime, Some(|faults| faults.crash_in_step)),
         time("replay_max", |faults| &mut faults.replay_max, |faults| faults.replay),
     ];
 }
@@ -85,18 +85,18 @@ impl Keyed for FaultOptions {
 pub(crate) fn simpler<T: Keyed>(options: &T) -> Vec<T> {
     let without = |key: &Key<T>| {
         let mut changed = options.clone();
-        match key.place {
-            Place::Probability(of) => *of(&mut changed) = 0.0,
-            Place::Range(of) if key.only_with.is_none() => {
+        match key.field {
+            Field::Probability(of) => *of(&mut changed) = 0.0,
+            Field::Range(of) if key.only_with.is_none() => {
                 let (low, high) = of(&mut changed);
                 *low = *high;
             }
-            Place::Range(_) | Place::Time(_) => {}
+            Field::Range(_) | Field::Time(_) => {}
         }
         changed
     };
     // Faults first: they matter more than how long everything takes.
     let (faults, times): (Vec<_>, Vec<_>) =
-        T::KEYS.iter().partition(|key| matches!(key.place, Place::Probability(_)));
+        T::KEYS.iter().partition(|key| matches!(key.field, Field::Probability(_)));
     faults.into_iter().chain(times).map(without).filter(|simpler| simpler != options).collect()
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::command::{
-    Change, Command, Compare, DiskChange, EventText, Expectation, Fact, How, Misconfigured,
-    Setting, Show, Way, every_way,
+    Command, Compare, Comparison, DiskChange, Edge, EventText, Expectation, Fact, LinkChange,
+    Misconfigured, Setting, Show, all_edges,
 };
 use super::{Line, OUTPUT, Story};
 use crate::config::{Config, Timing};
@@ -21,9 +21,9 @@ use crate::types::{ClusterId, NodeId, Time, nanos};
 
 mod inject;
 mod options;
-mod words;
+mod tokens;
 
-use words::Words;
+use tokens::Tokens;
 
 /// A story that cannot be read. Nothing was run.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -44,10 +44,10 @@ pub struct ParseError {
 type Parsed<T> = Result<T, ParseError>;
 
 /// How long a story waits for a condition if it does not say.
-const LIMIT: Duration = Duration::from_secs(10);
+const RUN_UNTIL_LIMIT: Duration = Duration::from_secs(10);
 
 /// How long a message and a write take if a story does not say.
-const A_MOMENT: Duration = Duration::from_millis(1);
+const DEFAULT_DELAY: Duration = Duration::from_millis(1);
 
 const SETTINGS: [&str; 8] =
     ["nodes", "founders", "seed", "timing", "priority", "trust", "volatile", "stray"];
@@ -61,8 +61,8 @@ pub(super) fn story(file: &str, text: &str) -> Parsed<Story> {
     let mut parser = Parser { setting: Setting::new(), begun: false, marked: false };
     let mut lines = Vec::new();
     for (at, text) in text.lines().enumerate().filter(|(_, text)| !text.starts_with(OUTPUT)) {
-        let mut words = Words::of(file, at + 1, text)?;
-        let command = if words.is_over() { None } else { Some(parser.command(&mut words)?) };
+        let mut tokens = Tokens::of(file, at + 1, text)?;
+        let command = if tokens.is_at_end() { None } else { Some(parser.command(&mut tokens)?) };
         lines.push(Line { number: at + 1, text: text.trim_end().to_owned(), command });
     }
     Ok(Story { setting: parser.setting, lines })
@@ -77,61 +77,61 @@ struct Parser {
 }
 
 impl Parser {
-    fn command(&mut self, words: &mut Words<'_>) -> Parsed<Command> {
-        if let Some(command) = self.setting(words)? {
-            words.end()?;
+    fn command(&mut self, tokens: &mut Tokens<'_>) -> Parsed<Command> {
+        if let Some(command) = self.setting(tokens)? {
+            tokens.end()?;
             return Ok(command);
         }
         if self.setting.nodes.is_empty() {
-            return Err(words.expected("nodes NAME..., before any other command but a setting"));
+            return Err(tokens.expected("nodes NAME..., before any other command but a setting"));
         }
         self.begun = true;
-        let command = match self.process(words)? {
+        let command = match self.node_command(tokens)? {
             Some(command) => command,
-            None => match self.surroundings(words)? {
+            None => match self.environment_command(tokens)? {
                 Some(command) => command,
-                None => self.passage(words)?,
+                None => self.control_command(tokens)?,
             },
         };
-        words.end()?;
+        tokens.end()?;
         Ok(command)
     }
 
-    fn setting(&mut self, words: &mut Words<'_>) -> Parsed<Option<Command>> {
-        if self.begun && SETTINGS.iter().any(|word| words.is(word)) {
-            return Err(words.expected("a command that is no setting: those come first"));
+    fn setting(&mut self, tokens: &mut Tokens<'_>) -> Parsed<Option<Command>> {
+        if self.begun && SETTINGS.iter().any(|word| tokens.is(word)) {
+            return Err(tokens.expected("a command that is no setting: those come first"));
         }
-        if words.take("nodes") {
-            while !words.is_over() {
-                let name = self.new_name(words)?;
+        if tokens.take("nodes") {
+            while !tokens.is_at_end() {
+                let name = self.new_name(tokens)?;
                 self.setting.nodes.push(name);
             }
             if self.setting.nodes.is_empty() {
-                return Err(words.expected("the names of the nodes"));
+                return Err(tokens.expected("the names of the nodes"));
             }
-        } else if words.take("founders") {
+        } else if tokens.take("founders") {
             const FOUNDERS: &str = "the first of the nodes, in their order";
-            let founders = self.nodes(words)?;
+            let founders = self.nodes(tokens)?;
             if founders.iter().enumerate().any(|(at, node)| at != *node) {
-                return Err(words.unread(FOUNDERS));
+                return Err(tokens.reject_last(FOUNDERS));
             }
             self.setting.founders = Some(founders.len());
-        } else if words.take("seed") {
-            self.setting.seed = words.number("a number")?;
-        } else if words.take("timing") {
-            self.setting.timing = timing(words, Timing::default())?;
-        } else if words.take("priority") {
-            let node = self.node(words)?;
-            let priority = u8::try_from(words.number("a priority, 0 to 255")?);
-            let priority = priority.map_err(|_| words.unread("a priority, 0 to 255"))?;
+        } else if tokens.take("seed") {
+            self.setting.seed = tokens.number("a number")?;
+        } else if tokens.take("timing") {
+            self.setting.timing = timing(tokens, Timing::default())?;
+        } else if tokens.take("priority") {
+            let node = self.node(tokens)?;
+            let priority = u8::try_from(tokens.number("a priority, 0 to 255")?);
+            let priority = priority.map_err(|_| tokens.reject_last("a priority, 0 to 255"))?;
             self.setting.priorities.push((node, priority));
-        } else if words.take("trust") {
-            words.keyword("refused")?;
+        } else if tokens.take("trust") {
+            tokens.keyword("refused")?;
             self.setting.trust_refused = true;
-        } else if words.take("volatile") {
+        } else if tokens.take("volatile") {
             self.setting.volatile = true;
-        } else if words.take("stray") {
-            let machine = self.misconfigured(words)?;
+        } else if tokens.take("stray") {
+            let machine = self.misconfigured(tokens)?;
             self.setting.misconfigured.push(machine);
         } else {
             return Ok(None);
@@ -139,228 +139,231 @@ impl Parser {
         Ok(Some(Command::Set))
     }
 
-    fn new_name(&self, words: &mut Words<'_>) -> Parsed<String> {
-        let name = words.word("the name of a node")?;
+    fn new_name(&self, tokens: &mut Tokens<'_>) -> Parsed<String> {
+        let name = tokens.word("the name of a node")?;
         if NodeId::new(name).is_err() || self.setting.names().contains(&name) {
-            return Err(words.unread("a name that is valid and new"));
+            return Err(tokens.reject_last("a name that is valid and new"));
         }
         if self.setting.names().len() == MEMBERS_MAX {
-            return Err(words.unread(&format!("at most {MEMBERS_MAX} nodes")));
+            return Err(tokens.reject_last(&format!("at most {MEMBERS_MAX} nodes")));
         }
         Ok(name.to_owned())
     }
 
     /// A machine that belongs to another cluster, or has other times.
-    fn misconfigured(&self, words: &mut Words<'_>) -> Parsed<Misconfigured> {
-        let mut machine = Misconfigured { node: self.node(words)?, cluster: None, timing: None };
-        if words.next_begins("cluster=") {
+    fn misconfigured(&self, tokens: &mut Tokens<'_>) -> Parsed<Misconfigured> {
+        let mut machine = Misconfigured { node: self.node(tokens)?, cluster: None, timing: None };
+        if tokens.next_begins("cluster=") {
             const KEY: &str = "cluster= with a valid name";
-            let (_, value) = words.pair(KEY)?;
-            ClusterId::new(value).map_err(|_| words.unread(KEY))?;
+            let (_, value) = tokens.pair(KEY)?;
+            ClusterId::new(value).map_err(|_| tokens.reject_last(KEY))?;
             machine.cluster = Some(value.to_owned());
         }
-        if !words.is_over() {
-            machine.timing = Some(timing(words, self.setting.timing.clone())?);
+        if !tokens.is_at_end() {
+            machine.timing = Some(timing(tokens, self.setting.timing.clone())?);
         }
         Ok(machine)
     }
 
     // tidy: a table, one arm for each command
-    fn process(&mut self, words: &mut Words<'_>) -> Parsed<Option<Command>> {
-        Ok(Some(if words.take("start") || words.take("restart") {
-            Command::Start(self.nodes(words)?)
-        } else if words.take("crash") {
-            Command::Kill(self.nodes(words)?, Death::Killed)
-        } else if words.take("vanish") {
-            Command::Kill(self.nodes(words)?, Death::Vanished)
-        } else if words.take("wipe") {
-            Command::Wipe(self.node(words)?)
-        } else if words.take("lose") {
-            Command::Lose(self.node(words)?)
-        } else if words.take("restore") {
-            Command::Restore(self.node(words)?)
-        } else if words.take("boot") {
-            let node = self.node(words)?;
-            Command::Boot(node, Time(nanos(words.duration()?).max(1)), words.ppm()?)
-        } else if words.take("retime") {
-            Command::Retime(timing(words, self.setting.timing.clone())?)
-        } else if words.take("pause") {
-            Command::Pause(self.node(words)?, words.duration()?)
-        } else if words.take("shutdown") {
-            Command::Tell(self.node(words)?, Input::Shutdown)
-        } else if words.take("campaign") {
-            Command::Tell(self.node(words)?, Input::Campaign)
-        } else if words.take("resign") {
-            Command::Tell(self.node(words)?, Input::Resign)
-        } else if words.take("transfer") {
-            let from = self.node(words)?;
-            let to = if words.is_over() { None } else { Some(self.node(words)?) };
-            Command::Tell(from, Input::Transfer(to.map(|to| self.id(to))))
-        } else if words.take("add") {
-            let leader = self.node(words)?;
-            Command::Tell(leader, Input::AddMember(self.node(words).map(|node| self.id(node))?))
-        } else if words.take("remove") {
-            let leader = self.node(words)?;
-            Command::Tell(leader, Input::RemoveMember(self.node(words).map(|node| self.id(node))?))
-        } else if words.take("proclaim") {
-            let node = self.node(words)?;
-            Command::Tell(node, Input::Proclaim(Bytes::from(words.quoted()?.to_owned())))
-        } else if words.take("ask") {
-            Command::Tell(self.node(words)?, Input::AskPromise(words.duration()?))
-        } else if words.take("pace") {
-            Command::Tell(self.node(words)?, Input::Pace(words.duration()?))
-        } else if words.take("work") {
-            Command::Work(self.nodes(words)?, options::work(words)?)
-        } else if words.take("idle") {
-            Command::Work(self.nodes(words)?, UserOptions::idle())
+    fn node_command(&mut self, tokens: &mut Tokens<'_>) -> Parsed<Option<Command>> {
+        Ok(Some(if tokens.take("start") || tokens.take("restart") {
+            Command::Start(self.nodes(tokens)?)
+        } else if tokens.take("crash") {
+            Command::Kill(self.nodes(tokens)?, Death::Killed)
+        } else if tokens.take("vanish") {
+            Command::Kill(self.nodes(tokens)?, Death::Vanished)
+        } else if tokens.take("wipe") {
+            Command::Wipe(self.node(tokens)?)
+        } else if tokens.take("lose") {
+            Command::Lose(self.node(tokens)?)
+        } else if tokens.take("restore") {
+            Command::Restore(self.node(tokens)?)
+        } else if tokens.take("boot") {
+            let node = self.node(tokens)?;
+            Command::Boot(node, Time(nanos(tokens.duration()?).max(1)), tokens.ppm()?)
+        } else if tokens.take("retime") {
+            Command::Retime(timing(tokens, self.setting.timing.clone())?)
+        } else if tokens.take("pause") {
+            Command::Pause(self.node(tokens)?, tokens.duration()?)
+        } else if tokens.take("shutdown") {
+            Command::Input(self.node(tokens)?, Input::Shutdown)
+        } else if tokens.take("campaign") {
+            Command::Input(self.node(tokens)?, Input::Campaign)
+        } else if tokens.take("resign") {
+            Command::Input(self.node(tokens)?, Input::Resign)
+        } else if tokens.take("transfer") {
+            let from = self.node(tokens)?;
+            let to = if tokens.is_at_end() { None } else { Some(self.node(tokens)?) };
+            Command::Input(from, Input::Transfer(to.map(|to| self.id(to))))
+        } else if tokens.take("add") {
+            let leader = self.node(tokens)?;
+            Command::Input(leader, Input::AddMember(self.node(tokens).map(|node| self.id(node))?))
+        } else if tokens.take("remove") {
+            let leader = self.node(tokens)?;
+            Command::Input(
+                leader,
+                Input::RemoveMember(self.node(tokens).map(|node| self.id(node))?),
+            )
+        } else if tokens.take("proclaim") {
+            let node = self.node(tokens)?;
+            Command::Input(node, Input::Proclaim(Bytes::from(tokens.quoted()?.to_owned())))
+        } else if tokens.take("ask") {
+            Command::Input(self.node(tokens)?, Input::AskPromise(tokens.duration()?))
+        } else if tokens.take("pace") {
+            Command::Input(self.node(tokens)?, Input::Pace(tokens.duration()?))
+        } else if tokens.take("work") {
+            Command::Work(self.nodes(tokens)?, options::work(tokens)?)
+        } else if tokens.take("idle") {
+            Command::Work(self.nodes(tokens)?, UserOptions::idle())
         } else {
             return Ok(None);
         }))
     }
 
-    fn surroundings(&mut self, words: &mut Words<'_>) -> Parsed<Option<Command>> {
-        Ok(Some(if words.take("fail") {
-            words.keyword("disk")?;
-            Command::Disk(self.nodes(words)?, DiskChange::Fail)
-        } else if words.take("disk") {
-            let nodes = self.nodes(words)?;
-            let change = if words.next_contains("=") {
-                DiskChange::Options(options::keyed(words, DiskOptions::steady(A_MOMENT))?)
+    fn environment_command(&mut self, tokens: &mut Tokens<'_>) -> Parsed<Option<Command>> {
+        Ok(Some(if tokens.take("fail") {
+            tokens.keyword("disk")?;
+            Command::Disk(self.nodes(tokens)?, DiskChange::Fail)
+        } else if tokens.take("disk") {
+            let nodes = self.nodes(tokens)?;
+            let change = if tokens.next_contains("=") {
+                DiskChange::Options(options::keyed(tokens, DiskOptions::steady(DEFAULT_DELAY))?)
             } else {
-                DiskChange::Write(words.duration()?)
+                DiskChange::Write(tokens.duration()?)
             };
             Command::Disk(nodes, change)
-        } else if words.take("cut") {
-            Command::Links(self.ways(words)?, Change::Cut)
-        } else if words.take("heal") {
-            if words.take("disk") {
-                return Ok(Some(Command::Disk(self.nodes(words)?, DiskChange::Heal)));
+        } else if tokens.take("cut") {
+            Command::Links(self.edges(tokens)?, LinkChange::Cut)
+        } else if tokens.take("heal") {
+            if tokens.take("disk") {
+                return Ok(Some(Command::Disk(self.nodes(tokens)?, DiskChange::Heal)));
             }
-            let ways = if words.is_over() { self.all_ways() } else { self.ways(words)? };
-            Command::Links(ways, Change::Heal)
-        } else if words.take("open") {
-            let ways = if words.is_over() { self.all_ways() } else { self.ways(words)? };
-            Command::Links(ways, Change::Open)
-        } else if words.take("stall") {
-            Command::Links(self.ways(words)?, Change::Stall)
-        } else if words.take("link") {
+            let edges = if tokens.is_at_end() { self.all_edges() } else { self.edges(tokens)? };
+            Command::Links(edges, LinkChange::Heal)
+        } else if tokens.take("open") {
+            let edges = if tokens.is_at_end() { self.all_edges() } else { self.edges(tokens)? };
+            Command::Links(edges, LinkChange::Open)
+        } else if tokens.take("stall") {
+            Command::Links(self.edges(tokens)?, LinkChange::Stall)
+        } else if tokens.take("link") {
             Command::Links(
-                self.ways(words)?,
-                Change::Options(options::keyed(words, LinkOptions::steady(A_MOMENT))?),
+                self.edges(tokens)?,
+                LinkChange::Options(options::keyed(tokens, LinkOptions::steady(DEFAULT_DELAY))?),
             )
-        } else if words.take("faults") {
-            Command::Faults(options::keyed(words, FaultOptions::default())?)
-        } else if words.take("calm") {
+        } else if tokens.take("faults") {
+            Command::Faults(options::keyed(tokens, FaultOptions::default())?)
+        } else if tokens.take("calm") {
             Command::Calm
-        } else if words.take("refuse") {
-            Command::Refuse(self.ways(words)?)
-        } else if words.take("delay") {
-            Command::Links(self.ways(words)?, Change::Delay(words.duration()?))
-        } else if words.take("loss") {
-            Command::Links(self.ways(words)?, Change::Loss(words.probability()?))
-        } else if words.take("duplicate") {
-            Command::Links(self.ways(words)?, Change::Duplicate(words.probability()?))
-        } else if words.take("reset") {
-            Command::Reset(self.ways(words)?)
-        } else if words.take("clock") {
-            Command::Clock(self.node(words)?, words.ppm()?)
-        } else if words.take("version") {
-            let node = self.node(words)?;
-            let version = u16::try_from(words.number("a protocol version")?);
-            Command::Version(node, version.map_err(|_| words.unread("a protocol version"))?)
-        } else if words.take("inject") {
-            Command::Inject(self.inject(words)?)
+        } else if tokens.take("refuse") {
+            Command::Refuse(self.edges(tokens)?)
+        } else if tokens.take("delay") {
+            Command::Links(self.edges(tokens)?, LinkChange::Delay(tokens.duration()?))
+        } else if tokens.take("loss") {
+            Command::Links(self.edges(tokens)?, LinkChange::Loss(tokens.probability()?))
+        } else if tokens.take("duplicate") {
+            Command::Links(self.edges(tokens)?, LinkChange::Duplicate(tokens.probability()?))
+        } else if tokens.take("reset") {
+            Command::Reset(self.edges(tokens)?)
+        } else if tokens.take("clock") {
+            Command::Clock(self.node(tokens)?, tokens.ppm()?)
+        } else if tokens.take("version") {
+            let node = self.node(tokens)?;
+            let version = u16::try_from(tokens.number("a protocol version")?);
+            Command::Version(node, version.map_err(|_| tokens.reject_last("a protocol version"))?)
+        } else if tokens.take("inject") {
+            Command::Inject(self.inject(tokens)?)
         } else {
             return Ok(None);
         }))
     }
 
-    fn passage(&mut self, words: &mut Words<'_>) -> Parsed<Command> {
-        if words.take("run") {
-            if !words.take("until") {
-                return Ok(Command::Run(words.duration()?));
+    fn control_command(&mut self, tokens: &mut Tokens<'_>) -> Parsed<Command> {
+        if tokens.take("run") {
+            if !tokens.take("until") {
+                return Ok(Command::Run(tokens.duration()?));
             }
-            let expectation = self.expectation(words)?;
-            let limit = if words.take("within") { words.duration()? } else { LIMIT };
+            let expectation = self.expectation(tokens)?;
+            let limit = if tokens.take("within") { tokens.duration()? } else { RUN_UNTIL_LIMIT };
             return Ok(Command::RunUntil(expectation, limit));
         }
-        if words.take("mark") {
+        if tokens.take("mark") {
             self.marked = true;
             return Ok(Command::Mark);
         }
-        if words.take("show") {
+        if tokens.take("show") {
             const SHOWN: &str = "all, brief, nothing or nodes";
-            return Ok(Command::Show(match words.word(SHOWN)? {
+            return Ok(Command::Show(match tokens.word(SHOWN)? {
                 "all" => Show::All,
                 "brief" => Show::Brief,
                 "nothing" => Show::Nothing,
                 "nodes" => Show::Nodes,
-                _ => return Err(words.unread(SHOWN)),
+                _ => return Err(tokens.reject_last(SHOWN)),
             }));
         }
-        if words.take("require") {
-            return Ok(Command::Require(options::require(words, self.marked)?));
+        if tokens.take("require") {
+            return Ok(Command::Require(options::require(tokens, self.marked)?));
         }
-        if words.take("expect") {
-            return Ok(Command::Expect(self.expectation(words)?));
+        if tokens.take("expect") {
+            return Ok(Command::Expect(self.expectation(tokens)?));
         }
-        Err(words.expected(COMMANDS))
+        Err(tokens.expected(COMMANDS))
     }
 }
 
 // ---- expectations ----
 impl Parser {
-    fn expectation(&self, words: &mut Words<'_>) -> Parsed<Expectation> {
-        let from = words.position();
-        let not = words.take("not");
-        let fact = self.fact(words)?;
-        let since_mark = words.take("since");
+    fn expectation(&self, tokens: &mut Tokens<'_>) -> Parsed<Expectation> {
+        let from = tokens.position();
+        let not = tokens.take("not");
+        let fact = self.fact(tokens)?;
+        let since_mark = tokens.take("since");
         if since_mark {
-            words.keyword("mark")?;
+            tokens.keyword("mark")?;
             if !self.marked {
-                return Err(words.unread("a mark that was set above"));
+                return Err(tokens.reject_last("a mark that was set above"));
             }
         }
-        Ok(Expectation { not, fact, since_mark, text: words.text_from(from) })
+        Ok(Expectation { not, fact, since_mark, text: tokens.text_from(from) })
     }
 
-    fn event_text(&self, words: &mut Words<'_>) -> Parsed<EventText> {
-        Ok(EventText { node: self.maybe_node(words), text: words.quoted()?.to_owned() })
+    fn event_text(&self, tokens: &mut Tokens<'_>) -> Parsed<EventText> {
+        Ok(EventText { node: self.maybe_node(tokens), text: tokens.quoted()?.to_owned() })
     }
 
     // tidy: a table, one arm for each fact
-    fn fact(&self, words: &mut Words<'_>) -> Parsed<Fact> {
+    fn fact(&self, tokens: &mut Tokens<'_>) -> Parsed<Fact> {
         const FACTS: &str = "an expectation (leader, no leader, exclusive, term, role, follows, hears, voted, amnesiac, \
             members, working, holds, elections, changes, refused, event)";
-        Ok(match words.word(FACTS)? {
-            "leader" => Fact::Leader(self.maybe_node(words)),
+        Ok(match tokens.word(FACTS)? {
+            "leader" => Fact::Leader(self.maybe_node(tokens)),
             "no" => {
-                words.keyword("leader")?;
+                tokens.keyword("leader")?;
                 Fact::NoLeader
             }
-            "exclusive" if words.take("none") => Fact::Exclusive(None),
-            "exclusive" => Fact::Exclusive(Some(self.node(words)?)),
-            "term" => Fact::Term(self.maybe_node(words), compare(words)?),
-            "role" => Fact::Role(self.node(words)?, role(words)?),
-            "follows" => Fact::Follows(self.node(words)?, self.node(words)?),
-            "hears" => Fact::Hears(self.node(words)?, self.node(words)?),
-            "voted" => Fact::Voted(self.node(words)?, self.node(words)?),
-            "amnesiac" => Fact::Amnesiac(self.node(words)?),
-            "members" => Fact::Members(self.node(words)?, self.nodes(words)?),
-            "working" => Fact::Working(self.node(words)?),
-            "holds" => Fact::Holds(self.node(words)?, words.quoted()?.to_owned()),
-            "elections" => Fact::Elections(self.maybe_node(words), compare(words)?),
-            "changes" => Fact::Changes(compare(words)?),
-            "refused" => Fact::Refused(self.node(words)?, reason(words)?),
+            "exclusive" if tokens.take("none") => Fact::Exclusive(None),
+            "exclusive" => Fact::Exclusive(Some(self.node(tokens)?)),
+            "term" => Fact::Term(self.maybe_node(tokens), compare(tokens)?),
+            "role" => Fact::Role(self.node(tokens)?, role(tokens)?),
+            "follows" => Fact::Follows(self.node(tokens)?, self.node(tokens)?),
+            "hears" => Fact::Hears(self.node(tokens)?, self.node(tokens)?),
+            "voted" => Fact::Voted(self.node(tokens)?, self.node(tokens)?),
+            "amnesiac" => Fact::Amnesiac(self.node(tokens)?),
+            "members" => Fact::Members(self.node(tokens)?, self.nodes(tokens)?),
+            "working" => Fact::Working(self.node(tokens)?),
+            "holds" => Fact::Holds(self.node(tokens)?, tokens.quoted()?.to_owned()),
+            "elections" => Fact::Elections(self.maybe_node(tokens), compare(tokens)?),
+            "changes" => Fact::Changes(compare(tokens)?),
+            "refused" => Fact::Refused(self.node(tokens)?, reason(tokens)?),
             "event" => {
-                let first = self.event_text(words)?;
-                if words.take("before") {
-                    Fact::Before(first, self.event_text(words)?)
+                let first = self.event_text(tokens)?;
+                if tokens.take("before") {
+                    Fact::Before(first, self.event_text(tokens)?)
                 } else {
                     Fact::Event(first)
                 }
             }
-            _ => return Err(words.unread(FACTS)),
+            _ => return Err(tokens.reject_last(FACTS)),
         })
     }
 }
@@ -371,21 +374,22 @@ impl Parser {
         NodeId::new(self.setting.names()[node]).expect("checked when it was read")
     }
 
-    fn node(&self, words: &mut Words<'_>) -> Parsed<usize> {
-        self.maybe_node(words)
-            .ok_or_else(|| words.expected(&format!("a node of {}", self.setting.names().join(" "))))
+    fn node(&self, tokens: &mut Tokens<'_>) -> Parsed<usize> {
+        self.maybe_node(tokens).ok_or_else(|| {
+            tokens.expected(&format!("a node of {}", self.setting.names().join(" ")))
+        })
     }
 
-    fn maybe_node(&self, words: &mut Words<'_>) -> Option<usize> {
-        self.setting.names().iter().position(|name| words.take(name))
+    fn maybe_node(&self, tokens: &mut Tokens<'_>) -> Option<usize> {
+        self.setting.names().iter().position(|name| tokens.take(name))
     }
 
     /// Each is named once: `cut` would make a link of each pair.
-    fn nodes(&self, words: &mut Words<'_>) -> Parsed<Vec<usize>> {
-        let mut nodes = vec![self.node(words)?];
-        while let Some(node) = self.maybe_node(words) {
+    fn nodes(&self, tokens: &mut Tokens<'_>) -> Parsed<Vec<usize>> {
+        let mut nodes = vec![self.node(tokens)?];
+        while let Some(node) = self.maybe_node(tokens) {
             if nodes.contains(&node) {
-                return Err(words.unread("a node that was not named yet"));
+                return Err(tokens.reject_last("a node that was not named yet"));
             }
             nodes.push(node);
         }
@@ -393,15 +397,15 @@ impl Parser {
     }
 
     /// `a -> b`, `a b - c d`, `a`: all links of one node, or `all`.
-    fn ways(&self, words: &mut Words<'_>) -> Parsed<Vec<Way>> {
-        if words.take("all") {
-            return Ok(self.all_ways());
+    fn edges(&self, tokens: &mut Tokens<'_>) -> Parsed<Vec<Edge>> {
+        if tokens.take("all") {
+            return Ok(self.all_edges());
         }
-        let from = self.nodes(words)?;
-        let (to, both) = if words.take("->") {
-            (self.nodes(words)?, false)
-        } else if words.take("-") {
-            (self.nodes(words)?, true)
+        let from = self.nodes(tokens)?;
+        let (to, both) = if tokens.take("->") {
+            (self.nodes(tokens)?, false)
+        } else if tokens.take("-") {
+            (self.nodes(tokens)?, true)
         } else {
             ((0..self.setting.names().len()).filter(|node| !from.contains(node)).collect(), true)
         };
@@ -412,33 +416,33 @@ impl Parser {
             .collect())
     }
 
-    fn all_ways(&self) -> Vec<Way> {
-        every_way(self.setting.nodes.len())
+    fn all_edges(&self) -> Vec<Edge> {
+        all_edges(self.setting.nodes.len())
     }
 }
 
-fn timing(words: &mut Words<'_>, mut timing: Timing) -> Parsed<Timing> {
+fn timing(tokens: &mut Tokens<'_>, mut timing: Timing) -> Parsed<Timing> {
     const KEYS: &str = "heartbeat=, election=MIN..MAX, promise=, promise_max=, round_trip_max= or slot= with a duration, or drift=PPM";
-    while !words.is_over() {
-        let (key, value) = words.pair(KEYS)?;
-        let duration = words::duration(value);
+    while !tokens.is_at_end() {
+        let (key, value) = tokens.pair(KEYS)?;
+        let duration = tokens::duration(value);
         let known = match key {
             "heartbeat" => duration.map(|heartbeat| timing = Timing::of(heartbeat)),
             "election" => value.split_once("..").and_then(|(min, max)| {
-                timing.election_timeout_min = words::duration(min)?;
-                timing.election_timeout_max = words::duration(max)?;
+                timing.election_timeout_min = tokens::duration(min)?;
+                timing.election_timeout_max = tokens::duration(max)?;
                 Some(())
             }),
             "promise" => duration.map(|promise| timing.promise = promise),
             "promise_max" => duration.map(|promise_max| timing.promise_max = promise_max),
             "round_trip_max" => duration.map(|round_trip| timing.round_trip_max = round_trip),
             "slot" => duration.map(|slot| timing.succession_slot = slot),
-            "drift" => words::ppm(value)
+            "drift" => tokens::ppm(value)
                 .and_then(|ppm| u32::try_from(ppm).ok())
                 .map(|ppm| timing.drift_ppm = ppm),
             _ => None,
         };
-        known.ok_or_else(|| words.unread(KEYS))?;
+        known.ok_or_else(|| tokens.reject_last(KEYS))?;
     }
     let name = |text| NodeId::new(text).expect("a valid name");
     let mut config =
@@ -446,36 +450,36 @@ fn timing(words: &mut Words<'_>, mut timing: Timing) -> Parsed<Timing> {
     config.timing = timing;
     match config.validate() {
         Ok(()) => Ok(config.timing),
-        Err(error) => Err(words.unread(&format!("times that go together ({error})"))),
+        Err(error) => Err(tokens.reject_last(&format!("times that go together ({error})"))),
     }
 }
 
-fn compare(words: &mut Words<'_>) -> Parsed<Compare> {
+fn compare(tokens: &mut Tokens<'_>) -> Parsed<Compare> {
     const SIGNS: &str = "=, <= or >=";
-    let how = match words.word(SIGNS)? {
-        "=" => How::Equal,
-        "<=" => How::AtMost,
-        ">=" => How::AtLeast,
-        _ => return Err(words.unread(SIGNS)),
+    let comparison = match tokens.word(SIGNS)? {
+        "=" => Comparison::Equal,
+        "<=" => Comparison::AtMost,
+        ">=" => Comparison::AtLeast,
+        _ => return Err(tokens.reject_last(SIGNS)),
     };
-    Ok(Compare { how, number: words.number("a number")? })
+    Ok(Compare { comparison, number: tokens.number("a number")? })
 }
 
-fn role(words: &mut Words<'_>) -> Parsed<Role> {
+fn role(tokens: &mut Tokens<'_>) -> Parsed<Role> {
     const ROLES: [Role; 5] =
         [Role::Follower, Role::PreCandidate, Role::Candidate, Role::Leader, Role::Stopped];
     let expected = format!("a role ({})", ROLES.map(Role::code).join(", "));
-    let code = words.word(&expected)?;
-    ROLES.into_iter().find(|role| role.code() == code).ok_or_else(|| words.unread(&expected))
+    let code = tokens.word(&expected)?;
+    ROLES.into_iter().find(|role| role.code() == code).ok_or_else(|| tokens.reject_last(&expected))
 }
 
-fn reason(words: &mut Words<'_>) -> Parsed<Reason> {
+fn reason(tokens: &mut Tokens<'_>) -> Parsed<Reason> {
     let codes: Vec<&str> = Reason::ALL.iter().map(|reason| reason.code()).collect();
     let expected = format!("a reason ({})", codes.join(", "));
-    let code = words.word(&expected)?;
+    let code = tokens.word(&expected)?;
     Reason::ALL
         .iter()
         .copied()
         .find(|reason| reason.code() == code)
-        .ok_or_else(|| words.unread(&expected))
+        .ok_or_else(|| tokens.reject_last(&expected))
 }

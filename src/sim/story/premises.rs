@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::stage::Stage;
+use super::engine::Engine;
 use crate::config::Timing;
 use crate::record::Record;
 use crate::sim::check::arithmetic::majority;
@@ -12,8 +12,8 @@ use crate::sim::cluster::options::FaultOptions;
 use crate::types::NodeId;
 
 /// How long messages from before the calm may still arrive, in election timeouts.
-const AFTERMATH: u32 = 12;
-impl Stage {
+const STALE_MESSAGE_TIMEOUTS: u32 = 12;
+impl Engine {
     /// Whether there are no faults but cut links: delays and writes take less than a tenth of an
     /// election timeout, and clocks are within their bound.
     pub(super) fn is_calm(&mut self) -> bool {
@@ -29,16 +29,16 @@ impl Stage {
                 let host = &cluster.hosts[at];
                 let disk = &host.disk.options;
                 let quick = disk.write.1 <= tenth && disk.slow + disk.fail + disk.full == 0.0;
-                let true_to = host.clock.ppm().unsigned_abs() <= drift;
-                let mended = !host.failed || host.process.is_none();
+                let clock_ok = host.clock.ppm().unsigned_abs() <= drift;
+                let disk_ok = !host.failed || host.process.is_none();
                 let healthy =
-                    mended && host.version.is_none() && host.user.options.length.is_none();
-                links && quick && true_to && healthy && !cluster.is_paused(at)
+                    disk_ok && host.version.is_none() && host.user.options.length.is_none();
+                links && quick && clock_ok && healthy && !cluster.is_paused(at)
             })
     }
 
     /// Whether every founder and every member runs, and can reach every other.
-    pub(super) fn is_whole(&self) -> bool {
+    pub(super) fn is_fully_connected(&self) -> bool {
         let needed: Vec<usize> = (0..self.cluster.len()).filter(|at| self.is_needed(*at)).collect();
         let reaches_all = |a: usize| needed.iter().all(|b| a == *b || self.cluster.is_open(a, *b));
         needed.iter().all(|at| self.cluster.node(*at).is_some() && reaches_all(*at))
@@ -92,7 +92,7 @@ impl Stage {
 
     /// V4 and V5: whether nobody has reached a majority for so long that everybody must have
     /// noticed.
-    pub(super) fn is_dark(&mut self) -> bool {
+    pub(super) fn lacks_quorum(&mut self) -> bool {
         let reached = |voters: &BTreeSet<NodeId>, at: usize| {
             let voting = |to: &usize| voters.contains(self.cluster.name(*to));
             (0..self.cluster.len())
@@ -100,16 +100,17 @@ impl Stage {
                 .filter(|to| at == *to || self.cluster.is_open(at, *to))
                 .count()
         };
-        let lit = |voters: &BTreeSet<NodeId>| {
+        let has_quorum = |voters: &BTreeSet<NodeId>| {
             (0..self.cluster.len()).any(|at| reached(voters, at) >= majority(voters.len()))
         };
-        if self.memberships().iter().any(lit) || !self.is_calm() {
+        if self.memberships().iter().any(has_quorum) || !self.is_calm() {
             return false;
         }
         let now = self.cluster.now();
         let noticed = self.notices_within(0.04);
-        let long_calm =
-            self.calm_since.is_some_and(|since| now.since(since) >= self.et * AFTERMATH);
+        let long_calm = self
+            .calm_since
+            .is_some_and(|since| now.since(since) >= self.et * STALE_MESSAGE_TIMEOUTS);
         long_calm && now.since(self.links_changed) >= noticed
     }
 

@@ -4,9 +4,9 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use super::command::{
-    Change, Command, DiskChange, Inject, Misconfigured, Require, Setting, Show, Way,
+    Command, DiskChange, Edge, Inject, LinkChange, Misconfigured, Require, Setting, Show,
 };
-use super::keys::{Key, Keyed, Place};
+use super::keys::{Field, Key, Keyed};
 use crate::config::Timing;
 use crate::elector::StartWhen;
 use crate::message::RequestBody;
@@ -103,16 +103,22 @@ impl Printer<'_> {
             Command::Restore(at) => format!("restore {}", name(at)),
             Command::Retime(times) => format!("retime {}", timing(times)),
             Command::Pause(at, length) => format!("pause {} {}", name(at), duration(*length)),
-            Command::Tell(at, input) => return order(name(at), input).into_iter().collect(),
-            Command::Links(ways, change) => {
-                let (verb, how) = link(change);
-                return self.ways(ways).iter().map(|ways| format!("{verb} {ways}{how}")).collect();
+            Command::Input(at, input) => {
+                return input_command(name(at), input).into_iter().collect();
             }
-            Command::Reset(ways) => {
-                return self.ways(ways).iter().map(|ways| format!("reset {ways}")).collect();
+            Command::Links(edges, change) => {
+                let (verb, args) = link(change);
+                return self
+                    .edges(edges)
+                    .iter()
+                    .map(|edges| format!("{verb} {edges}{args}"))
+                    .collect();
             }
-            Command::Refuse(ways) => {
-                return self.ways(ways).iter().map(|ways| format!("refuse {ways}")).collect();
+            Command::Reset(edges) => {
+                return self.edges(edges).iter().map(|edges| format!("reset {edges}")).collect();
+            }
+            Command::Refuse(edges) => {
+                return self.edges(edges).iter().map(|edges| format!("refuse {edges}")).collect();
             }
             Command::Disk(nodes, change) => match change {
                 DiskChange::Write(time) => {
@@ -149,32 +155,33 @@ impl Printer<'_> {
     }
 
     /// In the shortest form there is; one way a line where there is none.
-    fn ways(&self, ways: &[Way]) -> Vec<String> {
-        let Some((a, b)) = ways.first().copied() else { return Vec::new() };
-        if ways.len() == self.names.len() * (self.names.len() - 1) {
+    fn edges(&self, edges: &[Edge]) -> Vec<String> {
+        let Some((a, b)) = edges.first().copied() else { return Vec::new() };
+        if edges.len() == self.names.len() * (self.names.len() - 1) {
             return vec!["all".to_owned()];
         }
-        if ways.iter().all(|(from, _)| *from == a) {
-            let to: Vec<usize> = ways.iter().map(|(_, to)| *to).collect();
+        if edges.iter().all(|(from, _)| *from == a) {
+            let to: Vec<usize> = edges.iter().map(|(_, to)| *to).collect();
             return vec![format!("{} -> {}", self.names[a], self.nodes(&to))];
         }
-        if ways.iter().all(|(_, to)| *to == b) {
-            let from: Vec<usize> = ways.iter().map(|(from, _)| *from).collect();
+        if edges.iter().all(|(_, to)| *to == b) {
+            let from: Vec<usize> = edges.iter().map(|(from, _)| *from).collect();
             return vec![format!("{} -> {}", self.nodes(&from), self.names[b])];
         }
         let others: Vec<usize> =
-            (0..self.names.len()).filter(|at| ways.contains(&(a, *at))).collect();
-        let both = |at: &usize| ways.contains(&(*at, a));
-        if ways.contains(&(b, a)) && ways.len() == 2 * others.len() && others.iter().all(both) {
+            (0..self.names.len()).filter(|at| edges.contains(&(a, *at))).collect();
+        let both = |at: &usize| edges.contains(&(*at, a));
+        if edges.contains(&(b, a)) && edges.len() == 2 * others.len() && others.iter().all(both) {
             return vec![format!("{} - {}", self.names[a], self.nodes(&others))];
         }
-        ways.iter()
+        edges
+            .iter()
             .map(|(from, to)| format!("{} -> {}", self.names[*from], self.names[*to]))
             .collect()
     }
 
     fn inject(&self, inject: &Inject) -> String {
-        let (from, to) = (self.names[inject.way.0], self.names[inject.way.1]);
+        let (from, to) = (self.names[inject.edge.0], self.names[inject.edge.1]);
         let body = match &inject.body {
             RequestBody::AppendEntries { .. } => "heartbeat",
             RequestBody::PreVote { .. } => "prevote",
@@ -206,7 +213,7 @@ impl Printer<'_> {
 }
 
 /// `None` for what no story can order.
-fn order(name: &str, input: &Input) -> Option<String> {
+fn input_command(name: &str, input: &Input) -> Option<String> {
     Some(match input {
         Input::Shutdown => format!("shutdown {name}"),
         Input::Campaign => format!("campaign {name}"),
@@ -222,16 +229,16 @@ fn order(name: &str, input: &Input) -> Option<String> {
     })
 }
 
-fn link(change: &Change) -> (&'static str, String) {
+fn link(change: &LinkChange) -> (&'static str, String) {
     match change {
-        Change::Cut => ("cut", String::new()),
-        Change::Heal => ("heal", String::new()),
-        Change::Open => ("open", String::new()),
-        Change::Stall => ("stall", String::new()),
-        Change::Delay(delay) => ("delay", format!(" {}", duration(*delay))),
-        Change::Loss(loss) => ("loss", format!(" {loss}")),
-        Change::Duplicate(duplicate) => ("duplicate", format!(" {duplicate}")),
-        Change::Options(link) => ("link", keyed(link)),
+        LinkChange::Cut => ("cut", String::new()),
+        LinkChange::Heal => ("heal", String::new()),
+        LinkChange::Open => ("open", String::new()),
+        LinkChange::Stall => ("stall", String::new()),
+        LinkChange::Delay(delay) => ("delay", format!(" {}", duration(*delay))),
+        LinkChange::Loss(loss) => ("loss", format!(" {loss}")),
+        LinkChange::Duplicate(duplicate) => ("duplicate", format!(" {duplicate}")),
+        LinkChange::Options(link) => ("link", keyed(link)),
     }
 }
 
@@ -240,14 +247,14 @@ fn keyed<T: Keyed>(options: &T) -> String {
     let mut copy = options.clone();
     let mut text = String::new();
     let matters = |key: &&Key<T>| key.only_with.is_none_or(|chance| chance(options) > 0.0);
-    for Key { name, place, .. } in T::KEYS.iter().filter(matters) {
-        let value = match place {
-            Place::Probability(of) => match *of(&mut copy) {
+    for Key { name, field, .. } in T::KEYS.iter().filter(matters) {
+        let value = match field {
+            Field::Probability(of) => match *of(&mut copy) {
                 0.0 => continue,
                 probability => probability.to_string(),
             },
-            Place::Time(of) => duration(*of(&mut copy)),
-            Place::Range(of) => range(*of(&mut copy)),
+            Field::Time(of) => duration(*of(&mut copy)),
+            Field::Range(of) => range(*of(&mut copy)),
         };
         let _ = write!(text, " {name}={value}");
     }
@@ -258,8 +265,8 @@ fn work(nodes: &str, options: &UserOptions) -> String {
     let Some(start) = options.start else { return format!("idle {nodes}") };
     let when = if start == StartWhen::Elected { "elected " } else { "" };
     let mut text = format!("work {nodes} {when}hold {}", range(options.linger));
-    if options.hesitation.1 > Duration::ZERO {
-        let _ = write!(text, " after {}", range(options.hesitation));
+    if options.start_delay.1 > Duration::ZERO {
+        let _ = write!(text, " after {}", range(options.start_delay));
     }
     if let Some(length) = options.length {
         let _ = write!(text, " for {}", range(length));
@@ -269,19 +276,21 @@ fn work(nodes: &str, options: &UserOptions) -> String {
 
 fn require(require: Require) -> String {
     match require {
-        Require::Settled(property, limit) => {
+        Require::LeaderElected(property, limit) => {
             format!("require {property} within {}", duration(limit))
         }
-        Require::Kept(property, length) => format!("require {property} for {}", duration(length)),
-        Require::Unmoved => "require V3 since mark".to_owned(),
-        Require::Barren(length) => format!("require V4 for {}", duration(length)),
-        Require::Silent => "require V5".to_owned(),
-        Require::Known => "require V6".to_owned(),
+        Require::LeaderKept(property, length) => {
+            format!("require {property} for {}", duration(length))
+        }
+        Require::SameLeader => "require V3 since mark".to_owned(),
+        Require::NoTermGrowth(length) => format!("require V4 for {}", duration(length)),
+        Require::NoLeader => "require V5".to_owned(),
+        Require::LeaderKnown => "require V6".to_owned(),
         Require::HandedOver(limit) => format!("require V7 within {}", duration(limit)),
         Require::Resigned(limit) => format!("require V9 within {}", duration(limit)),
-        Require::Bounded => "require V10".to_owned(),
-        Require::Steady(length) => format!("require V12 for {}", duration(length)),
-        Require::Named(limit) => format!("require D2 within {}", duration(limit)),
+        Require::MemoryBounded => "require V10".to_owned(),
+        Require::FewChanges(length) => format!("require V12 for {}", duration(length)),
+        Require::DisksAdmitted(limit) => format!("require D2 within {}", duration(limit)),
     }
 }
 

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::command::Require;
-use super::stage::Stage;
+use super::engine::Engine;
 use crate::node::Node;
 use crate::record::Record;
 use crate::sim::Cluster;
@@ -14,28 +14,28 @@ use crate::types::{NodeId, Term};
 
 /// V10: the largest state that a process may have, in characters of its debug form: many times that
 /// of a quiet one of seven members.
-const KEPT_MAX: usize = 256 * 1024;
+const STATE_SIZE_MAX: usize = 256 * 1024;
 /// How many times as long it takes where a node remembers a slow write.
-const PATIENCE: u32 = 4;
+const SLOW_DISK_FACTOR: u32 = 4;
 
-impl Stage {
+impl Engine {
     pub(super) fn require(&mut self, require: Require) {
         match require {
-            Require::Settled(property, limit) => self.settles(property, limit),
-            Require::Kept(property, length) => self.keeps(property, length),
-            Require::Unmoved => self.unmoved(),
-            Require::Barren(length) => self.barren(length),
-            Require::Silent => self.silent(),
-            Require::Known => self.known(),
-            Require::HandedOver(limit) => self.handed_over(limit),
-            Require::Resigned(limit) => self.resigned(limit),
-            Require::Bounded => self.bounded(),
-            Require::Steady(length) => self.steady(length),
-            Require::Named(limit) => self.named(limit),
+            Require::LeaderElected(property, limit) => self.require_leader(property, limit),
+            Require::LeaderKept(property, length) => self.require_leader_kept(property, length),
+            Require::SameLeader => self.require_same_leader(),
+            Require::NoTermGrowth(length) => self.require_no_term_growth(length),
+            Require::NoLeader => self.require_no_leader(),
+            Require::LeaderKnown => self.require_leader_known(),
+            Require::HandedOver(limit) => self.require_handover(limit),
+            Require::Resigned(limit) => self.require_resignation(limit),
+            Require::MemoryBounded => self.require_bounded_memory(),
+            Require::FewChanges(length) => self.require_few_changes(length),
+            Require::DisksAdmitted(limit) => self.require_admitted(limit),
         }
     }
 
-    fn broken(&mut self, property: &'static str, text: String) {
+    fn report(&mut self, property: &'static str, text: String) {
         let now = self.cluster.now();
         self.cluster.checker().report(now, property, text);
     }
@@ -45,39 +45,39 @@ impl Stage {
     }
 
     /// Whether there can be a leader that stays.
-    fn can_settle(&self) -> bool {
+    fn can_elect(&self) -> bool {
         // A first start needs everybody; a lost disk may be one too many for the members that were
         // chosen since.
-        let starting = self.is_whole() && self.losses == 0;
+        let starting = self.is_fully_connected() && self.losses == 0;
         starting || self.quorum_connected(&|a, b| self.cluster.is_open(a, b)).is_some()
     }
 
     /// V1 and V11.
-    fn settles(&mut self, property: &'static str, limit: Duration) {
-        let applies = self.can_settle() && self.is_calm();
+    fn require_leader(&mut self, property: &'static str, limit: Duration) {
+        let applies = self.can_elect() && self.is_calm();
         let since = self.cluster.now();
         let is_led = |cluster: &Cluster| (0..cluster.len()).any(|at| cluster.is_exclusive(at));
         let was_slow = (0..self.cluster.len()).any(|at| self.had_slow_disk(at));
         let mut found = self.cluster.run_until(limit, is_led);
         if !found && was_slow {
-            found = self.cluster.run_until(limit * PATIENCE, is_led);
+            found = self.cluster.run_until(limit * SLOW_DISK_FACTOR, is_led);
         }
         let took = self.cluster.now().since(since);
-        if !self.is_broken() {
+        if !self.has_violation() {
             self.cluster.run_for(limit.saturating_sub(took));
         }
-        if !applies || self.is_broken() {
+        if !applies || self.has_violation() {
             return;
         }
         // A change of the members that was on its way may have ended what was possible before.
-        if !self.can_settle() {
+        if !self.can_elect() {
             self.settled = false;
             return;
         }
         self.settled = found;
         if !found {
             let text = format!("no exclusive leader within {limit:?}: {}", self.roles());
-            return self.broken(property, text);
+            return self.report(property, text);
         }
         let figure = Some(self.in_timeouts(took));
         if property == "V11" {
@@ -94,26 +94,26 @@ impl Stage {
     }
 
     /// V2, V3 and V8.
-    fn keeps(&mut self, property: &'static str, length: Duration) {
+    fn require_leader_kept(&mut self, property: &'static str, length: Duration) {
         let applies = self.settled;
         let before = self.leaders();
         let end = self.cluster.now() + length;
         let leader = before.first().map(|(at, _)| *at).unwrap_or_default();
         let lapsed =
             applies && self.cluster.run_until(length, |cluster| !cluster.is_exclusive(leader));
-        if self.is_broken() {
+        if self.has_violation() {
             return;
         }
         if applies && (before.len() != 1 || lapsed || self.leaders() != before) {
             let text = format!("{before:?} led, and then: {}", self.roles());
-            return self.broken(property, text);
+            return self.report(property, text);
         }
         let left = end.since(self.cluster.now());
         self.cluster.run_for(left);
     }
 
     /// V3.
-    fn unmoved(&mut self) {
+    fn require_same_leader(&mut self) {
         let Some(marked) = self.marked.clone() else { return };
         let open = |a, b| self.cluster.is_open(a, b);
         let leads = |(at, _): &(usize, Term)| {
@@ -125,34 +125,34 @@ impl Stage {
         }
         if marked != self.leaders() {
             let text = format!("{marked:?} led, and then: {}", self.roles());
-            return self.broken("V3", text);
+            return self.report("V3", text);
         }
         self.settled = true;
     }
 
     /// V4.
-    fn barren(&mut self, length: Duration) {
-        let applies = self.is_dark();
+    fn require_no_term_growth(&mut self, length: Duration) {
+        let applies = self.lacks_quorum();
         let before = self.terms();
         self.cluster.run_for(length);
         let after = self.terms();
-        if applies && before != after && !self.is_broken() {
-            self.broken("V4", format!("terms grow without a quorum: {before:?} to {after:?}"));
+        if applies && before != after && !self.has_violation() {
+            self.report("V4", format!("terms grow without a quorum: {before:?} to {after:?}"));
         }
     }
 
     /// V5: silence needs no check of its own, since only leaders send heartbeats.
-    fn silent(&mut self) {
-        if self.is_dark() && !self.leaders().is_empty() {
+    fn require_no_leader(&mut self) {
+        if self.lacks_quorum() && !self.leaders().is_empty() {
             let text = format!("leads without a quorum: {}", self.roles());
-            self.broken("V5", text);
+            self.report("V5", text);
         }
     }
 
     /// V6. A node that is amnesiac, or does not vote by the record it holds, asks nobody before a
     /// leader has reached it, so that nobody can tell it of one; and nobody asks those who do not
     /// vote by the record that it holds.
-    fn known(&mut self) {
+    fn require_leader_known(&mut self) {
         let [(leader, term)] = self.leaders()[..] else { return };
         if !self.settled {
             return;
@@ -168,7 +168,7 @@ impl Stage {
         let knows = |at: usize| {
             self.cluster.node(at).is_some_and(|n| n.leader() == Some(&name) && n.term() == term)
         };
-        let hears = |at: usize| {
+        let has_hint = |at: usize| {
             self.cluster.node(at).and_then(Node::leader_hint).is_some_and(|of| of.leader == name)
         };
         let nodes = 0..self.cluster.len();
@@ -176,28 +176,28 @@ impl Stage {
             let held = self.cluster.node(at).and_then(|node| node.hard_state().record.as_deref());
             held.is_some_and(|record| votes(record, self.cluster.name(other)))
         };
-        let told = |at: &usize| {
-            let tells = |other: &usize| {
+        let reaches_informed = |at: &usize| {
+            let informs = |other: &usize| {
                 knows(*other) && asks(*at, *other) && self.cluster.is_open(*at, *other)
             };
-            nodes.clone().any(|other| tells(&other))
+            nodes.clone().any(|other| informs(&other))
         };
-        let ignorant = |at: &usize| {
+        let uninformed = |at: &usize| {
             member(*at)
                 && self.may_vote(*at)
                 && !self.had_slow_disk(*at)
                 && !knows(*at)
-                && !hears(*at)
+                && !has_hint(*at)
         };
-        if let Some(at) = nodes.clone().find(|at| ignorant(at) && told(at)) {
+        if let Some(at) = nodes.clone().find(|at| uninformed(at) && reaches_informed(at)) {
             let text =
                 format!("{} does not know of {name}: {}", self.cluster.name(at), self.roles());
-            self.broken("V6", text);
+            self.report("V6", text);
         }
     }
 
     /// V7.
-    fn handed_over(&mut self, limit: Duration) {
+    fn require_handover(&mut self, limit: Duration) {
         let Some((_, term)) = self.marked.as_ref().and_then(|marked| marked.first().copied())
         else {
             return self.cluster.run_for(limit);
@@ -209,29 +209,29 @@ impl Stage {
             })
         });
         let took = self.cluster.now().since(since);
-        if self.is_broken() {
+        if self.has_violation() {
             return;
         }
         self.cluster.run_for(limit.saturating_sub(took));
         if next {
             self.figures.handed_over = self.figures.handed_over.or(Some(self.in_timeouts(took)));
         }
-        let applies = self.is_calm() && self.is_whole();
+        let applies = self.is_calm() && self.is_fully_connected();
         let leads = |at: usize| {
             self.cluster.node(at).and_then(Node::lease).is_some_and(|lease| !lease.revoked)
         };
-        if applies && !self.is_broken() && !(0..self.cluster.len()).any(leads) {
+        if applies && !self.has_violation() && !(0..self.cluster.len()).any(leads) {
             let text = format!(
                 "a transfer in {term} was neither completed nor called off: {}",
                 self.roles()
             );
-            return self.broken("V7", text);
+            return self.report("V7", text);
         }
         self.settled = applies && self.leaders().len() == 1;
     }
 
     /// V9.
-    fn resigned(&mut self, limit: Duration) {
+    fn require_resignation(&mut self, limit: Duration) {
         let marked = self.marked.clone().unwrap_or_default();
         let leader = marked.first().copied();
         let since = self.cluster.now();
@@ -241,7 +241,7 @@ impl Stage {
             gone(cluster.node(at).filter(|node| node.lease().is_some()).map(Node::term), term)
         });
         let took = self.cluster.now().since(since);
-        if self.is_broken() {
+        if self.has_violation() {
             return;
         }
         self.cluster.run_for(limit.saturating_sub(took));
@@ -253,61 +253,61 @@ impl Stage {
                 self.cluster.name(at),
                 self.roles()
             );
-            self.broken("V9", text);
+            self.report("V9", text);
         }
     }
 
     /// V10.
-    fn bounded(&mut self) {
+    fn require_bounded_memory(&mut self) {
         for at in 0..self.cluster.len() {
             let Some(process) = &self.cluster.hosts[at].process else { continue };
-            let kept = format!("{:?}{:?}{:?}", process.node, process.calls, process.asked).len();
+            let kept = format!("{:?}{:?}{:?}", process.node, process.calls, process.outbound).len();
             self.figures.kept_max = self.figures.kept_max.max(kept);
-            if kept > KEPT_MAX {
+            if kept > STATE_SIZE_MAX {
                 let text = format!("{} keeps {kept} characters", self.cluster.name(at));
-                self.broken("V10", text);
+                self.report("V10", text);
             }
         }
     }
 
     /// V12.
-    fn steady(&mut self, length: Duration) {
-        let applies = self.is_whole();
+    fn require_few_changes(&mut self, length: Duration) {
+        let applies = self.is_fully_connected();
         let before = self.cluster.checker().counts().elections;
         self.cluster.run_for(length);
         let changes = self.cluster.checker().counts().elections - before;
         self.figures.changes = Some(changes);
         let allowed = (self.in_timeouts(length) / 1000.0).ceil();
         if applies && changes as f64 > allowed {
-            self.broken("V12", format!("{changes} changes of the leader within {length:?}"));
+            self.report("V12", format!("{changes} changes of the leader within {length:?}"));
         }
     }
 
     /// D2: every disk that was lost, or is an older image of itself, is named again, if its node is
     /// still a member.
-    fn named(&mut self, limit: Duration) {
-        let applies = self.settled && self.is_whole();
+    fn require_admitted(&mut self, limit: Duration) {
+        let applies = self.settled && self.is_fully_connected();
         let restored = self.restored.clone();
         let missing = |cluster: &Cluster| {
             let committed = (0..cluster.len()).filter(|at| cluster.is_exclusive(*at));
             let record = committed.filter_map(|at| cluster.node(at)?.committed()).next()?;
-            let unnamed = |at: &usize| {
+            let unadmitted = |at: &usize| {
                 cluster.durable(*at).is_none_or(|state| {
                     let old = restored.get(at) == Some(&state.disk);
                     old || state.votes_above.is_none()
                 })
             };
-            (0..cluster.len()).filter(|at| votes(record, cluster.name(*at))).find(unnamed)
+            (0..cluster.len()).filter(|at| votes(record, cluster.name(*at))).find(unadmitted)
         };
         if !applies
             || self.cluster.run_until(limit, |cluster| missing(cluster).is_none())
-            || self.is_broken()
+            || self.has_violation()
         {
             return;
         }
         if let Some(at) = missing(&self.cluster) {
             let text = format!("{} is still amnesiac", self.cluster.name(at));
-            self.broken("D2", text);
+            self.report("D2", text);
         }
     }
 

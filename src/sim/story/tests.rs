@@ -5,7 +5,7 @@ fn refused(text: &str) -> String {
 }
 
 #[test]
-fn a_story_that_does_not_parse_is_refused_with_the_place() {
+fn a_parse_error_gives_the_position() {
     for (text, place, expected, found) in [
         ("nodes a b\nrin 3s", "s.txt:2:1", "a command", "rin"),
         ("start a", "s.txt:1:1", "nodes NAME..., before any other command but a setting", "start"),
@@ -47,9 +47,9 @@ fn a_story_that_does_not_parse_is_refused_with_the_place() {
         ),
         ("nodes ä b\nshow ö", "s.txt:2:6", "all, brief, nothing or nodes", "ö"),
     ] {
-        let said = refused(text);
-        assert!(said.starts_with(&format!("{place}: expected {expected}")), "{text:?}: {said}");
-        assert!(said.ends_with(&format!("found {found}")), "{text:?}: {said}");
+        let error = refused(text);
+        assert!(error.starts_with(&format!("{place}: expected {expected}")), "{text:?}: {error}");
+        assert!(error.ends_with(&format!("found {found}")), "{text:?}: {error}");
     }
 }
 
@@ -59,8 +59,8 @@ fn a_story_that_does_not_parse_is_refused_with_the_place() {
 fn a_story_has_no_more_nodes_than_a_cluster_has_members() {
     let nodes = |count: usize| (0..count).map(|at| format!(" n{at}")).collect::<String>();
     Story::parse("s.txt", &format!("nodes{}\nheal", nodes(64))).expect("as many as there may be");
-    let said = refused(&format!("nodes{}\nheal", nodes(65)));
-    assert!(said.ends_with("expected at most 64 nodes, found n64"), "{said}");
+    let error = refused(&format!("nodes{}\nheal", nodes(65)));
+    assert!(error.ends_with("expected at most 64 nodes, found n64"), "{error}");
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn output_in_the_script_is_dropped_and_written_anew() {
 }
 
 #[test]
-fn what_was_told_tells_the_same_again() {
+fn a_story_with_its_output_reproduces_itself() {
     let script = "nodes a b c\nstart a b c\nrun until leader\nrun 500ms\nshow nodes\n";
     let told = Story::parse("s", script).expect("parses").tell();
     assert_eq!(told.failures, []);
@@ -85,7 +85,7 @@ fn what_was_told_tells_the_same_again() {
 }
 
 #[test]
-fn an_expectation_that_is_not_met_names_its_line_and_what_was_seen() {
+fn a_failed_expectation_reports_its_line_and_the_actual_value() {
     let told =
         Story::parse("s", "nodes a b c\n\n# two of three\nstart a b\nrun 1s\nexpect leader a\n")
             .expect("parses")
@@ -95,7 +95,7 @@ fn an_expectation_that_is_not_met_names_its_line_and_what_was_seen() {
 }
 
 #[test]
-fn a_condition_that_does_not_come_ends_the_story() {
+fn a_run_until_that_times_out_ends_the_story() {
     let script = "nodes a b c\nstart a\nrun until leader within 2s\nexpect term = 99\n";
     let told = Story::parse("s", script).expect("parses").tell();
     assert_eq!(told.failures.len(), 1, "{:?}", told.failures);
@@ -103,7 +103,7 @@ fn a_condition_that_does_not_come_ends_the_story() {
 }
 
 #[test]
-fn a_mark_counts_from_where_it_stands() {
+fn since_mark_ignores_earlier_events() {
     let script = "nodes a b c\nstart a b c\nrun until leader\nexpect changes = 1\nmark\nrun 1s\nexpect changes = 0 since mark\n";
     assert_eq!(Story::parse("s", script).expect("parses").tell().failures, []);
 }

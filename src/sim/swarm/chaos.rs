@@ -5,20 +5,22 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::draw::{rate, reading, star, user};
-use super::{Bias, Broken, Swarm};
+use super::draw::{edges_of, rate, reading, user};
+use super::{Bias, Swarm, Violated};
 use crate::message::RequestBody;
 use crate::node::Input;
 use crate::record::RecordId;
 use crate::sim::Death;
 use crate::sim::cluster::options::DiskOptions;
 use crate::sim::rng::Rng;
-use crate::sim::story::command::{Change, Command, DiskChange, Inject, Way, every_way, micros};
+use crate::sim::story::command::{
+    Command, DiskChange, Edge, Inject, LinkChange, all_edges, micros,
+};
 use crate::types::{NodeId, Term, Time};
 
 /// A disturbance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Act {
+pub(super) enum Action {
     Crash,
     CrashAndReturn,
     Vanish,
@@ -47,50 +49,50 @@ pub(super) enum Act {
     Proclaim,
     Shutdown,
     AskPromise,
-    Intrude,
+    Forge,
     Version,
 }
 
-pub(super) const ACTS: [Act; 30] = [
-    Act::Crash,
-    Act::CrashAndReturn,
-    Act::Vanish,
-    Act::Start,
-    Act::Lose,
-    Act::Pause,
-    Act::Work,
-    Act::CutOneWay,
-    Act::Cut,
-    Act::Isolate,
-    Act::Open,
-    Act::Graph,
-    Act::Flap,
-    Act::Stall,
-    Act::Reset,
-    Act::ResetAndCut,
-    Act::Refuse,
-    Act::Drift,
-    Act::SlowDisk,
-    Act::FailDisk,
-    Act::Campaign,
-    Act::Resign,
-    Act::Transfer,
-    Act::Add,
-    Act::Remove,
-    Act::Proclaim,
-    Act::Shutdown,
-    Act::AskPromise,
-    Act::Intrude,
-    Act::Version,
+pub(super) const ACTIONS: [Action; 30] = [
+    Action::Crash,
+    Action::CrashAndReturn,
+    Action::Vanish,
+    Action::Start,
+    Action::Lose,
+    Action::Pause,
+    Action::Work,
+    Action::CutOneWay,
+    Action::Cut,
+    Action::Isolate,
+    Action::Open,
+    Action::Graph,
+    Action::Flap,
+    Action::Stall,
+    Action::Reset,
+    Action::ResetAndCut,
+    Action::Refuse,
+    Action::Drift,
+    Action::SlowDisk,
+    Action::FailDisk,
+    Action::Campaign,
+    Action::Resign,
+    Action::Transfer,
+    Action::Add,
+    Action::Remove,
+    Action::Proclaim,
+    Action::Shutdown,
+    Action::AskPromise,
+    Action::Forge,
+    Action::Version,
 ];
 
-impl Act {
+impl Action {
     /// Whether a mix with that bias may hold it.
     pub(super) fn suits(self, bias: Bias) -> bool {
         match bias {
             Bias::None => true,
             Bias::Promises | Bias::Pace => {
-                use Act::{
+                use Action::{
                     AskPromise, Campaign, Crash, Cut, Open, Refuse, Reset, ResetAndCut, Resign,
                     Start, Transfer,
                 };
@@ -98,11 +100,11 @@ impl Act {
                 faults.contains(&self) || [Campaign, Resign, Transfer, AskPromise].contains(&self)
             }
             Bias::Disks => {
-                use Act::{Campaign, Crash, Cut, Lose, Open, Proclaim, Reset, SlowDisk, Start};
+                use Action::{Campaign, Crash, Cut, Lose, Open, Proclaim, Reset, SlowDisk, Start};
                 [Crash, Start, Lose, Cut, Open, SlowDisk, Campaign, Proclaim, Reset].contains(&self)
             }
             // A store that forgets has no disk to lose, and a machine that leaves is a restart.
-            Bias::Volatile => !matches!(self, Act::Lose | Act::Intrude),
+            Bias::Volatile => !matches!(self, Action::Lose | Action::Forge),
             Bias::Losses => false,
         }
     }
@@ -114,28 +116,29 @@ pub(super) struct Chaos {
     pub(super) bias: Bias,
     /// The options of an undisturbed disk.
     pub(super) disk: DiskOptions,
-    pub(super) weights: Vec<(Act, u64)>,
+    pub(super) weights: Vec<(Action, u64)>,
     /// The mean time between two acts.
-    pub(super) pace: Duration,
+    pub(super) interval: Duration,
     pub(super) length: Duration,
     pub(super) rng: Rng,
     /// Commands for later, in the order of time.
-    pub(super) later: BTreeMap<(Time, u64), Command>,
+    pub(super) scheduled: BTreeMap<(Time, u64), Command>,
 }
 
 impl Chaos {
-    fn plan(&mut self, at: Time, command: Command) {
-        let number = self.later.len() as u64;
+    fn schedule(&mut self, at: Time, command: Command) {
+        let number = self.scheduled.len() as u64;
         let number =
-            self.later.last_key_value().map_or(number, |((_, last), _)| number.max(*last + 1));
-        self.later.insert((at, number), command);
+            self.scheduled.last_key_value().map_or(number, |((_, last), _)| number.max(*last + 1));
+        self.scheduled.insert((at, number), command);
     }
 
     /// The next command that is due at `end` or before.
     fn due(&mut self, end: Time) -> Option<(Time, Command)> {
-        let ((at, _), command) = self.later.first_key_value().filter(|((at, _), _)| *at <= end)?;
+        let ((at, _), command) =
+            self.scheduled.first_key_value().filter(|((at, _), _)| *at <= end)?;
         let due = (*at, command.clone());
-        self.later.pop_first();
+        self.scheduled.pop_first();
         Some(due)
     }
 
@@ -143,98 +146,100 @@ impl Chaos {
         micros(self.rng.between((Duration::ZERO, max)))
     }
 
-    fn draw_act(&mut self) -> Option<Act> {
+    fn draw_action(&mut self) -> Option<Action> {
         let total: u64 = self.weights.iter().map(|(_, weight)| weight).sum();
         let mut drawn = self.rng.below(total);
         let mut weights = self.weights.iter();
-        let act = weights.find(|(_, weight)| {
+        let action = weights.find(|(_, weight)| {
             let hit = drawn < *weight;
             drawn = drawn.saturating_sub(*weight);
             hit
         });
-        act.map(|(act, _)| *act)
+        action.map(|(action, _)| *action)
     }
 }
 
 impl Swarm {
     /// Disturbs the cluster at random moments.
-    pub(super) fn chaos(&mut self) -> Result<(), Broken> {
+    pub(super) fn run_chaos(&mut self) -> Result<(), Violated> {
         // Most seeds begin with a healthy cluster: a first start needs every member at once.
         let settles = if self.chaos.rng.chance(0.9) { 6 } else { 0 };
-        self.pass(self.stage.et * settles)?;
-        let end = self.stage.cluster.now() + self.chaos.length;
-        while self.stage.cluster.now() < end {
-            let pace = self.chaos.pace * 2;
-            let until = self.stage.cluster.now() + self.chaos.duration(pace);
+        self.run_for(self.engine.et * settles)?;
+        let end = self.engine.cluster.now() + self.chaos.length;
+        while self.engine.cluster.now() < end {
+            let interval = self.chaos.interval * 2;
+            let until = self.engine.cluster.now() + self.chaos.duration(interval);
             while let Some((at, command)) = self.chaos.due(until) {
-                self.pass(at.since(self.stage.cluster.now()))?;
+                self.run_for(at.since(self.engine.cluster.now()))?;
                 self.execute(command)?;
             }
-            self.pass(until.since(self.stage.cluster.now()))?;
-            let Some(act) = self.chaos.draw_act() else { continue };
+            self.run_for(until.since(self.engine.cluster.now()))?;
+            let Some(action) = self.chaos.draw_action() else { continue };
             let at = self.any_or_leader();
-            for command in self.commands(act, at) {
+            for command in self.commands(action, at) {
                 self.execute(command)?;
             }
         }
-        self.pass(Duration::ZERO)
+        self.run_for(Duration::ZERO)
     }
 
-    pub(super) fn pass(&mut self, duration: Duration) -> Result<(), Broken> {
+    pub(super) fn run_for(&mut self, duration: Duration) -> Result<(), Violated> {
         self.execute(Command::Run(duration))
     }
 
     /// Half of all disturbances hit the leader: most rules are about it.
     fn any_or_leader(&mut self) -> usize {
-        let nodes = self.stage.cluster.len();
-        let leader = (0..nodes).find(|at| self.stage.leads(*at).is_some());
+        let nodes = self.engine.cluster.len();
+        let leader = (0..nodes).find(|at| self.engine.leads(*at).is_some());
         let any = self.chaos.rng.index(nodes);
         leader.filter(|_| self.chaos.rng.chance(0.5)).unwrap_or(any)
     }
 
-    fn commands(&mut self, act: Act, at: usize) -> Vec<Command> {
-        use Act::{
+    fn commands(&mut self, action: Action, at: usize) -> Vec<Command> {
+        use Action::{
             Add, AskPromise, Campaign, Crash, CrashAndReturn, Cut, CutOneWay, Drift, FailDisk,
-            Flap, Graph, Intrude, Isolate, Lose, Open, Pause, Proclaim, Refuse, Remove, Reset,
+            Flap, Forge, Graph, Isolate, Lose, Open, Pause, Proclaim, Refuse, Remove, Reset,
             ResetAndCut, Resign, Shutdown, SlowDisk, Stall, Start, Transfer, Vanish, Version, Work,
         };
-        match act {
+        match action {
             Crash | CrashAndReturn | Vanish | Start | Lose | Pause | Work => {
-                self.disturb_process(act, at)
+                self.disturb_process(action, at)
             }
-            Drift | SlowDisk | FailDisk | Version => self.disturb_machine(act, at),
-            CutOneWay | Cut | Isolate | Open | Graph | Flap | Stall => self.disturb_links(act, at),
-            Reset | ResetAndCut | Refuse => self.disturb_connections(act, at),
+            Drift | SlowDisk | FailDisk | Version => self.disturb_machine(action, at),
+            CutOneWay | Cut | Isolate | Open | Graph | Flap | Stall => {
+                self.disturb_links(action, at)
+            }
+            Reset | ResetAndCut | Refuse => self.disturb_connections(action, at),
             Campaign | Resign | Transfer | Proclaim | Shutdown | AskPromise => {
-                let input = self.input_of(act, at);
-                vec![Command::Tell(at, input)]
+                let input = self.input_of(action, at);
+                vec![Command::Input(at, input)]
             }
-            Add | Remove => self.change_members(act),
-            Intrude => self.intrude(at),
+            Add | Remove => self.change_members(action),
+            Forge => self.forge_request(at),
         }
     }
 
-    fn disturb_process(&mut self, act: Act, at: usize) -> Vec<Command> {
-        let et = self.stage.et;
+    fn disturb_process(&mut self, action: Action, at: usize) -> Vec<Command> {
+        let et = self.engine.et;
         let rng = &mut self.chaos.rng;
-        match act {
-            Act::Crash => vec![Command::Kill(vec![at], Death::Killed)],
-            Act::Vanish => vec![Command::Kill(vec![at], Death::Vanished)],
-            Act::CrashAndReturn => {
-                let absence = et.mul_f64([0.0, 0.05, 1.0, 10.0][rng.index(4)]);
-                let back = self.stage.cluster.now() + self.chaos.duration(absence);
-                self.chaos.plan(back, Command::Start(vec![at]));
+        match action {
+            Action::Crash => vec![Command::Kill(vec![at], Death::Killed)],
+            Action::Vanish => vec![Command::Kill(vec![at], Death::Vanished)],
+            Action::CrashAndReturn => {
+                let downtime = et.mul_f64([0.0, 0.05, 1.0, 10.0][rng.index(4)]);
+                let back = self.engine.cluster.now() + self.chaos.duration(downtime);
+                self.chaos.schedule(back, Command::Start(vec![at]));
                 vec![Command::Kill(vec![at], Death::Killed)]
             }
-            Act::Lose => vec![Command::Lose(at)],
-            Act::Pause => {
+            Action::Lose => vec![Command::Lose(at)],
+            Action::Pause => {
                 let length = et.mul_f64([0.5, 2.0, 10.0][rng.index(3)]);
                 vec![Command::Pause(at, self.chaos.duration(length))]
             }
-            Act::Work => vec![Command::Work(vec![at], user(et, self.chaos.bias, rng))],
+            Action::Work => vec![Command::Work(vec![at], user(et, self.chaos.bias, rng))],
             _ => {
-                let down = (0..self.stage.cluster.len())
-                    .filter(|at| self.stage.cluster.node(*at).is_none());
+                let down = (0..self.engine.cluster.len())
+                    .filter(|at| self.engine.cluster.node(*at).is_none());
                 let down: Vec<usize> = down.collect();
                 let rebooted: Vec<usize> =
                     down.iter().copied().filter(|_| rng.chance(0.3)).collect();
@@ -247,82 +252,82 @@ impl Swarm {
         }
     }
 
-    fn disturb_machine(&mut self, act: Act, at: usize) -> Vec<Command> {
-        let et = self.stage.et;
+    fn disturb_machine(&mut self, action: Action, at: usize) -> Vec<Command> {
+        let et = self.engine.et;
         let rng = &mut self.chaos.rng;
         let usual = self.chaos.disk.clone();
-        match act {
-            Act::Drift => vec![Command::Clock(at, rate(self.setting.timing.drift_ppm, rng))],
-            Act::SlowDisk => {
+        match action {
+            Action::Drift => vec![Command::Clock(at, rate(self.setting.timing.drift_ppm, rng))],
+            Action::SlowDisk => {
                 let slow = (rng.fraction() * 1000.0).ceil() / 1000.0;
                 let disk = DiskOptions { slow, slow_max: et * 10, ..usual };
                 vec![Command::Disk(vec![at], DiskChange::Options(disk))]
             }
-            Act::FailDisk => {
+            Action::FailDisk => {
                 let full = rng.chance(0.5);
                 let (full, fail) = if full { (1.0, usual.fail) } else { (usual.full, 1.0) };
                 let disk = DiskOptions { full, fail, ..usual.clone() };
-                let repaired = self.stage.cluster.now() + self.chaos.duration(et * 3);
-                self.chaos.plan(repaired, Command::Disk(vec![at], DiskChange::Options(usual)));
+                let repaired = self.engine.cluster.now() + self.chaos.duration(et * 3);
+                self.chaos.schedule(repaired, Command::Disk(vec![at], DiskChange::Options(usual)));
                 vec![Command::Disk(vec![at], DiskChange::Options(disk))]
             }
             _ => {
                 // One that is ahead, and one that is too old to be understood.
                 let version = [2, 2, 0][rng.index(3)];
-                let upgraded = self.stage.cluster.now() + self.chaos.duration(et * 5);
-                self.chaos.plan(upgraded, Command::Version(at, 1));
+                let upgraded = self.engine.cluster.now() + self.chaos.duration(et * 5);
+                self.chaos.schedule(upgraded, Command::Version(at, 1));
                 vec![Command::Version(at, version)]
             }
         }
     }
 
-    fn disturb_links(&mut self, act: Act, at: usize) -> Vec<Command> {
-        let (et, nodes) = (self.stage.et, self.stage.cluster.len());
+    fn disturb_links(&mut self, action: Action, at: usize) -> Vec<Command> {
+        let (et, nodes) = (self.engine.et, self.engine.cluster.len());
         let other = self.other(at);
         let pair = vec![(at, other), (other, at)];
-        match act {
-            Act::CutOneWay => vec![Command::Links(vec![(at, other)], Change::Cut)],
-            Act::Cut => vec![Command::Links(pair, Change::Cut)],
-            Act::Isolate => vec![Command::Links(star(at, nodes), Change::Cut)],
-            Act::Graph => {
+        match action {
+            Action::CutOneWay => vec![Command::Links(vec![(at, other)], LinkChange::Cut)],
+            Action::Cut => vec![Command::Links(pair, LinkChange::Cut)],
+            Action::Isolate => vec![Command::Links(edges_of(at, nodes), LinkChange::Cut)],
+            Action::Graph => {
                 let cuts = self.graph();
-                let cut = |ways| Command::Links(ways, Change::Cut);
-                let mut commands = vec![Command::Links(every_way(nodes), Change::Open)];
+                let cut = |edges| Command::Links(edges, LinkChange::Cut);
+                let mut commands = vec![Command::Links(all_edges(nodes), LinkChange::Open)];
                 commands.extend(cuts.into_iter().map(cut));
                 commands
             }
-            Act::Flap => {
+            Action::Flap => {
                 let period = micros(et.mul_f64([0.02, 0.1, 0.5][self.chaos.rng.index(3)]));
                 let times = 1 + self.chaos.rng.below(12);
-                let mut when = self.stage.cluster.now();
+                let mut when = self.engine.cluster.now();
                 for time in 0..times {
-                    let change = if time % 2 == 0 { Change::Open } else { Change::Cut };
+                    let change = if time % 2 == 0 { LinkChange::Open } else { LinkChange::Cut };
                     when = when + period;
-                    self.chaos.plan(when, Command::Links(pair.clone(), change));
+                    self.chaos.schedule(when, Command::Links(pair.clone(), change));
                 }
-                vec![Command::Links(pair, Change::Cut)]
+                vec![Command::Links(pair, LinkChange::Cut)]
             }
-            Act::Stall => {
-                let ways = match self.chaos.rng.below(3) {
+            Action::Stall => {
+                let edges = match self.chaos.rng.below(3) {
                     0 => pair,
                     1 => vec![(at, other)],
-                    _ => star(at, nodes),
+                    _ => edges_of(at, nodes),
                 };
-                vec![Command::Links(ways, Change::Stall)]
+                vec![Command::Links(edges, LinkChange::Stall)]
             }
-            _ => vec![Command::Links(every_way(nodes), Change::Open)],
+            _ => vec![Command::Links(all_edges(nodes), LinkChange::Open)],
         }
     }
 
-    fn disturb_connections(&mut self, act: Act, at: usize) -> Vec<Command> {
-        let nodes = self.stage.cluster.len();
+    fn disturb_connections(&mut self, action: Action, at: usize) -> Vec<Command> {
+        let nodes = self.engine.cluster.len();
         let other = self.other(at);
-        let to_all: Vec<Way> = (0..nodes).filter(|one| *one != at).map(|one| (one, at)).collect();
-        match act {
-            Act::Reset => vec![Command::Reset(vec![(other, at)])],
+        let to_all: Vec<Edge> = (0..nodes).filter(|one| *one != at).map(|one| (one, at)).collect();
+        match action {
+            Action::Reset => vec![Command::Reset(vec![(other, at)])],
             // The leader is isolated and alive, and everybody holds evidence that it is dead.
-            Act::ResetAndCut => {
-                vec![Command::Links(star(at, nodes), Change::Cut), Command::Reset(to_all)]
+            Action::ResetAndCut => {
+                vec![Command::Links(edges_of(at, nodes), LinkChange::Cut), Command::Reset(to_all)]
             }
             _ if self.setting.trust_refused => Vec::new(),
             _ if self.chaos.rng.chance(0.5) => vec![Command::Refuse(to_all)],
@@ -331,13 +336,13 @@ impl Swarm {
     }
 
     fn other(&mut self, at: usize) -> usize {
-        let nodes = self.stage.cluster.len();
+        let nodes = self.engine.cluster.len();
         (at + 1 + self.chaos.rng.index(nodes - 1)) % nodes
     }
 
     /// The cuts that make a random graph, one-way links included.
-    pub(super) fn graph(&mut self) -> Vec<Vec<Way>> {
-        let (nodes, rng) = (self.stage.cluster.len(), &mut self.chaos.rng);
+    pub(super) fn graph(&mut self) -> Vec<Vec<Edge>> {
+        let (nodes, rng) = (self.engine.cluster.len(), &mut self.chaos.rng);
         let density = rng.fraction();
         let mut cuts = Vec::new();
         for a in 0..nodes {
@@ -352,51 +357,51 @@ impl Swarm {
         cuts
     }
 
-    fn input_of(&mut self, act: Act, at: usize) -> Input {
-        let nodes = self.stage.cluster.len();
+    fn input_of(&mut self, action: Action, at: usize) -> Input {
+        let nodes = self.engine.cluster.len();
         let rng = &mut self.chaos.rng;
-        match act {
-            Act::Campaign => Input::Campaign,
-            Act::Resign => Input::Resign,
-            Act::Transfer => {
+        match action {
+            Action::Campaign => Input::Campaign,
+            Action::Resign => Input::Resign,
+            Action::Transfer => {
                 let to = rng.index(nodes + 1);
-                Input::Transfer((to < nodes).then(|| self.stage.cluster.name(to).clone()))
+                Input::Transfer((to < nodes).then(|| self.engine.cluster.name(to).clone()))
             }
-            Act::Proclaim => Input::Proclaim(Bytes::from(rng.below(1_000_000).to_string())),
-            Act::Shutdown => Input::Shutdown,
+            Action::Proclaim => Input::Proclaim(Bytes::from(rng.below(1_000_000).to_string())),
+            Action::Shutdown => Input::Shutdown,
             _ if self.chaos.bias == Bias::Pace => {
-                let heartbeat = self.stage.cluster.config(at).timing.heartbeat;
+                let heartbeat = self.engine.cluster.config(at).timing.heartbeat;
                 Input::Pace(micros(heartbeat.mul_f64(0.2 + 0.8 * rng.fraction())))
             }
             _ => {
-                let max = self.stage.cluster.config(at).timing.promise_max;
+                let max = self.engine.cluster.config(at).timing.promise_max;
                 Input::AskPromise(micros(max.mul_f64(0.3 + 0.7 * rng.fraction())))
             }
         }
     }
 
     /// The leader adds or removes a member: often one that returns.
-    fn change_members(&mut self, act: Act) -> Vec<Command> {
-        let nodes = self.stage.cluster.len();
-        let Some((leader, _)) = self.stage.leaders().last().copied() else { return Vec::new() };
+    fn change_members(&mut self, action: Action) -> Vec<Command> {
+        let nodes = self.engine.cluster.len();
+        let Some((leader, _)) = self.engine.leaders().last().copied() else { return Vec::new() };
         let whom = self.other(leader);
-        let spare = self.stage.founders + self.chaos.rng.index(nodes - self.stage.founders);
+        let spare = self.engine.founders + self.chaos.rng.index(nodes - self.engine.founders);
         let added = if spare < nodes && self.chaos.rng.chance(0.7) { spare } else { whom };
-        let name = |at: usize| self.stage.cluster.name(at).clone();
-        match act {
-            Act::Add => vec![
+        let name = |at: usize| self.engine.cluster.name(at).clone();
+        match action {
+            Action::Add => vec![
                 Command::Start(vec![added]),
-                Command::Tell(leader, Input::AddMember(name(added))),
+                Command::Input(leader, Input::AddMember(name(added))),
             ],
-            _ => vec![Command::Tell(leader, Input::RemoveMember(name(whom)))],
+            _ => vec![Command::Input(leader, Input::RemoveMember(name(whom)))],
         }
     }
 
     /// A request that only a stranger, or a faulty member, would send (S11, S13).
-    fn intrude(&mut self, at: usize) -> Vec<Command> {
+    fn forge_request(&mut self, at: usize) -> Vec<Command> {
         let from = self.other(at);
         let rng = &mut self.chaos.rng;
-        let Some(node) = self.stage.cluster.node(at) else { return Vec::new() };
+        let Some(node) = self.engine.cluster.node(at) else { return Vec::new() };
         let heartbeat = RequestBody::heartbeat(node.config().timing.promise);
         let bodies = [
             RequestBody::PreVote { last: None },

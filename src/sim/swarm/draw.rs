@@ -6,7 +6,7 @@ use super::Bias;
 use crate::elector::StartWhen;
 use crate::sim::cluster::options::UserOptions;
 use crate::sim::rng::Rng;
-use crate::sim::story::command::{Way, micros};
+use crate::sim::story::command::{Edge, micros};
 use crate::types::{Time, nanos};
 
 /// A user: it may start early or late, go on when it must stop, end by itself, or never work.
@@ -21,7 +21,7 @@ pub(super) fn user(et: Duration, bias: Bias, rng: &mut Rng) -> UserOptions {
             Some(StartWhen::Elected),
             None,
         ][rng.index(starts)],
-        hesitation: (Duration::ZERO, micros(et.mul_f64([0.0, 0.5][rng.index(2)]))),
+        start_delay: (Duration::ZERO, micros(et.mul_f64([0.0, 0.5][rng.index(2)]))),
         linger: (Duration::ZERO, linger),
         length: brief.then_some((Duration::ZERO, et * [0, 5][rng.index(2)])),
     }
@@ -39,7 +39,7 @@ pub(super) fn reading(rng: &mut Rng) -> Time {
 }
 
 /// All links of one machine, both ways.
-pub(super) fn star(at: usize, machines: usize) -> Vec<Way> {
+pub(super) fn edges_of(at: usize, machines: usize) -> Vec<Edge> {
     (0..machines)
         .filter(|other| *other != at)
         .flat_map(|other| [(at, other), (other, at)])

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Bias;
-use super::chaos::{ACTS, Act, Chaos};
+use super::chaos::{ACTIONS, Action, Chaos};
 use super::draw::{rate, reading, user};
 use crate::config::Timing;
 use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions};
 use crate::sim::rng::Rng;
 use crate::sim::story::command::{
-    Change, Command, DiskChange, Misconfigured, Setting, every_way, micros,
+    Command, DiskChange, LinkChange, Misconfigured, Setting, all_edges, micros,
 };
 
 const NAMES: [&str; 7] = ["a", "b", "c", "d", "e", "f", "g"];
@@ -32,15 +32,16 @@ pub(super) fn draw(seed: u64, bias: Bias) -> Mix {
     let et = setting.timing.election_timeout_min;
     let nodes = setting.founders();
     let disk = disk(et, bias, &mut rng);
-    let drawn = ACTS.iter().filter(|act| act.suits(bias)).map(|act| (*act, rng.below(10)));
-    let mut weights: Vec<(Act, u64)> =
-        drawn.map(|(act, weight)| (act, weight.saturating_sub(4))).collect();
-    weights.push((Act::Start, 3));
-    weights.push((Act::Open, 2));
-    let pace = et.mul_f64([0.05, 0.2, 0.5, 1.0, 2.0][rng.index(5)]);
+    let drawn =
+        ACTIONS.iter().filter(|action| action.suits(bias)).map(|action| (*action, rng.below(10)));
+    let mut weights: Vec<(Action, u64)> =
+        drawn.map(|(action, weight)| (action, weight.saturating_sub(4))).collect();
+    weights.push((Action::Start, 3));
+    weights.push((Action::Open, 2));
+    let interval = et.mul_f64([0.05, 0.2, 0.5, 1.0, 2.0][rng.index(5)]);
     let length = et * (15 + u32::try_from(rng.below(20)).unwrap_or(0));
     let mut setup = vec![
-        Command::Links(every_way(setting.names().len()), Change::Options(link(et, &mut rng))),
+        Command::Links(all_edges(setting.names().len()), LinkChange::Options(link(et, &mut rng))),
         Command::Disk((0..setting.names().len()).collect(), DiskChange::Options(disk.clone())),
         Command::Faults(faults(et, bias, &mut rng)),
     ];
@@ -50,8 +51,8 @@ pub(super) fn draw(seed: u64, bias: Bias) -> Mix {
         let ppm = if drifts { rate(setting.timing.drift_ppm, &mut rng) } else { 0 };
         setup.push(Command::Boot(at, reading(&mut rng), ppm));
     }
-    let (rng, later) = (Rng::stream(seed, "chaos"), BTreeMap::new());
-    let chaos = Chaos { bias, disk, weights, pace, length, rng, later };
+    let (rng, scheduled) = (Rng::stream(seed, "chaos"), BTreeMap::new());
+    let chaos = Chaos { bias, disk, weights, interval, length, rng, scheduled };
     Mix { setting, setup, chaos }
 }
 
@@ -122,7 +123,7 @@ fn disk(et: Duration, bias: Bias, rng: &mut Rng) -> DiskOptions {
 fn faults(et: Duration, bias: Bias, rng: &mut Rng) -> FaultOptions {
     FaultOptions {
         crash_in_step: if bias.is_about_promises() { 0.0 } else { sometimes(rng, 0.3, 0.01) },
-        absence: (Duration::ZERO, et * 2),
+        downtime: (Duration::ZERO, et * 2),
         late_reply: sometimes(rng, 0.3, 0.5),
         truncate: sometimes(rng, 0.1, 0.05),
         corrupt: sometimes(rng, 0.1, 0.05),

@@ -4,151 +4,157 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::draw::star;
-use super::{Broken, Swarm};
+use super::draw::edges_of;
+use super::{Swarm, Violated};
 use crate::message::RequestBody;
 use crate::node::Input;
 use crate::sim::Death;
 use crate::sim::cluster::options::{DiskOptions, LinkOptions};
 use crate::sim::rng::Rng;
-use crate::sim::story::command::{Change, Command, DiskChange, Inject, Require, every_way, micros};
+use crate::sim::story::command::{
+    Command, DiskChange, Inject, LinkChange, Require, all_edges, micros,
+};
 use crate::types::Term;
 
 impl Swarm {
-    pub(super) fn phases(&mut self, setup: Vec<Command>) -> Result<(), Broken> {
-        self.open(setup)?;
-        self.chaos()?;
+    pub(super) fn run_phases(&mut self, setup: Vec<Command>) -> Result<(), Violated> {
+        self.start_founders(setup)?;
+        self.run_chaos()?;
         self.execute(Command::Calm)?;
         self.freeze()?;
         if self.chaos.rng.chance(0.3) {
-            self.darkness()?;
+            self.isolate_all()?;
         }
         self.heal()?;
-        self.quiesce()
+        self.disturb_lightly()
     }
 
     /// The first of them, and the healing.
-    pub(super) fn trouble(&mut self, setup: Vec<Command>) -> Result<(), Broken> {
-        self.open(setup)?;
-        self.chaos()?;
+    pub(super) fn chaos_and_heal(&mut self, setup: Vec<Command>) -> Result<(), Violated> {
+        self.start_founders(setup)?;
+        self.run_chaos()?;
         self.execute(Command::Calm)?;
         self.heal()
     }
 
-    fn open(&mut self, setup: Vec<Command>) -> Result<(), Broken> {
+    fn start_founders(&mut self, setup: Vec<Command>) -> Result<(), Violated> {
         for command in setup {
             self.execute(command)?;
         }
-        self.execute(Command::Start((0..self.stage.founders).collect()))
+        self.execute(Command::Start((0..self.engine.founders).collect()))
     }
 
     /// V1, V2 and V6.
-    fn freeze(&mut self) -> Result<(), Broken> {
-        let et = self.stage.et;
-        let everything = every_way(self.stage.cluster.len());
-        self.execute(Command::Links(everything, Change::Open))?;
+    fn freeze(&mut self) -> Result<(), Violated> {
+        let et = self.engine.et;
+        let everything = all_edges(self.engine.cluster.len());
+        self.execute(Command::Links(everything, LinkChange::Open))?;
         // A graph without a quorum-connected node is for the darkness.
         for _ in 0..20 {
             let cuts = self.graph();
             let open = |a: usize, b: usize| {
-                !cuts.iter().flatten().any(|way| *way == (a, b) || *way == (b, a))
+                !cuts.iter().flatten().any(|edge| *edge == (a, b) || *edge == (b, a))
             };
-            if self.stage.quorum_connected(&open).is_some() {
-                for ways in cuts {
-                    self.execute(Command::Links(ways, Change::Cut))?;
+            if self.engine.quorum_connected(&open).is_some() {
+                for edges in cuts {
+                    self.execute(Command::Links(edges, LinkChange::Cut))?;
                 }
                 break;
             }
         }
-        self.execute(Command::Require(Require::Settled("V1", et * 10)))?;
-        self.execute(Command::Require(Require::Known))?;
-        self.execute(Command::Require(Require::Kept("V2", et * 5)))
+        self.execute(Command::Require(Require::LeaderElected("V1", et * 10)))?;
+        self.execute(Command::Require(Require::LeaderKnown))?;
+        self.execute(Command::Require(Require::LeaderKept("V2", et * 5)))
     }
 
     /// V4, V5 and V10.
-    fn darkness(&mut self) -> Result<(), Broken> {
-        let et = self.stage.et;
-        let everything = every_way(self.stage.cluster.len());
-        self.execute(Command::Links(everything, Change::Cut))?;
-        let noticed = self.stage.notices_within(0.05);
-        self.pass(micros(noticed))?;
-        self.execute(Command::Require(Require::Silent))?;
-        self.execute(Command::Require(Require::Barren(et * 5)))?;
-        self.execute(Command::Require(Require::Bounded))
+    fn isolate_all(&mut self) -> Result<(), Violated> {
+        let et = self.engine.et;
+        let everything = all_edges(self.engine.cluster.len());
+        self.execute(Command::Links(everything, LinkChange::Cut))?;
+        let noticed = self.engine.notices_within(0.05);
+        self.run_for(micros(noticed))?;
+        self.execute(Command::Require(Require::NoLeader))?;
+        self.execute(Command::Require(Require::NoTermGrowth(et * 5)))?;
+        self.execute(Command::Require(Require::MemoryBounded))
     }
 
     /// V11, V8 and V6, and every lost disk is replaced (D2).
-    fn heal(&mut self) -> Result<(), Broken> {
-        let et = self.stage.et;
-        let everything = every_way(self.stage.cluster.len());
-        self.execute(Command::Links(everything, Change::Open))?;
-        self.execute(Command::Require(Require::Settled("V11", et * 3)))?;
-        self.execute(Command::Require(Require::Kept("V8", et * 12)))?;
-        self.execute(Command::Require(Require::Named(et * 10)))?;
-        self.execute(Command::Require(Require::Known))?;
-        self.execute(Command::Require(Require::Bounded))
+    fn heal(&mut self) -> Result<(), Violated> {
+        let et = self.engine.et;
+        let everything = all_edges(self.engine.cluster.len());
+        self.execute(Command::Links(everything, LinkChange::Open))?;
+        self.execute(Command::Require(Require::LeaderElected("V11", et * 3)))?;
+        self.execute(Command::Require(Require::LeaderKept("V8", et * 12)))?;
+        self.execute(Command::Require(Require::DisksAdmitted(et * 10)))?;
+        self.execute(Command::Require(Require::LeaderKnown))?;
+        self.execute(Command::Require(Require::MemoryBounded))
     }
 
     /// Small disturbances, which must not replace the leader, and commands that must end in time.
-    fn quiesce(&mut self) -> Result<(), Broken> {
-        let et = self.stage.et;
+    fn disturb_lightly(&mut self) -> Result<(), Violated> {
+        let et = self.engine.et;
         for _ in 0..2 {
-            let Some((leader, term)) = self.stage.leaders().first().copied() else { return Ok(()) };
-            let nodes = self.stage.founders;
+            let Some((leader, term)) = self.engine.leaders().first().copied() else {
+                return Ok(());
+            };
+            let nodes = self.engine.founders;
             let other = (leader + 1 + self.chaos.rng.index(nodes - 1)) % nodes;
             // Whether the leader keeps its quorum without that one.
-            let spared = self.stage.is_quorum_connected(leader, &|a, b| a != other && b != other);
+            let keeps_quorum =
+                self.engine.is_quorum_connected(leader, &|a, b| a != other && b != other);
             self.execute(Command::Mark)?;
             match self.chaos.rng.below(8) {
-                0 if spared => {
+                0 if keeps_quorum => {
                     self.execute(Command::Kill(vec![other], Death::Killed))?;
-                    let absence = micros(self.chaos.rng.between((Duration::ZERO, et * 2)));
-                    self.pass(absence)?;
+                    let downtime = micros(self.chaos.rng.between((Duration::ZERO, et * 2)));
+                    self.run_for(downtime)?;
                     self.execute(Command::Start(vec![other]))?;
-                    self.unmoved(3)?;
+                    self.require_same_leader(3)?;
                 }
-                1 if spared => {
-                    let ways = star(other, self.stage.cluster.len());
-                    self.execute(Command::Links(ways.clone(), Change::Cut))?;
-                    let absence = micros(self.chaos.rng.between((Duration::ZERO, et * 8)));
-                    self.pass(absence)?;
-                    self.execute(Command::Links(ways, Change::Open))?;
-                    self.unmoved(3)?;
+                1 if keeps_quorum => {
+                    let edges = edges_of(other, self.engine.cluster.len());
+                    self.execute(Command::Links(edges.clone(), LinkChange::Cut))?;
+                    let downtime = micros(self.chaos.rng.between((Duration::ZERO, et * 8)));
+                    self.run_for(downtime)?;
+                    self.execute(Command::Links(edges, LinkChange::Open))?;
+                    self.require_same_leader(3)?;
                 }
                 2 => {
                     let stale = self.stale_request(other, leader, term);
                     self.execute(stale)?;
-                    self.unmoved(2)?;
+                    self.require_same_leader(2)?;
                 }
-                3 if spared => {
+                3 if keeps_quorum => {
                     self.execute(Command::Lose(other))?;
                     self.execute(Command::Start(vec![other]))?;
-                    self.unmoved(4)?;
+                    self.require_same_leader(4)?;
                 }
                 4 => self.hand_over(leader, other)?,
                 5 => self.fail_disk(leader)?,
-                6 if nodes < self.stage.cluster.len() => {
+                6 if nodes < self.engine.cluster.len() => {
                     self.execute(Command::Start(vec![nodes]))?;
-                    self.unmoved(3)?;
+                    self.require_same_leader(3)?;
                 }
-                _ => self.execute(Command::Require(Require::Kept("V8", et * 8)))?,
+                _ => self.execute(Command::Require(Require::LeaderKept("V8", et * 8)))?,
             }
         }
         if self.chaos.rng.chance(0.02) {
-            self.execute(Command::Require(Require::Kept("V8", et * 100)))?;
+            self.execute(Command::Require(Require::LeaderKept("V8", et * 100)))?;
         }
-        self.put_back()
+        self.restore_image()
     }
 
     /// D1: an older image of a disk is restored, while the others know better. The leader stays, and
     /// the disk gets a new id.
-    fn put_back(&mut self) -> Result<(), Broken> {
+    fn restore_image(&mut self) -> Result<(), Violated> {
         let mut rng = Rng::stream(self.setting.seed, "images");
-        let Some((leader, _)) = self.stage.leaders().first().copied() else { return Ok(()) };
-        let nodes = self.stage.founders;
+        let Some((leader, _)) = self.engine.leaders().first().copied() else { return Ok(()) };
+        let nodes = self.engine.founders;
         let other = (leader + 1 + rng.index(nodes - 1)) % nodes;
-        let spared = self.stage.is_quorum_connected(leader, &|a, b| a != other && b != other);
-        if !spared || self.setting.volatile || !rng.chance(0.5) {
+        let keeps_quorum =
+            self.engine.is_quorum_connected(leader, &|a, b| a != other && b != other);
+        if !keeps_quorum || self.setting.volatile || !rng.chance(0.5) {
             return Ok(());
         }
         self.execute(Command::Mark)?;
@@ -156,14 +162,14 @@ impl Swarm {
             self.execute(Command::Restore(other))?;
         }
         self.execute(Command::Start(vec![other]))?;
-        self.unmoved(8)?;
-        self.execute(Command::Require(Require::Named(self.stage.et * 12)))
+        self.require_same_leader(8)?;
+        self.execute(Command::Require(Require::DisksAdmitted(self.engine.et * 12)))
     }
 
     /// V3.
-    fn unmoved(&mut self, timeouts: u32) -> Result<(), Broken> {
-        self.pass(self.stage.et * timeouts)?;
-        self.execute(Command::Require(Require::Unmoved))
+    fn require_same_leader(&mut self, timeouts: u32) -> Result<(), Violated> {
+        self.run_for(self.engine.et * timeouts)?;
+        self.execute(Command::Require(Require::SameLeader))
     }
 
     /// What a peer may have sent in an earlier term.
@@ -183,38 +189,41 @@ impl Swarm {
     }
 
     /// V7.
-    fn hand_over(&mut self, leader: usize, other: usize) -> Result<(), Broken> {
-        let to = self.stage.cluster.name(other).clone();
-        self.execute(Command::Tell(leader, Input::Transfer(Some(to))))?;
-        self.execute(Command::Require(Require::HandedOver(self.stage.et)))
+    fn hand_over(&mut self, leader: usize, other: usize) -> Result<(), Violated> {
+        let to = self.engine.cluster.name(other).clone();
+        self.execute(Command::Input(leader, Input::Transfer(Some(to))))?;
+        self.execute(Command::Require(Require::HandedOver(self.engine.et)))
     }
 
     /// V9, and a disk that was mended.
-    fn fail_disk(&mut self, leader: usize) -> Result<(), Broken> {
-        let et = self.stage.et;
+    fn fail_disk(&mut self, leader: usize) -> Result<(), Violated> {
+        let et = self.engine.et;
         let full = DiskOptions { full: 1.0, ..DiskOptions::steady(micros(et / 50)) };
         self.execute(Command::Disk(vec![leader], DiskChange::Options(full)))?;
-        self.execute(Command::Tell(leader, Input::Proclaim(Bytes::from_static(b"full"))))?;
+        self.execute(Command::Input(leader, Input::Proclaim(Bytes::from_static(b"full"))))?;
         self.execute(Command::Require(Require::Resigned(et / 5)))?;
         self.execute(Command::Calm)?;
-        self.execute(Command::Require(Require::Settled("V11", et * 10)))
+        self.execute(Command::Require(Require::LeaderElected("V11", et * 10)))
     }
 
     /// V12: every tenth message is lost, for a thousand election timeouts.
-    pub(super) fn lose_messages(&mut self, setup: Vec<Command>) -> Result<(), Broken> {
-        let et = self.stage.et;
+    pub(super) fn lose_messages(&mut self, setup: Vec<Command>) -> Result<(), Violated> {
+        let et = self.engine.et;
         let boots =
             setup.into_iter().filter(|command| matches!(command, Command::Boot(..))).collect();
         self.execute(Command::Calm)?;
-        self.open(boots)?;
-        self.execute(Command::Require(Require::Settled("V1", et * 10)))?;
+        self.start_founders(boots)?;
+        self.execute(Command::Require(Require::LeaderElected("V1", et * 10)))?;
         let delay = et.mul_f64(0.03);
         let lossy = LinkOptions {
             loss: 0.1,
             delay: (micros(delay / 5), micros(delay)),
             ..LinkOptions::steady(delay)
         };
-        self.execute(Command::Links(every_way(self.stage.cluster.len()), Change::Options(lossy)))?;
-        self.execute(Command::Require(Require::Steady(et * 1000)))
+        self.execute(Command::Links(
+            all_edges(self.engine.cluster.len()),
+            LinkChange::Options(lossy),
+        ))?;
+        self.execute(Command::Require(Require::FewChanges(et * 1000)))
     }
 }

@@ -13,19 +13,19 @@ impl Simulation {
     }
 
     /// V13: if some member's work would succeed, it runs once each other member has had one turn.
-    pub(super) fn expect_sound_work_to_run(&mut self) {
+    pub(super) fn check_good_work_runs(&mut self) {
         let options = &self.plan.options;
         let Some(work_timeout) = options.work_timeout else { return };
         let succeeds = |at: &usize| options.usage[*at].work.is_some_and(WorkKind::succeeds);
-        let sound: Vec<usize> = self.members.iter().copied().filter(succeeds).collect();
+        let good: Vec<usize> = self.members.iter().copied().filter(succeeds).collect();
         // The longest run that fails or hangs, with its handover.
         let turn = RETRY_MAX + self.timeouts(6) + work_timeout + options.drain_limit;
         let bound = turn * u32::try_from(self.members.len() - 1).unwrap_or(u32::MAX);
         let until = self.executor.now() + bound;
-        while !sound.is_empty() && !sound.iter().any(|at| self.history.works_at(*at)) {
+        while !good.is_empty() && !good.iter().any(|at| self.history.works_at(*at)) {
             if self.executor.now() >= until || self.history.violation().is_some() {
                 let text = format!(
-                    "the work of members {sound:?} would succeed, but has not run within {bound:?}"
+                    "the work of members {good:?} would succeed, but has not run within {bound:?}"
                 );
                 return self.history.report("V13", text);
             }

@@ -16,10 +16,10 @@ use crate::types::{Time, TraceContext};
 
 impl Simulation {
     /// Runs until then, and ends the faults that are due.
-    pub(super) fn pass(&mut self, until: Time) {
+    pub(super) fn run_until(&mut self, until: Time) {
         while self.executor.now() < until && self.history.violation().is_none() {
             let due = self
-                .back
+                .restart_at
                 .iter()
                 .flatten()
                 .copied()
@@ -34,31 +34,31 @@ impl Simulation {
     pub(super) fn inject(&mut self, fault: &Fault) {
         let (at, span) = (self.target(fault), fault.span);
         match fault.kind {
-            FaultKind::Driver => self.stand(at, "its driver stands", span, |process| {
+            FaultKind::Driver => self.stall(at, "its driver stands", span, |process| {
                 // Without a thread of its own it runs on the user's.
                 vec![process.machine.thread_named(DRIVER).unwrap_or(process.machine.user)]
             }),
-            FaultKind::Writer => self.stand(at, "its writer stands", span, |process| {
+            FaultKind::Writer => self.stall(at, "its writer stands", span, |process| {
                 process.machine.thread_named(WRITER).into_iter().collect()
             }),
             FaultKind::User => {
-                self.stand(at, "blocks its runtime", span, |process| vec![process.machine.user]);
+                self.stall(at, "blocks its runtime", span, |process| vec![process.machine.user]);
             }
             FaultKind::Others => {
-                self.stand(at, "its other threads stand", span, |process| process.machine.others());
+                self.stall(at, "its other threads stand", span, |process| process.machine.others());
             }
             FaultKind::Process => {
-                self.stand(at, "is stopped", span, |process| process.machine.lanes())
+                self.stall(at, "is stopped", span, |process| process.machine.lanes());
             }
-            FaultKind::Dies => {
+            FaultKind::Killed => {
                 self.kill(at);
-                self.back[at] = Some(self.executor.now() + span);
+                self.restart_at[at] = Some(self.executor.now() + span);
             }
             FaultKind::LosesDisk => self.lose_disk(at, span),
             FaultKind::Leaves => {
                 self.history.note(&self.names[at], "leaves");
-                self.leave(at);
-                self.back[at] = Some(self.executor.now() + span);
+                self.shut_down(at);
+                self.restart_at[at] = Some(self.executor.now() + span);
             }
             FaultKind::Cut(other) => self.cut(at, other, span),
             FaultKind::Isolated => {
@@ -85,7 +85,7 @@ impl Simulation {
         self.processes.iter().position(leads)
     }
 
-    fn stand(
+    fn stall(
         &self,
         at: usize,
         what: &str,
@@ -117,7 +117,7 @@ impl Simulation {
             self.kill(at);
             self.history.note(&self.names[at], "loses its disk");
             self.disks[at].replace();
-            self.back[at] = Some(self.executor.now() + span);
+            self.restart_at[at] = Some(self.executor.now() + span);
         }
     }
 
@@ -130,7 +130,7 @@ impl Simulation {
         self.history.note(&self.names[at], "is flooded");
         if !strangers {
             // Among the copies are heartbeats.
-            lock(&self.traffic).led.insert(self.names[at].clone());
+            lock(&self.traffic).contacted.insert(self.names[at].clone());
         }
         let (traffic, name) = (self.traffic.clone(), self.names[at].clone());
         let mut rng = Rng::stream(self.seed, &format!("flood at {}", self.executor.now()));
@@ -161,7 +161,7 @@ impl Simulation {
     fn end_due_faults(&mut self) {
         let now = self.executor.now();
         for at in 0..self.names.len() {
-            if self.back[at].take_if(|due| *due <= now).is_some() {
+            if self.restart_at[at].take_if(|due| *due <= now).is_some() {
                 // A process that is still shutting down is killed.
                 self.kill(at);
                 self.start(at);

@@ -22,9 +22,9 @@ use crate::sim::stack::user::Process;
 use crate::types::{GroupId, NodeId, Time};
 
 /// How often the operator looks at the cluster.
-const LOOK: Duration = Duration::from_millis(25);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// How long the operator waits for anything after the last fault has ended.
-const PATIENCE: Duration = Duration::from_secs(20);
+const WAIT_MAX: Duration = Duration::from_secs(20);
 /// The `StatefulSet` and its service.
 const SET: &str = "pod";
 
@@ -146,14 +146,14 @@ impl Simulation {
     /// Runs the operator's actions while the faults of the plan come and go.
     pub(super) fn simulate_with_operator(&mut self, schedule: &Schedule) {
         let mut session = Session { rng: Rng::stream(self.seed, "first start"), simulation: self };
-        if session.play(schedule).is_err() {
+        if session.run(schedule).is_err() {
             return;
         }
-        self.after = true;
+        self.faults_over = true;
         self.run(self.timeouts(8));
         if self.history.violation().is_none() {
-            self.checker.settled(&self.snapshot());
-            self.shut_down();
+            self.checker.check_settled(&self.snapshot());
+            self.shut_down_all();
         }
     }
 
@@ -163,10 +163,10 @@ impl Simulation {
 }
 
 impl Session<'_> {
-    fn play(&mut self, schedule: &Schedule) -> Outcome {
+    fn run(&mut self, schedule: &Schedule) -> Outcome {
         self.operator().faults = std::mem::take(&mut self.simulation.plan.faults).into();
         if schedule.two_groups {
-            self.name_group();
+            self.add_group();
         }
         for at in self.members() {
             self.write_configuration(at, false);
@@ -214,7 +214,7 @@ impl Session<'_> {
     }
 
     /// Adds a group to the configurations that are written from now on.
-    fn name_group(&mut self) {
+    fn add_group(&mut self) {
         let history = self.simulation.history.of_another_group();
         let operator = self.operator();
         if let Ok(group) = GroupId::new(format!("job-{}", operator.histories.len())) {
@@ -239,7 +239,7 @@ impl Session<'_> {
 
     /// `kill -9`; it stays down.
     fn kill(&mut self, at: usize) {
-        self.simulation.back[at] = None;
+        self.simulation.restart_at[at] = None;
         self.simulation.kill(at);
     }
 
@@ -247,7 +247,7 @@ impl Session<'_> {
     fn stop(&mut self, at: usize) -> Outcome {
         let simulation = &mut *self.simulation;
         simulation.history.note(&simulation.names[at], "leaves");
-        simulation.leave(at);
+        simulation.shut_down(at);
         let end = simulation.executor.now() + Duration::from_secs(1);
         self.wait("a shutdown", |session| {
             let simulation = &session.simulation;
@@ -261,11 +261,11 @@ impl Session<'_> {
     /// Lets one look's time pass, with the faults that are due.
     fn tick(&mut self) -> Outcome {
         if self.operator().disturbed {
-            self.operator().fault_time += LOOK;
+            self.operator().fault_time += POLL_INTERVAL;
             self.inject_due_faults();
         }
         let simulation = &mut *self.simulation;
-        simulation.pass(simulation.executor.now() + LOOK);
+        simulation.run_until(simulation.executor.now() + POLL_INTERVAL);
         let of_group = self.operator().histories.iter().find_map(|(group, history)| {
             history.violation().map(|violation| (group.clone(), violation))
         });
@@ -312,10 +312,10 @@ impl Session<'_> {
     fn wait(&mut self, what: &str, mut holds: impl FnMut(&mut Self) -> bool) -> Outcome {
         let begin = self.simulation.executor.now();
         while !holds(self) {
-            if self.simulation.executor.now() > begin.max(self.operator().faults_end) + PATIENCE {
+            if self.simulation.executor.now() > begin.max(self.operator().faults_end) + WAIT_MAX {
                 let during = self.operator().busy.map_or("first start", Action::name);
                 let members = self.describe();
-                let text = format!("{during}: waited {PATIENCE:?} in vain for {what}; {members}");
+                let text = format!("{during}: waited {WAIT_MAX:?} in vain for {what}; {members}");
                 self.simulation.history.report("V1", text);
                 return Err(Failed);
             }

@@ -1,6 +1,6 @@
 //! A message made by hand: `inject FROM -> TO KIND`, and what it claims.
 
-use super::words::Words;
+use super::tokens::Tokens;
 use super::{Parsed, Parser};
 use crate::message::RequestBody;
 use crate::record::RecordId;
@@ -8,32 +8,32 @@ use crate::sim::story::command::Inject;
 use crate::types::{ClusterId, NodeId, Term};
 
 impl Parser {
-    pub(super) fn inject(&self, words: &mut Words<'_>) -> Parsed<Inject> {
+    pub(super) fn inject(&self, tokens: &mut Tokens<'_>) -> Parsed<Inject> {
         const KINDS: &str = "heartbeat, prevote, vote, resign or timeout_now";
-        let from = self.node(words)?;
-        words.keyword("->")?;
-        let way = (from, self.node(words)?);
-        let body = match words.word(KINDS)? {
+        let from = self.node(tokens)?;
+        tokens.keyword("->")?;
+        let edge = (from, self.node(tokens)?);
+        let body = match tokens.word(KINDS)? {
             "heartbeat" => RequestBody::heartbeat(self.setting.timing.promise),
             "prevote" => RequestBody::PreVote { last: None },
             "vote" => RequestBody::RequestVote { last: None, transfer: None },
             "resign" => RequestBody::Resign,
             "timeout_now" => RequestBody::TimeoutNow,
-            _ => return Err(words.unread(KINDS)),
+            _ => return Err(tokens.reject_last(KINDS)),
         };
-        let mut inject = Inject::new(way, body, Term::default());
-        while !words.is_over() {
+        let mut inject = Inject::new(edge, body, Term::default());
+        while !tokens.is_at_end() {
             const KEYS: &str =
                 "term=, last=TERM.INDEX, members=NAME,.., from=, cluster= or incarnation=";
-            let (key, value) = words.pair(KEYS)?;
-            set_claim(&mut inject, key, value).ok_or_else(|| words.unread(KEYS))?;
+            let (key, value) = tokens.pair(KEYS)?;
+            set_field(&mut inject, key, value).ok_or_else(|| tokens.reject_last(KEYS))?;
         }
         Ok(inject)
     }
 }
 
 /// What a message made by hand claims to be.
-fn set_claim(inject: &mut Inject, key: &str, value: &str) -> Option<()> {
+fn set_field(inject: &mut Inject, key: &str, value: &str) -> Option<()> {
     let number = |text: &str| text.parse::<u64>().ok();
     match key {
         "term" => inject.term = Term(if value == "max" { u64::MAX } else { number(value)? }),

@@ -4,95 +4,95 @@
 use std::time::Duration;
 
 use super::Parsed;
-use super::words::{Words, duration, probability};
+use super::tokens::{Tokens, duration, probability};
 use crate::elector::StartWhen;
 use crate::sim::cluster::options::UserOptions;
 use crate::sim::story::command::Require;
-use crate::sim::story::keys::{Key, Keyed, Place};
+use crate::sim::story::keys::{Field, Key, Keyed};
 
 /// `key=value`, as often as there are any.
-pub(super) fn keyed<T: Keyed>(words: &mut Words<'_>, mut options: T) -> Parsed<T> {
+pub(super) fn keyed<T: Keyed>(tokens: &mut Tokens<'_>, mut options: T) -> Parsed<T> {
     let keys: Vec<String> = T::KEYS.iter().map(|key| format!("{}=", key.name)).collect();
     let expected = format!("one of {}", keys.join(", "));
-    while !words.is_over() {
-        let (name, value) = words.pair(&expected)?;
+    while !tokens.is_at_end() {
+        let (name, value) = tokens.pair(&expected)?;
         let key = T::KEYS.iter().find(|key| key.name == name);
         let set = key.and_then(|key| set(&mut options, key, value));
-        set.ok_or_else(|| words.unread(&expected))?;
+        set.ok_or_else(|| tokens.reject_last(&expected))?;
     }
     Ok(options)
 }
 
 /// `None` for a value of another type.
 fn set<T>(options: &mut T, key: &Key<T>, value: &str) -> Option<()> {
-    match key.place {
-        Place::Probability(of) => *of(options) = probability(value)?,
-        Place::Time(of) => *of(options) = duration(value)?,
-        Place::Range(of) => *of(options) = range(value)?,
+    match key.field {
+        Field::Probability(of) => *of(options) = probability(value)?,
+        Field::Time(of) => *of(options) = duration(value)?,
+        Field::Range(of) => *of(options) = range(value)?,
     }
     Some(())
 }
 
 /// `[elected] hold 500ms [after 0ms..50ms] [for 1s]`.
-pub(super) fn work(words: &mut Words<'_>) -> Parsed<UserOptions> {
-    let start = if words.take("elected") { StartWhen::Elected } else { StartWhen::Exclusive };
-    words.keyword("hold")?;
+pub(super) fn work(tokens: &mut Tokens<'_>) -> Parsed<UserOptions> {
+    let start = if tokens.take("elected") { StartWhen::Elected } else { StartWhen::Exclusive };
+    tokens.keyword("hold")?;
     let mut options =
-        UserOptions { start: Some(start), linger: span(words)?, ..UserOptions::idle() };
-    if words.take("after") {
-        options.hesitation = span(words)?;
+        UserOptions { start: Some(start), linger: duration_range(tokens)?, ..UserOptions::idle() };
+    if tokens.take("after") {
+        options.start_delay = duration_range(tokens)?;
     }
-    if words.take("for") {
-        options.length = Some(span(words)?);
+    if tokens.take("for") {
+        options.length = Some(duration_range(tokens)?);
     }
     Ok(options)
 }
 
 /// `V1 within 1s`, `V2 for 1s`, `V3 since mark`, `V5`.
-pub(super) fn require(words: &mut Words<'_>, marked: bool) -> Parsed<Require> {
+pub(super) fn require(tokens: &mut Tokens<'_>, marked: bool) -> Parsed<Require> {
     const PROPERTIES: &str = "a property (V1, V2, V3, V4, V5, V6, V7, V8, V9, V10, V11, V12, D2)";
-    let property = words.word(PROPERTIES)?;
+    let property = tokens.word(PROPERTIES)?;
     Ok(match property {
-        "V1" => Require::Settled("V1", within(words)?),
-        "V11" => Require::Settled("V11", within(words)?),
-        "V2" => Require::Kept("V2", lasting(words)?),
-        "V8" => Require::Kept("V8", lasting(words)?),
-        "V3" if words.take("for") => Require::Kept("V3", words.duration()?),
+        "V1" => Require::LeaderElected("V1", within(tokens)?),
+        "V11" => Require::LeaderElected("V11", within(tokens)?),
+        "V2" => Require::LeaderKept("V2", lasting(tokens)?),
+        "V8" => Require::LeaderKept("V8", lasting(tokens)?),
+        "V3" if tokens.take("for") => Require::LeaderKept("V3", tokens.duration()?),
         "V3" => {
-            words.keyword("since")?;
-            words.keyword("mark")?;
+            tokens.keyword("since")?;
+            tokens.keyword("mark")?;
             if !marked {
-                return Err(words.unread("a mark that was set above"));
+                return Err(tokens.reject_last("a mark that was set above"));
             }
-            Require::Unmoved
+            Require::SameLeader
         }
-        "V4" => Require::Barren(lasting(words)?),
-        "V5" => Require::Silent,
-        "V6" => Require::Known,
-        "V7" => Require::HandedOver(within(words)?),
-        "V9" => Require::Resigned(within(words)?),
-        "V10" => Require::Bounded,
-        "V12" => Require::Steady(lasting(words)?),
-        "D2" => Require::Named(within(words)?),
-        _ => return Err(words.unread(PROPERTIES)),
+        "V4" => Require::NoTermGrowth(lasting(tokens)?),
+        "V5" => Require::NoLeader,
+        "V6" => Require::LeaderKnown,
+        "V7" => Require::HandedOver(within(tokens)?),
+        "V9" => Require::Resigned(within(tokens)?),
+        "V10" => Require::MemoryBounded,
+        "V12" => Require::FewChanges(lasting(tokens)?),
+        "D2" => Require::DisksAdmitted(within(tokens)?),
+        _ => return Err(tokens.reject_last(PROPERTIES)),
     })
 }
 
-fn within(words: &mut Words<'_>) -> Parsed<Duration> {
-    words.keyword("within")?;
-    words.duration()
+fn within(tokens: &mut Tokens<'_>) -> Parsed<Duration> {
+    tokens.keyword("within")?;
+    tokens.duration()
 }
 
-fn lasting(words: &mut Words<'_>) -> Parsed<Duration> {
-    words.keyword("for")?;
-    words.duration()
+fn lasting(tokens: &mut Tokens<'_>) -> Parsed<Duration> {
+    tokens.keyword("for")?;
+    tokens.duration()
 }
 
 /// A word that is a duration or two.
-fn span(words: &mut Words<'_>) -> Parsed<(Duration, Duration)> {
+fn duration_range(tokens: &mut Tokens<'_>) -> Parsed<(Duration, Duration)> {
     const EXPECTED: &str = "a duration such as 50ms, or two: 0ms..50ms";
-    let word = words.word(EXPECTED)?;
-    range(word).ok_or_else(|| words.unread(EXPECTED))
+    let word = tokens.word(EXPECTED)?;
+    range(word).ok_or_else(|| tokens.reject_last(EXPECTED))
 }
 
 fn range(text: &str) -> Option<(Duration, Duration)> {

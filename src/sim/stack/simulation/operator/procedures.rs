@@ -31,7 +31,7 @@ impl Session<'_> {
             Action::WipeMajority => self.wipe_majority(),
             Action::RecoverAlone | Action::BootstrapAgain => unreachable!("they follow a wipe"),
             Action::AddGroup => {
-                self.name_group();
+                self.add_group();
                 self.roll_out()
             }
             Action::RemoveGroup => {

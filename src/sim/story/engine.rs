@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::command::{Change, Command, DiskChange, Inject, Setting};
+use super::command::{Command, DiskChange, Inject, LinkChange, Setting};
 use crate::event::Role;
 use crate::message::{Identity, Request, RequestBody, RequestId};
 use crate::node::{Input, Node};
@@ -16,11 +16,11 @@ use crate::types::{ClusterId, DiskId, Incarnation, NameError, NodeId, Term, Time
 
 /// The rules that need a stored vote or record. `docs/guarantees.md` excludes them for volatile
 /// storage.
-const FORGOTTEN: [&str; 10] = ["S1", "S2", "S4", "L1", "L2", "L3", "L5", "D2", "F1", "A1"];
+const VOLATILE_EXEMPT: [&str; 10] = ["S1", "S2", "S4", "L1", "L2", "L3", "L5", "D2", "F1", "A1"];
 
 /// A cluster, and what must be remembered between two commands.
 #[derive(Debug)]
-pub(crate) struct Stage {
+pub(crate) struct Engine {
     pub(crate) cluster: Cluster,
     /// The smallest election timeout: the unit of everything.
     pub(crate) et: Duration,
@@ -35,7 +35,7 @@ pub(crate) struct Stage {
     /// The nodes that were told to shut down.
     leaving: BTreeSet<usize>,
     /// Whether a committed record has listed the disks of all founders.
-    founded: bool,
+    bootstrapped: bool,
     /// Since when there have been no new faults.
     pub(super) calm_since: Option<Time>,
     /// When a link was last changed.
@@ -46,12 +46,12 @@ pub(crate) struct Stage {
     pub(super) marked: Option<Vec<(usize, Term)>>,
 }
 
-impl Stage {
+impl Engine {
     /// An empty stage: nothing runs yet.
     ///
     /// # Errors
     /// [`NameError`]: a name cannot be used.
-    pub(crate) fn new(setting: &Setting, detail: Detail) -> Result<Stage, NameError> {
+    pub(crate) fn new(setting: &Setting, detail: Detail) -> Result<Engine, NameError> {
         let founders = setting.founders();
         let mut cluster = Cluster::with_founders(
             setting.seed,
@@ -77,9 +77,9 @@ impl Stage {
             }
         }
         if setting.volatile {
-            cluster.checker().exempt(&FORGOTTEN);
+            cluster.checker().exempt(&VOLATILE_EXEMPT);
         }
-        Ok(Stage {
+        Ok(Engine {
             et: setting.timing.election_timeout_min,
             founders,
             figures: Figures::default(),
@@ -87,7 +87,7 @@ impl Stage {
             restored: BTreeMap::new(),
             injected: 0,
             leaving: BTreeSet::new(),
-            founded: false,
+            bootstrapped: false,
             calm_since: None,
             links_changed: cluster.now(),
             settled: false,
@@ -118,20 +118,20 @@ impl Stage {
                 }
             }
             Command::Pause(at, duration) => cluster.pause(*at, *duration),
-            Command::Tell(at, input) => {
+            Command::Input(at, input) => {
                 if matches!(input, Input::Shutdown) {
                     self.leaving.insert(*at);
                 }
                 cluster.input(*at, input.clone());
             }
-            Command::Links(ways, change) => {
+            Command::Links(edges, change) => {
                 self.links_changed = cluster.now();
-                for (from, to) in ways {
+                for (from, to) in edges {
                     change_link(cluster.link(*from, *to), change);
                 }
             }
-            Command::Reset(ways) => ways.iter().for_each(|(from, to)| cluster.reset(*from, *to)),
-            Command::Refuse(ways) => ways.iter().for_each(|(from, to)| self.refuse(*from, *to)),
+            Command::Reset(edges) => edges.iter().for_each(|(from, to)| cluster.reset(*from, *to)),
+            Command::Refuse(edges) => edges.iter().for_each(|(from, to)| self.refuse(*from, *to)),
             Command::Disk(nodes, change) => {
                 nodes.iter().for_each(|at| change_disk(cluster.disk(*at), change));
             }
@@ -152,7 +152,7 @@ impl Stage {
     }
 
     /// Whether a property did not hold.
-    pub(crate) fn is_broken(&self) -> bool {
+    pub(crate) fn has_violation(&self) -> bool {
         self.cluster.violation().is_some()
     }
 
@@ -175,17 +175,17 @@ impl Stage {
     /// suffice to name it.
     fn lose(&mut self, at: usize) {
         let cluster = &self.cluster;
-        let named = |at: usize| cluster.is_admitted(at);
-        self.founded |= (0..self.founders).all(named);
+        let admitted = |at: usize| cluster.is_admitted(at);
+        self.bootstrapped |= (0..self.founders).all(admitted);
         let (own, machines) = (cluster.name(at), 0..cluster.len());
-        let bears = |voters: &BTreeSet<NodeId>| {
+        let tolerates_loss = |voters: &BTreeSet<NodeId>| {
             let others = machines
                 .clone()
                 .filter(|other| *other != at && voters.contains(cluster.name(*other)));
-            let lost = others.filter(|other| !named(*other)).count();
+            let lost = others.filter(|other| !admitted(*other)).count();
             !voters.contains(own) || lost < voters.len() - majority(voters.len())
         };
-        if self.founded && self.memberships().iter().all(bears) {
+        if self.bootstrapped && self.memberships().iter().all(tolerates_loss) {
             self.cluster.wipe(at);
             self.losses += 1;
         }
@@ -225,7 +225,7 @@ impl Stage {
                 cluster.crash(at, Death::Killed);
             }
             cluster.resume_now(at);
-            cluster.hurry_write(at);
+            cluster.finish_write_soon(at);
             if needed.contains(&at) {
                 cluster.start(at);
             }
@@ -237,7 +237,7 @@ impl Stage {
 
     /// Delivers a message made by hand, as if the transport had authenticated its sender.
     fn inject(&mut self, inject: &Inject) {
-        let (from, to) = inject.way;
+        let (from, to) = inject.edge;
         self.injected += 1;
         let mut identity = self.identity(from);
         let peer = inject.from.as_ref().and_then(|name| NodeId::new(name).ok());
@@ -251,7 +251,7 @@ impl Stage {
             .and_then(|state| state.record.as_ref())
             .map(|record| record.id);
         let mut body = inject.body.clone();
-        claim_record(&mut body, inject, newest);
+        set_record(&mut body, inject, newest);
         // Far above the numbers of the node's own requests, so that no reply is taken for an answer
         // to one of them.
         let id = RequestId(1 << 40 | self.injected);
@@ -278,16 +278,16 @@ impl Stage {
     }
 }
 
-fn change_link(link: &mut LinkOptions, change: &Change) {
+fn change_link(link: &mut LinkOptions, change: &LinkChange) {
     match change {
-        Change::Cut => link.cut = true,
-        Change::Heal => *link = LinkOptions::steady(Duration::from_millis(1)),
-        Change::Open => (link.cut, link.stalled) = (false, false),
-        Change::Stall => link.stalled = true,
-        Change::Delay(delay) => link.delay = (*delay, *delay),
-        Change::Loss(loss) => link.loss = *loss,
-        Change::Duplicate(duplicate) => link.duplicate = *duplicate,
-        Change::Options(options) => {
+        LinkChange::Cut => link.cut = true,
+        LinkChange::Heal => *link = LinkOptions::steady(Duration::from_millis(1)),
+        LinkChange::Open => (link.cut, link.stalled) = (false, false),
+        LinkChange::Stall => link.stalled = true,
+        LinkChange::Delay(delay) => link.delay = (*delay, *delay),
+        LinkChange::Loss(loss) => link.loss = *loss,
+        LinkChange::Duplicate(duplicate) => link.duplicate = *duplicate,
+        LinkChange::Options(options) => {
             *link = LinkOptions { cut: link.cut, stalled: link.stalled, ..options.clone() }
         }
     }
@@ -302,7 +302,7 @@ fn change_disk(disk: &mut DiskOptions, change: &DiskChange) {
     }
 }
 
-fn claim_record(body: &mut RequestBody, inject: &Inject, newest: Option<RecordId>) {
+fn set_record(body: &mut RequestBody, inject: &Inject, newest: Option<RecordId>) {
     match body {
         RequestBody::PreVote { last } | RequestBody::RequestVote { last, .. } => {
             *last = inject.last.or(newest);

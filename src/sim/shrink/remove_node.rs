@@ -1,7 +1,7 @@
 //! A script without one of its nodes.
 
 use crate::node::Input;
-use crate::sim::story::command::{Command, Inject, Misconfigured, Setting, Way};
+use crate::sim::story::command::{Command, Edge, Inject, Misconfigured, Setting};
 
 /// The same setting and commands without the machine at `at`; the others keep their order. `None`
 /// if none would be left.
@@ -18,22 +18,25 @@ pub(super) fn without_node(
         return None;
     }
     setting.founders = (founders < setting.nodes.len()).then_some(founders);
-    let cut = Cut { at, name };
-    setting.priorities =
-        setting.priorities.iter().filter_map(|(node, p)| Some((cut.node(*node)?, *p))).collect();
+    let removal = NodeRemoval { at, name };
+    setting.priorities = setting
+        .priorities
+        .iter()
+        .filter_map(|(node, p)| Some((removal.node(*node)?, *p)))
+        .collect();
     let misconfigured = setting.misconfigured.iter().filter_map(|machine| {
-        Some(Misconfigured { node: cut.node(machine.node)?, ..machine.clone() })
+        Some(Misconfigured { node: removal.node(machine.node)?, ..machine.clone() })
     });
     setting.misconfigured = misconfigured.collect();
-    Some((setting, commands.iter().filter_map(|command| cut.command(command)).collect()))
+    Some((setting, commands.iter().filter_map(|command| removal.command(command)).collect()))
 }
 
-struct Cut {
+struct NodeRemoval {
     at: usize,
     name: String,
 }
 
-impl Cut {
+impl NodeRemoval {
     /// `None` if nothing of it is left.
     // tidy: a table, one arm for each command
     fn command(&self, command: &Command) -> Option<Command> {
@@ -44,18 +47,18 @@ impl Cut {
             Command::Lose(at) => Command::Lose(self.node(*at)?),
             Command::Restore(at) => Command::Restore(self.node(*at)?),
             Command::Pause(at, length) => Command::Pause(self.node(*at)?, *length),
-            Command::Tell(at, input) => Command::Tell(self.node(*at)?, self.input(input)?),
-            Command::Links(ways, change) => Command::Links(self.ways(ways)?, change.clone()),
-            Command::Reset(ways) => Command::Reset(self.ways(ways)?),
-            Command::Refuse(ways) => Command::Refuse(self.ways(ways)?),
+            Command::Input(at, input) => Command::Input(self.node(*at)?, self.input(input)?),
+            Command::Links(edges, change) => Command::Links(self.edges(edges)?, change.clone()),
+            Command::Reset(edges) => Command::Reset(self.edges(edges)?),
+            Command::Refuse(edges) => Command::Refuse(self.edges(edges)?),
             Command::Disk(nodes, change) => Command::Disk(self.nodes(nodes)?, change.clone()),
             Command::Clock(at, ppm) => Command::Clock(self.node(*at)?, *ppm),
             Command::Boot(at, reading, ppm) => Command::Boot(self.node(*at)?, *reading, *ppm),
             Command::Work(nodes, options) => Command::Work(self.nodes(nodes)?, options.clone()),
             Command::Version(at, version) => Command::Version(self.node(*at)?, *version),
             Command::Inject(inject) => {
-                let way = (self.node(inject.way.0)?, self.node(inject.way.1)?);
-                Command::Inject(Inject { way, ..inject.clone() })
+                let edge = (self.node(inject.edge.0)?, self.node(inject.edge.1)?);
+                Command::Inject(Inject { edge, ..inject.clone() })
             }
             // Conditions name nodes by number in many ways, and no seed makes one.
             Command::RunUntil(..) | Command::Expect(_) => return None,
@@ -83,8 +86,8 @@ impl Cut {
         (!left.is_empty()).then_some(left)
     }
 
-    fn ways(&self, ways: &[Way]) -> Option<Vec<Way>> {
-        let left: Vec<Way> = ways
+    fn edges(&self, edges: &[Edge]) -> Option<Vec<Edge>> {
+        let left: Vec<Edge> = edges
             .iter()
             .filter_map(|(from, to)| Some((self.node(*from)?, self.node(*to)?)))
             .collect();
@@ -92,12 +95,12 @@ impl Cut {
     }
 
     fn input(&self, input: &Input) -> Option<Input> {
-        let to_it = match input {
+        let names_removed = match input {
             Input::Transfer(Some(to)) | Input::AddMember(to) | Input::RemoveMember(to) => {
                 to.as_str() == self.name
             }
             _ => false,
         };
-        (!to_it).then(|| input.clone())
+        (!names_removed).then(|| input.clone())
     }
 }

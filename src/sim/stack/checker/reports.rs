@@ -12,7 +12,7 @@ use crate::transport::{Health, Unready};
 use crate::types::{NodeId, Term};
 
 /// Conditions that end with the faults. The others are about strangers, or about users.
-const PASSING: &[ConditionKind] = &[
+const TRANSIENT: &[ConditionKind] = &[
     ConditionKind::WaitsForMembers,
     ConditionKind::DiskNotAdmitted,
     ConditionKind::StorageFailed,
@@ -30,7 +30,7 @@ struct Member {
     /// It reported that it is ready, and that was checked.
     ready: bool,
     /// For how long it has not followed the leader that is there.
-    ignorant: Duration,
+    not_following: Duration,
     /// For how long it has known a leader.
     led: Duration,
     /// For how long it has known none.
@@ -38,26 +38,27 @@ struct Member {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Claims {
+pub(super) struct ReportChecker {
     members: Vec<Member>,
     /// Who leads without faults, and for how long.
     steady: Option<(usize, Term, Duration)>,
 }
 
-impl Claims {
-    pub(super) fn new(members: usize) -> Claims {
-        Claims { members: vec![Member::default(); members], steady: None }
+impl ReportChecker {
+    pub(super) fn new(members: usize) -> ReportChecker {
+        ReportChecker { members: vec![Member::default(); members], steady: None }
     }
 
-    pub(super) fn rest(
+    pub(super) fn on_idle(
         &mut self,
         snapshot: &Snapshot<'_>,
-        seen: &[Option<Status>],
-        rest: Duration,
+        statuses: &[Option<Status>],
+        interval: Duration,
     ) {
-        let leader = leader(seen);
+        let leader = leader(statuses);
         for (at, member) in self.members.iter_mut().enumerate() {
-            let Some((process, status)) = snapshot.processes[at].as_ref().zip(seen[at].as_ref())
+            let Some((process, status)) =
+                snapshot.processes[at].as_ref().zip(statuses[at].as_ref())
             else {
                 continue;
             };
@@ -65,60 +66,61 @@ impl Claims {
                 let started_with = snapshot.disks[at].record().map(|(_, record)| record.id);
                 *member = Member { start_id: process.start_id, started_with, ..Member::default() };
             }
-            let Some((view, _)) = &status.says else { continue };
+            let Some((view, _)) = &status.reported else { continue };
             let knows = view.leader.is_some();
-            member.note_readiness(snapshot, at);
+            member.check_readiness(snapshot, at);
             (member.led, member.leaderless) = match knows {
-                _ if !status.fit => (Duration::ZERO, Duration::ZERO),
-                true => (member.led + rest, Duration::ZERO),
-                false => (Duration::ZERO, member.leaderless + rest),
+                _ if !status.unstalled => (Duration::ZERO, Duration::ZERO),
+                true => (member.led + interval, Duration::ZERO),
+                false => (Duration::ZERO, member.leaderless + interval),
             };
-            member.note_silence(snapshot, at, rest);
+            member.check_reports_condition(snapshot, at, interval);
             // V6: whoever can reach the leader follows it.
             let misses = leader.is_some_and(|(leader, term)| {
                 let follows =
                     view.leader.as_ref() == Some(&snapshot.names[leader]) && view.term == term;
                 snapshot.members.contains(&at)
                     && at != leader
-                    && snapshot.calm
-                    && status.fit
+                    && snapshot.links_ok
+                    && status.unstalled
                     && status.serves()
                     && !follows
             });
-            member.ignorant = if misses { member.ignorant + rest } else { Duration::ZERO };
-            if member.ignorant > snapshot.timing.election_timeout_min * 4 {
+            member.not_following =
+                if misses { member.not_following + interval } else { Duration::ZERO };
+            if member.not_following > snapshot.timing.election_timeout_min * 4 {
                 let text = format!(
                     "member {at} does not follow the leader, in contact, for {:?}",
-                    member.ignorant
+                    member.not_following
                 );
                 snapshot.history.report("V6", text);
             }
         }
-        self.note_leadership(snapshot, seen, leader, rest);
+        self.check_stable_leader(snapshot, statuses, leader, interval);
     }
 
     /// V2: a leader is not replaced for no reason.
-    fn note_leadership(
+    fn check_stable_leader(
         &mut self,
         snapshot: &Snapshot<'_>,
-        seen: &[Option<Status>],
+        statuses: &[Option<Status>],
         leader: Option<(usize, Term)>,
-        rest: Duration,
+        interval: Duration,
     ) {
-        let well = |status: &Option<Status>| {
-            status.as_ref().is_some_and(|status| status.fit && status.serves())
+        let healthy = |status: &Option<Status>| {
+            status.as_ref().is_some_and(|status| status.unstalled && status.serves())
         };
-        if !snapshot.after
+        if !snapshot.faults_over
             || !snapshot.quiet
-            || !snapshot.calm
-            || !snapshot.members.iter().all(|at| well(&seen[*at]))
+            || !snapshot.links_ok
+            || !snapshot.members.iter().all(|at| healthy(&statuses[*at]))
         {
             self.steady = None;
             return;
         }
         self.steady = match (self.steady, leader) {
             (Some((at, term, lasts)), Some(now)) if (at, term) == now => {
-                Some((at, term, lasts + rest))
+                Some((at, term, lasts + interval))
             }
             (Some((at, term, lasts)), _) if lasts > snapshot.timing.election_timeout_min * 6 => {
                 let text = format!(
@@ -137,7 +139,7 @@ impl Claims {
     }
 
     /// After a long time in which nothing was wrong.
-    pub(super) fn settled(&self, snapshot: &Snapshot<'_>) {
+    pub(super) fn check_settled(&self, snapshot: &Snapshot<'_>) {
         let processes = snapshot.members.iter().filter_map(|at| snapshot.processes[*at].as_ref());
         let electors: Vec<_> = processes.filter_map(Process::elector).collect();
         if electors.len() < snapshot.members.len()
@@ -158,7 +160,7 @@ impl Claims {
                     .report("readiness", format!("member {at} is healthy but not ready: {reason}"));
             }
             if let Some(condition) =
-                elector.conditions().iter().find(|condition| PASSING.contains(&condition.kind))
+                elector.conditions().iter().find(|condition| TRANSIENT.contains(&condition.kind))
             {
                 snapshot.history.report(
                     "conditions",
@@ -171,7 +173,7 @@ impl Claims {
 
 impl Member {
     /// A member that reports that it is ready is.
-    fn note_readiness(&mut self, snapshot: &Snapshot<'_>, at: usize) {
+    fn check_readiness(&mut self, snapshot: &Snapshot<'_>, at: usize) {
         if self.ready {
             return;
         }
@@ -180,15 +182,17 @@ impl Member {
             return;
         }
         self.ready = true;
-        if let Some(lacks) = lacks(snapshot, at, self.started_with) {
-            snapshot.history.report("readiness", format!("member {at} reports ready, but {lacks}"));
+        if let Some(reason) = why_unready(snapshot, at, self.started_with) {
+            snapshot
+                .history
+                .report("readiness", format!("member {at} reports ready, but {reason}"));
         }
     }
 
     /// A member without a leader reports a condition after a while.
-    fn note_silence(&mut self, snapshot: &Snapshot<'_>, at: usize, rest: Duration) {
-        let patience = snapshot.timing.election_timeout_max * 12;
-        if self.leaderless <= patience || self.leaderless > patience + rest {
+    fn check_reports_condition(&mut self, snapshot: &Snapshot<'_>, at: usize, interval: Duration) {
+        let bound = snapshot.timing.election_timeout_max * 12;
+        if self.leaderless <= bound || self.leaderless > bound + interval {
             return;
         }
         let elector = snapshot.processes[at].as_ref().and_then(Process::elector);
@@ -205,11 +209,15 @@ impl Member {
 }
 
 /// What a member lacks to be ready, if anything.
-fn lacks(snapshot: &Snapshot<'_>, at: usize, started_with: Option<RecordId>) -> Option<String> {
+fn why_unready(
+    snapshot: &Snapshot<'_>,
+    at: usize,
+    started_with: Option<RecordId>,
+) -> Option<String> {
     let me = &snapshot.names[at];
     // The only voter leads without a heartbeat.
     let alone = snapshot.disks[at].record().is_some_and(|(_, record)| record.voters() == 1);
-    if !alone && !lock(snapshot.traffic).led.contains(me) {
+    if !alone && !lock(snapshot.traffic).contacted.contains(me) {
         return Some("no leader has contacted it since it started".into());
     }
     let Some((disk, _)) = snapshot.disks[at].record() else {
@@ -255,12 +263,12 @@ fn voters_that(record: &Record, hold: impl Fn(&NodeId) -> bool) -> usize {
 }
 
 /// The newest leader, if it is well.
-fn leader(seen: &[Option<Status>]) -> Option<(usize, Term)> {
+fn leader(statuses: &[Option<Status>]) -> Option<(usize, Term)> {
     let leads = |(at, status): (usize, &Option<Status>)| {
         let status = status.as_ref()?;
-        let (view, health) = status.says.as_ref()?;
-        (view.role == Role::Leader && *health == Health::Serving && status.fit)
+        let (view, health) = status.reported.as_ref()?;
+        (view.role == Role::Leader && *health == Health::Serving && status.unstalled)
             .then_some((at, view.term))
     };
-    seen.iter().enumerate().filter_map(leads).max_by_key(|(_, term)| *term)
+    statuses.iter().enumerate().filter_map(leads).max_by_key(|(_, term)| *term)
 }

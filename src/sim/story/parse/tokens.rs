@@ -6,30 +6,30 @@ use super::{ParseError, Parsed};
 
 /// The words of a line, and which are read.
 #[derive(Debug)]
-pub(super) struct Words<'a> {
+pub(super) struct Tokens<'a> {
     file: &'a str,
     line: usize,
     /// Where the line ends.
     end: usize,
-    words: Vec<Word<'a>>,
+    tokens: Vec<Token<'a>>,
     at: usize,
 }
 
 #[derive(Debug)]
-struct Word<'a> {
+struct Token<'a> {
     text: &'a str,
     column: usize,
     quoted: bool,
 }
 
-impl<'a> Words<'a> {
+impl<'a> Tokens<'a> {
     /// Splits a line at its spaces; what is between two `"` is one word, and `#` ends the line.
-    pub(super) fn of(file: &'a str, line: usize, text: &'a str) -> Parsed<Words<'a>> {
-        let mut words = Words {
+    pub(super) fn of(file: &'a str, line: usize, text: &'a str) -> Parsed<Tokens<'a>> {
+        let mut tokens = Tokens {
             file,
             line,
             end: text.trim_end().chars().count() + 1,
-            words: Vec::new(),
+            tokens: Vec::new(),
             at: 0,
         };
         let (mut rest, mut column) = (text, 1);
@@ -38,14 +38,14 @@ impl<'a> Words<'a> {
             column += rest[..rest.len() - start.len()].chars().count();
             rest = start;
             if rest.is_empty() || rest.starts_with('#') {
-                return Ok(words);
+                return Ok(tokens);
             }
             let (word, quoted, after) = match rest.strip_prefix('"') {
                 Some(inner) => match inner.split_once('"') {
                     Some((word, after)) => (word, true, after),
                     None => {
-                        return Err(words.error(
-                            words.end,
+                        return Err(tokens.error(
+                            tokens.end,
                             "a closing quotation mark",
                             "the end of the line",
                         ));
@@ -56,14 +56,14 @@ impl<'a> Words<'a> {
                     (&rest[..end], false, &rest[end..])
                 }
             };
-            words.words.push(Word { text: word, column, quoted });
+            tokens.tokens.push(Token { text: word, column, quoted });
             column += rest[..rest.len() - after.len()].chars().count();
             rest = after;
         }
     }
 
-    pub(super) fn is_over(&self) -> bool {
-        self.at >= self.words.len()
+    pub(super) fn is_at_end(&self) -> bool {
+        self.at >= self.tokens.len()
     }
 
     /// How many words are read.
@@ -73,8 +73,8 @@ impl<'a> Words<'a> {
 
     /// What was read since then, as one text.
     pub(super) fn text_from(&self, position: usize) -> String {
-        let words = &self.words[position..self.at];
-        let shown = words
+        let tokens = &self.tokens[position..self.at];
+        let shown = tokens
             .iter()
             .map(|word| if word.quoted { format!("\"{}\"", word.text) } else { word.text.into() });
         shown.collect::<Vec<_>>().join(" ")
@@ -82,24 +82,24 @@ impl<'a> Words<'a> {
 
     /// Whether the next word is this one.
     pub(super) fn is(&self, word: &str) -> bool {
-        self.words.get(self.at).is_some_and(|next| next.text == word && !next.quoted)
+        self.tokens.get(self.at).is_some_and(|next| next.text == word && !next.quoted)
     }
 
     /// Whether the next word begins like this.
     pub(super) fn next_begins(&self, text: &str) -> bool {
-        self.words.get(self.at).is_some_and(|next| next.text.starts_with(text) && !next.quoted)
+        self.tokens.get(self.at).is_some_and(|next| next.text.starts_with(text) && !next.quoted)
     }
 
     /// Whether the next word contains this.
     pub(super) fn next_contains(&self, text: &str) -> bool {
-        self.words.get(self.at).is_some_and(|next| next.text.contains(text) && !next.quoted)
+        self.tokens.get(self.at).is_some_and(|next| next.text.contains(text) && !next.quoted)
     }
 
     /// Reads the next word if it is this one.
     pub(super) fn take(&mut self, word: &str) -> bool {
-        let taken = self.is(word);
-        self.at += usize::from(taken);
-        taken
+        let found = self.is(word);
+        self.at += usize::from(found);
+        found
     }
 
     pub(super) fn keyword(&mut self, word: &str) -> Parsed<()> {
@@ -107,7 +107,7 @@ impl<'a> Words<'a> {
     }
 
     pub(super) fn word(&mut self, expected: &str) -> Parsed<&'a str> {
-        match self.words.get(self.at) {
+        match self.tokens.get(self.at) {
             Some(word) if !word.quoted => {
                 self.at += 1;
                 Ok(word.text)
@@ -117,7 +117,7 @@ impl<'a> Words<'a> {
     }
 
     pub(super) fn quoted(&mut self) -> Parsed<&'a str> {
-        match self.words.get(self.at) {
+        match self.tokens.get(self.at) {
             Some(word) if word.quoted => {
                 self.at += 1;
                 Ok(word.text)
@@ -129,41 +129,41 @@ impl<'a> Words<'a> {
     /// `key=value`.
     pub(super) fn pair(&mut self, expected: &str) -> Parsed<(&'a str, &'a str)> {
         let word = self.word(expected)?;
-        word.split_once('=').ok_or_else(|| self.unread(expected))
+        word.split_once('=').ok_or_else(|| self.reject_last(expected))
     }
 
     pub(super) fn number(&mut self, expected: &str) -> Parsed<u64> {
         let word = self.word(expected)?;
-        word.parse().map_err(|_| self.unread(expected))
+        word.parse().map_err(|_| self.reject_last(expected))
     }
 
     pub(super) fn duration(&mut self) -> Parsed<Duration> {
         const EXPECTED: &str = "a duration such as 50ms, 1.5s or 200us";
         let word = self.word(EXPECTED)?;
-        duration(word).ok_or_else(|| self.unread(EXPECTED))
+        duration(word).ok_or_else(|| self.reject_last(EXPECTED))
     }
 
     pub(super) fn probability(&mut self) -> Parsed<f64> {
         const EXPECTED: &str = "a probability, 0 to 1";
         let word = self.word(EXPECTED)?;
-        probability(word).ok_or_else(|| self.unread(EXPECTED))
+        probability(word).ok_or_else(|| self.reject_last(EXPECTED))
     }
 
     pub(super) fn ppm(&mut self) -> Parsed<i32> {
         const EXPECTED: &str = "a clock rate such as 9000ppm or -9000ppm";
         let word = self.word(EXPECTED)?;
-        ppm(word).ok_or_else(|| self.unread(EXPECTED))
+        ppm(word).ok_or_else(|| self.reject_last(EXPECTED))
     }
 
     /// # Errors
     /// There is more on the line.
     pub(super) fn end(&self) -> Parsed<()> {
-        if self.is_over() { Ok(()) } else { Err(self.expected("the end of the line")) }
+        if self.is_at_end() { Ok(()) } else { Err(self.expected("the end of the line")) }
     }
 
     /// The next word is not what was expected.
     pub(super) fn expected(&self, expected: &str) -> ParseError {
-        match self.words.get(self.at) {
+        match self.tokens.get(self.at) {
             Some(word) if word.quoted => {
                 self.error(word.column, expected, &format!("\"{}\"", word.text))
             }
@@ -173,7 +173,7 @@ impl<'a> Words<'a> {
     }
 
     /// The word that was just read is not what was expected.
-    pub(super) fn unread(&mut self, expected: &str) -> ParseError {
+    pub(super) fn reject_last(&mut self, expected: &str) -> ParseError {
         self.at = self.at.saturating_sub(1);
         self.expected(expected)
     }

@@ -5,8 +5,8 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use super::command::{Command, Expectation, Setting, Show};
-use super::expect::{Texts, judge};
-use super::stage::Stage;
+use super::engine::Engine;
+use super::expect::{Texts, evaluate};
 use super::{Failure, OUTPUT, Outcome, Story, Told};
 use crate::event::notation;
 use crate::event::{Event, EventKind};
@@ -19,22 +19,22 @@ const LINES_MAX: usize = 50;
 const HEAD: usize = 34;
 const TAIL: usize = 12;
 
-pub(super) fn tell(story: &Story, prepare: impl FnOnce(&mut Cluster)) -> Told {
+pub(super) fn run_with_output(story: &Story, prepare: impl FnOnce(&mut Cluster)) -> Told {
     let mut text = String::new();
     let mut failures = Vec::new();
-    match Teller::new(&story.setting, Detail::Events) {
-        Ok(mut teller) => {
-            prepare(&mut teller.stage.cluster);
+    match Runner::new(&story.setting, Detail::Events) {
+        Ok(mut runner) => {
+            prepare(&mut runner.engine.cluster);
             for line in &story.lines {
                 let _ = writeln!(text, "{}", line.text);
                 let Some(command) = &line.command else { continue };
-                if teller.over {
+                if runner.stopped {
                     continue;
                 }
-                for failure in teller.execute(command) {
+                for failure in runner.execute(command) {
                     failures.push(Failure { line: line.number, text: failure });
                 }
-                teller.write(&mut text);
+                runner.write(&mut text);
             }
         }
         // A story without a command has no nodes.
@@ -46,24 +46,24 @@ pub(super) fn tell(story: &Story, prepare: impl FnOnce(&mut Cluster)) -> Told {
 /// Runs a story. Only conditions and expectations need its events.
 pub(super) fn run(story: &Story) -> Outcome {
     let commands = || story.lines.iter().filter_map(|line| line.command.as_ref());
-    let judged =
+    let evaluated =
         commands().any(|command| matches!(command, Command::RunUntil(..) | Command::Expect(_)));
-    let detail = if judged { Detail::Events } else { Detail::Hash };
-    let Ok(mut teller) = Teller::new(&story.setting, detail) else {
+    let detail = if evaluated { Detail::Events } else { Detail::Hash };
+    let Ok(mut runner) = Runner::new(&story.setting, detail) else {
         return Outcome { violation: None, fingerprint: 0 };
     };
     for command in commands() {
-        if teller.over {
+        if runner.stopped {
             break;
         }
-        teller.execute(command);
+        runner.execute(command);
     }
-    let cluster = teller.cluster();
+    let cluster = runner.cluster();
     Outcome { violation: cluster.violation().cloned(), fingerprint: cluster.fingerprint() }
 }
 
-struct Teller {
-    stage: Stage,
+struct Runner {
+    engine: Engine,
     width: usize,
     show: Show,
     texts: Texts,
@@ -73,23 +73,23 @@ struct Teller {
     /// Lines for the current command, after its events.
     extra: Vec<String>,
     /// Whether the story cannot go on: a condition was not reached, or a property was violated.
-    over: bool,
+    stopped: bool,
 }
 
-impl Teller {
-    fn new(setting: &Setting, detail: Detail) -> Result<Teller, NameError> {
-        let stage = Stage::new(setting, detail)?;
+impl Runner {
+    fn new(setting: &Setting, detail: Detail) -> Result<Runner, NameError> {
+        let engine = Engine::new(setting, detail)?;
         let width =
             setting.names().iter().map(|name| name.chars().count()).max().unwrap_or_default();
-        Ok(Teller {
-            stage,
+        Ok(Runner {
+            engine,
             width,
             show: Show::Brief,
             texts: Texts::default(),
             mark: 0,
             written: 0,
             extra: Vec::new(),
-            over: false,
+            stopped: false,
         })
     }
 
@@ -99,7 +99,7 @@ impl Teller {
         match command {
             Command::Mark => {
                 self.mark = self.cluster().events().len();
-                self.stage.execute(command);
+                self.engine.execute(command);
             }
             Command::Show(Show::Nodes) => self.show_nodes(),
             Command::Show(show) => self.show = *show,
@@ -107,42 +107,44 @@ impl Teller {
                 failures.extend(self.run_until(expectation, *limit));
             }
             Command::Expect(expectation) => {
-                let cluster = &self.stage.cluster;
+                let cluster = &self.engine.cluster;
                 self.texts.catch_up(cluster.events());
                 let from = if expectation.since_mark { self.mark } else { 0 };
-                let judged = judge(expectation, cluster, &self.texts, from);
+                let evaluated = evaluate(expectation, cluster, &self.texts, from);
                 failures.extend(
-                    judged.err().map(|seen| format!("expected {}, seen: {seen}", expectation.text)),
+                    evaluated
+                        .err()
+                        .map(|seen| format!("expected {}, seen: {seen}", expectation.text)),
                 );
             }
-            command => self.stage.execute(command),
+            command => self.engine.execute(command),
         }
         if let Some(violation) = self.cluster().violation() {
             failures.push(violation.to_string());
-            self.over = true;
+            self.stopped = true;
         }
         failures
     }
 
     fn cluster(&self) -> &Cluster {
-        &self.stage.cluster
+        &self.engine.cluster
     }
 
     fn run_until(&mut self, expectation: &Expectation, limit: Duration) -> Option<String> {
         let from = if expectation.since_mark { self.mark } else { self.cluster().events().len() };
         let texts = &mut self.texts;
         let mut seen = String::new();
-        let reached = self.stage.cluster.run_until(limit, |cluster| {
+        let reached = self.engine.cluster.run_until(limit, |cluster| {
             texts.catch_up(cluster.events());
-            judge(expectation, cluster, texts, from).map_err(|text| seen = text).is_ok()
+            evaluate(expectation, cluster, texts, from).map_err(|text| seen = text).is_ok()
         });
-        self.over |= !reached;
+        self.stopped |= !reached;
         (!reached)
             .then(|| format!("not reached within {limit:?}: {}, seen: {seen}", expectation.text))
     }
 
     fn show_nodes(&mut self) {
-        let cluster = &self.stage.cluster;
+        let cluster = &self.engine.cluster;
         for at in 0..cluster.len() {
             let (name, width) = (cluster.name(at).as_str(), self.width);
             let mut line = format!("{name:<width$}  ");
@@ -161,7 +163,7 @@ impl Teller {
 
     /// Writes what has happened since the last time, in the one notation.
     fn write(&mut self, text: &mut String) {
-        let events = &self.stage.cluster.events()[self.written..];
+        let events = &self.engine.cluster.events()[self.written..];
         self.written += events.len();
         let mut failed = BTreeSet::new();
         let shown = events.iter().filter(|event| match self.show {
