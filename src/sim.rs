@@ -1,53 +1,55 @@
-//! A deterministic simulator: real nodes and the real codec; virtual time, links, disks, clocks and
-//! users. One seed gives one run, to the last event.
+//! A deterministic simulator that tests the protocol itself, whereas `testing` tests your
+//! application.
+//!
+//! Nodes and the codec are real. Time, links, disks, clocks and users (the applications on the
+//! nodes) are simulated. The same seed always gives the same events.
 //!
 //! | to ... | use |
 //! |---|---|
 //! | drive a few nodes by hand, in a test | [`Cluster`] |
-//! | write a run down as a script, with its expected output | [`story`] |
-//! | run clusters through faults that a seed draws | [`swarm`] |
-//! | attack leases and promises at the moments that matter | [`adversary`] |
-//! | cut a cluster into every connectivity graph | [`graph`] |
+//! | script a scenario, with its expected output | [`story`] |
+//! | run a cluster under a random mix of faults | [`swarm`] |
+//! | inject faults at the moments when leases are most at risk | [`adversary`] |
+//! | partition a cluster in every possible way | [`graph`] |
 //! | run whole electors, with their threads and users | [`stack`] |
-//! | turn a failing seed into a short story | [`shrink()`] |
+//! | reduce a failing seed to a short script | [`shrink()`] |
 //!
-//! After every step the whole history is held against the properties: S for safety, E for
-//! exclusiveness, D for disks, V for what must come right in time. The first property that does not
-//! hold ends the run, as a [`Violation`].
+//! The rules of `src/properties.md` are checked after every step: S for elections, L and A for the
+//! membership record, D for disks, E for leases, F for fencing tokens, V for liveness. The first
+//! [`Violation`] ends the run. *True time* is the simulator's own clock, which no node can read.
 //!
-//! # What can go wrong
+//! # Faults
 //!
-//! Each seed of [`swarm`] draws its own mix of faults, most of them absent, each from a random
-//! stream of its own:
+//! Each seed of [`swarm`] enables a few of these faults, each with its own random stream:
 //! - **Network**: loss, duplicates, reordering, and delays of up to three election timeouts. A
-//!   request may arrive again up to ten timeouts later, in a later term or at a restarted process.
-//!   Frames are cut short, or have bits flipped. Links are cut one way or both, flap, reset, stall
-//!   while their connection stands, or are refused by a firewall. A damaged frame that could still
-//!   be decoded is dropped, as the checksum of a real link would drop it.
+//!   request may be replayed up to ten timeouts later, in a later term or to a restarted process.
+//!   Frames are truncated, or have bits flipped. Links are cut one way or both, flap, reset, stall
+//!   while their connection stays open, or are refused by a firewall. A damaged frame that could
+//!   still be decoded is dropped, as the checksum of a real link would drop it.
 //! - **Processes**: they die at any moment, also between a write and the messages that wait for it,
 //!   and return at once or late. They pause for up to ten timeouts, and then handle all timers and
 //!   messages in a burst. A suspended machine looks the same, since its clock goes on.
-//! - **Disks**: slow for up to ten timeouts, full, failing with the old state, the new one or some
-//!   of its bytes; one slot rots; a disk is lost altogether. No more disks are lost at once than the
-//!   other members can replace (D2, D4), and an old image is restored only where others know better
-//!   (D1). Two processes never share a disk: its lock prevents that.
+//! - **Disks**: slow for up to ten timeouts, full, or failing with the old state, the new one or a
+//!   torn write; bit rot in one slot; loss of the disk. No more disks are lost at once than the
+//!   other members can readmit (D2, D4), and a backup is restored only if others know of a later
+//!   start (D1). Two processes never share a disk: its lock prevents that.
 //! - **Clocks**: any rate within the configured drift, which may change, and another reading after a
 //!   reboot.
-//! - **Identity**: machines of another cluster, with other timing, or that nobody added; members
-//!   that are added, removed and return; other protocol versions; absurd terms; strangers.
+//! - **Identity**: hosts of another cluster, with other timing, or never added; members that are
+//!   added, removed and return; other protocol versions; implausible terms; unknown senders.
 //! - **Users**: commands of every kind at any time; work that ends at once, panics, or does not
 //!   stop when it should.
 //! - **Volatile storage** ([`swarm::Bias::Volatile`]): properties that rest on a stored vote or
 //!   record (S1, S2, S4, L1 to L3, L5, A1, D2, E1, F1) are not promised there, and not checked.
 //!
-//! # What must come right
+//! # Recovery
 //!
-//! Then the faults end, and the cluster must recover within the limits of the V properties: with a
-//! frozen graph that has a quorum-connected node (V1, V2, V6), without one (V4, V5, V10), once all
-//! links are healed (V11, V8, D2, V6), and in a quiet time in which restarts, returning members,
-//! lost disks and old messages replace no leader (V3), transfers end in time (V7), a leader with a
-//! full disk gives way (V9) and no lease lapses (V8). [`Figures`] holds what was measured. V12 has a
-//! bias of its own, [`swarm::Bias::Losses`].
+//! Then the faults end, and the cluster must recover within the limits of the V rules: in a fixed
+//! partition with a quorum-connected node (V1, V2, V6), in one without (V4, V5, V10), and once all
+//! links are healed (V11, V8, D2, V6). Finally, restarts, returning members, lost disks and old
+//! messages must not replace the leader (V3), transfers must end in time (V7), a leader with a full
+//! disk must resign (V9) and no lease may lapse (V8). [`Figures`] holds the measured times. V12 is
+//! tested by [`swarm::Bias::Losses`].
 
 pub mod adversary;
 pub mod check;

@@ -45,9 +45,9 @@ use service::{Service, Work};
 pub struct TestCluster {
     host: Arc<Host>,
     network: MemoryNetwork,
-    /// Carries heartbeats, and is never paused.
+    /// Runs the network's tasks, and is never paused.
     network_process: Arc<Process>,
-    /// The ambient clock, which nothing else may keep alive.
+    /// Keeps the ambient clock alive, which is registered only as a weak reference.
     _ambient: Arc<dyn Simulated>,
     members: Vec<Member>,
     work: Arc<Work>,
@@ -69,7 +69,7 @@ type Configure = Box<dyn Fn(&NodeId, ElectorBuilder) -> ElectorBuilder + Send + 
 struct Member {
     name: NodeId,
     disk: Disk,
-    /// Or why there is none.
+    /// The running service, or the reason why there is none.
     service: Mutex<Result<Arc<Service>, &'static str>>,
 }
 
@@ -95,7 +95,7 @@ impl TestClusterBuilder {
         self
     }
 
-    /// How long [`TestCluster::leader`] waits before it fails the test. Default 60 s.
+    /// Sets the time that [`TestCluster::leader`] waits before it fails the test. Default 60 s.
     pub fn leader_timeout(mut self, limit: Duration) -> Self {
         self.leader_timeout = limit;
         self
@@ -168,8 +168,9 @@ impl TestCluster {
         &self.network
     }
 
-    /// Waits until a member that is not paused runs the work under a valid leadership, and names it.
-    /// A leader that was just cut off still counts: see [`leader_other_than`](Self::leader_other_than).
+    /// Waits until a member that is not paused runs the work under a valid leadership, and returns
+    /// its name. A leader that was just cut off still counts: see
+    /// [`leader_other_than`](Self::leader_other_than).
     ///
     /// # Panics
     /// After the [`leader_timeout`](TestClusterBuilder::leader_timeout), with each member's state.
@@ -182,7 +183,7 @@ impl TestCluster {
         self.wait_for_leader(Some(&self.member(node.as_ref()).name)).await
     }
 
-    /// Awaits a future of the test, such as the result of a job.
+    /// Awaits a future of the test, such as the result of a job, for at most `limit`.
     ///
     /// # Panics
     /// After `limit`, with each member's state; at once if the work panics.
@@ -234,9 +235,9 @@ impl TestCluster {
         self.start(member).await
     }
 
-    /// Freezes a member for that long, as SIGSTOP does, and returns at once. Its work and its elector
-    /// do not run, its connections stay open, and its clock goes on. Overlapping pauses end with the
-    /// last. On a multi-thread runtime, a poll that is under way finishes.
+    /// Freezes a member for `length`, as SIGSTOP does, and returns at once. Its work and its
+    /// elector do not run, its connections stay open, and its clock keeps running. Overlapping
+    /// pauses end with the last. On a multi-thread runtime, a poll that is under way finishes.
     #[track_caller]
     pub fn pause(&self, node: impl AsRef<str>, length: Duration) {
         self.member(node.as_ref()).running("pause").process.pause(length);
@@ -283,7 +284,8 @@ impl TestCluster {
         Ok(())
     }
 
-    /// Connections close only when no task is left: no peer may react to a crash while the work runs.
+    /// Kills the member's tasks, and only then closes its connections: no peer may react to a crash
+    /// while the work still runs.
     async fn end(&self, member: &Member, service: &Service, why: &'static str) {
         *lock(&member.service) = Err(why);
         for task in service.kill() {

@@ -1,12 +1,12 @@
-//! An adversary that attacks leases: it watches the cluster, and acts at the moments when a fault
-//! does most harm.
+//! A fault injector that targets leases: it watches the cluster, and injects each fault at the
+//! moment when it is most likely to break one.
 //!
-//! Random faults seldom bring three leaders within one promise, or a restart right after an answer.
-//! The adversary knows such plans. Each seed draws some of them, some random reactions, a bound
-//! for the drift of clocks, and the options of links, disks and users. When a node wins an election,
-//! promises, votes or steps down, the reactions to that trigger follow, at once or
-//! some time later. Runs are short, and nothing is healed in the end: the question is whether two
-//! nodes ever lead exclusively at the same time (E1), and whether every other rule of safety holds.
+//! Random faults seldom produce three leaders within one lease grant (`promise`), or a restart
+//! right after a reply. The adversary has plans for such sequences. Each seed picks some plans,
+//! some random reactions, a clock drift bound, and the options of links, disks and users. When a
+//! node wins an election, grants a lease, votes or steps down, the reactions to that trigger run,
+//! at once or after a delay. Runs are short and have no recovery phase: they check that no two
+//! nodes are ever exclusive leaders at once (E1), and every other safety rule.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -30,13 +30,13 @@ use crate::event::Role;
 use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
 use crate::types::Time;
 
-/// Runs a seed. With [`Detail::All`] the report holds the whole story.
+/// Runs a seed. With [`Detail::All`] the report holds the full log.
 #[must_use]
 pub fn run(seed: u64, detail: Detail) -> Report {
     run_counting(seed, detail).0
 }
 
-/// Runs a seed, and counts the rare chains of events that it has met.
+/// Runs a seed, and counts the rare event sequences that occurred.
 #[must_use]
 pub fn run_counting(seed: u64, detail: Detail) -> (Report, Chains) {
     let mut adversary = Adversary::draw(seed, detail);
@@ -44,9 +44,9 @@ pub fn run_counting(seed: u64, detail: Detail) -> (Report, Chains) {
     adversary.report(seed)
 }
 
-/// Runs a seed in which only E1 is checked: no two nodes lead exclusively at the same true time.
-/// Shows whether a fault of the machine does harm in the end, where [`run`] stops at the first
-/// broken rule.
+/// Runs a seed, and checks only that leaderships never overlap or reorder in true time (E1, F1).
+///
+/// This shows whether a bug leads to two leaders; [`run`] stops at any violation.
 #[must_use]
 pub fn run_for_overlaps(seed: u64, detail: Detail) -> Report {
     let mut adversary = Adversary::draw(seed, detail);
@@ -55,45 +55,43 @@ pub fn run_for_overlaps(seed: u64, detail: Detail) -> Report {
     adversary.report(seed).0
 }
 
-/// How many reactions a run may have: each may trigger another, without end, at the same moment.
+/// The limit on reactions in a run. Without one, they could trigger each other endlessly.
 const REACTIONS_MAX: u32 = 120;
 
-/// How many inputs a run may have, a hundred times what is usual: a machine that ticks without
-/// letting time pass would never end.
+/// The limit on node inputs in a run, 100 times the usual number. It ends a run in which a node
+/// keeps ticking without time passing.
 const STEPS_MAX: u64 = 60_000;
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 
-/// What the adversary will do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Task {
     Act(Action, usize),
     Start(usize),
-    /// Some reaction, without its trigger.
+    /// Runs a random reaction without its trigger.
     Random,
 }
 
-/// A seed's run.
 struct Adversary {
     cluster: Cluster,
     rng: Rng,
     reactions: Vec<Reaction>,
     reacted: u32,
-    /// When each of the `tasks` is due, and its index.
+    /// The due time and the index of each pending entry of `tasks`.
     queue: BinaryHeap<Reverse<(Time, usize)>>,
     tasks: Vec<Task>,
     events: Vec<TriggerEvent>,
-    /// Every link that was not tampered with.
+    /// The options of a link without injected faults.
     link: LinkOptions,
-    /// The promise that leaders ask for, the unit of all times here; and the longest and the
-    /// shortest one that they may ask for.
+    /// The default length of a lease grant, and the unit of all delays here. `longest` and
+    /// `shortest` are the limits of what a leader may request.
     promise: Duration,
     longest: Duration,
     shortest: Duration,
-    /// How far a clock may be off, in parts per million.
+    /// The clock drift bound, in parts per million.
     drift: i32,
     trusts_refused: bool,
-    /// Each start draws its timing anew: a rolling change that never ends.
+    /// If set, picks a new timing at each start, like an endless rolling change of configuration.
     retimes: Option<Rng>,
     bootstrapped: bool,
     wipes: usize,
@@ -147,7 +145,7 @@ impl Adversary {
         adversary
     }
 
-    /// Draws disks, clocks and users.
+    /// Picks the options of disks, clocks, users and links.
     fn set_up(&mut self) {
         let promise = self.promise;
         let write = promise.mul_f64([0.002, 0.02, 0.1][self.rng.index(3)]);
@@ -187,7 +185,7 @@ impl Adversary {
         for at in 0..self.cluster.len() {
             self.cluster.start(at);
         }
-        // Most seeds begin with a cluster that stands: a first start needs every member at once.
+        // Most seeds first wait for a leader, because bootstrap needs all members at once.
         if self.rng.chance(0.9) {
             let limit = self.promise * 8;
             let is_led = |cluster: &Cluster| (0..cluster.len()).any(|at| cluster.is_exclusive(at));
@@ -214,7 +212,7 @@ impl Adversary {
         }
     }
 
-    /// A reaction may be a trigger, too: that one is for the next time.
+    /// Triggers that a reaction causes are handled by the next call.
     fn react_to_triggers(&mut self) {
         let mut events = std::mem::take(&mut self.events);
         self.cluster.take_triggers(&mut events);
@@ -314,7 +312,7 @@ impl Adversary {
         self.cluster.start(at);
     }
 
-    /// Now and then the adversary acts without a trigger.
+    /// Runs a random reaction without its trigger, and schedules the next one.
     fn act_at_random(&mut self) {
         if !self.reactions.is_empty() {
             let reaction = self.reactions[self.rng.index(self.reactions.len())];
@@ -333,7 +331,7 @@ impl Adversary {
     }
 }
 
-/// Promises of three or more heartbeats, and longer ones that may be asked for.
+/// Picks a timing with lease grants of 3 or 4 heartbeats, and a maximum of up to 4 times that.
 fn timing(rng: &mut Rng, drift: u32) -> Timing {
     let mut timing = Timing::of(Duration::from_millis(50));
     timing.promise = timing.heartbeat * [3, 3, 4][rng.index(3)];
@@ -344,7 +342,7 @@ fn timing(rng: &mut Rng, drift: u32) -> Timing {
     timing
 }
 
-/// The same timing with that promise, all other times in proportion.
+/// Scales all durations of `timing` so that a lease grant lasts `promise`.
 fn scaled(timing: &Timing, promise: Duration) -> Timing {
     let factor = promise.as_secs_f64() / timing.promise.as_secs_f64();
     Timing {

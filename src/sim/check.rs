@@ -1,7 +1,7 @@
-//! The rules of the protocol, written a second time: checked after every step, over the whole history.
+//! Checks the rules of `src/properties.md` after every step, against the whole history of a run.
 //!
-//! The checkers see what no node sees: true time, all disks, and every message. They share types with
-//! the machine, and none of its logic.
+//! The checkers see true time, all disks and every message. They share types with the node but none
+//! of its logic, so that they do not share its bugs.
 
 use std::fmt;
 use std::time::Duration;
@@ -30,14 +30,14 @@ use promises::Debts;
 use records::Records;
 use starts::Starts;
 
-/// A property that was violated.
+/// A violation of a rule of the protocol.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// Which: `S1`, `E1`, `V1`.
+    /// The id of the rule, such as `E1`, or the name of another check, such as `shutdown`.
     pub property: &'static str,
-    /// When, in true time.
+    /// The time of the violation on the simulator's clock.
     pub time: Time,
-    /// What was observed.
+    /// A description of the violation.
     pub text: String,
 }
 
@@ -47,10 +47,10 @@ impl fmt::Display for Violation {
     }
 }
 
-/// The result of a check: an error names the violated rule, and says how.
+/// The result of a check. An error holds the id of the violated rule and a description.
 pub(crate) type Held = Result<(), (&'static str, String)>;
 
-/// Returns a violated rule unless a condition holds.
+/// Returns a violation from the enclosing function unless the condition holds.
 macro_rules! hold {
     ($condition:expr, $property:literal, $($words:tt)+) => {
         if !$condition {
@@ -84,12 +84,11 @@ impl Snapshot {
     }
 }
 
-/// One step of one node.
 #[derive(Debug)]
 pub(crate) struct Step<'a> {
     pub(crate) host: usize,
     pub(crate) true_time: Time,
-    /// The node's clock.
+    /// The time on the node's clock.
     pub(crate) now: Time,
     pub(crate) before: Snapshot,
     pub(crate) input: &'a Input,
@@ -98,7 +97,7 @@ pub(crate) struct Step<'a> {
 }
 
 impl Step<'_> {
-    /// The process that steps.
+    /// The identity of the process that took the step.
     pub(crate) fn instance(&self) -> Instance {
         self.node.identity().instance()
     }
@@ -130,12 +129,12 @@ pub(crate) struct Checker {
     debts: Vec<Debts>,
     claims: Claims,
     starts: Starts,
-    /// Whether only overlaps in true time are judged.
+    /// Whether only the checks between steps are reported: E1 and F1 in true time.
     overlaps_only: bool,
     violation: Option<Violation>,
-    /// Whether nothing is reported.
+    /// Whether all checks are disabled.
     pub(crate) is_off: bool,
-    /// What is not promised in this run, and therefore not reported.
+    /// The rules that do not apply to this run.
     exempt: Vec<&'static str>,
 }
 
@@ -155,8 +154,7 @@ impl Checker {
         }
     }
 
-    /// These properties go unchecked from now on: something has happened after which they are not
-    /// promised.
+    /// Stops reporting these rules, because they are not guaranteed in this run.
     pub(crate) fn exempt(&mut self, properties: &[&'static str]) {
         self.exempt.extend_from_slice(properties);
     }
@@ -165,19 +163,17 @@ impl Checker {
         self.violation.as_ref()
     }
 
-    /// The first violation is kept: the later ones may follow from it.
+    /// Records a violation. Only the first is kept, because later ones may follow from it.
     pub(crate) fn report(&mut self, time: Time, property: &'static str, text: String) {
         if !self.is_off && !self.exempt.contains(&property) {
             self.violation.get_or_insert(Violation { property, time, text });
         }
     }
 
-    /// From now on only E1 is judged, in true time: no two nodes lead exclusively at once.
     pub(crate) fn check_overlaps_only(&mut self) {
         self.overlaps_only = true;
     }
 
-    /// Keeps the first violation.
     pub(crate) fn report_err(&mut self, time: Time, result: Held) {
         if let Err((property, text)) = result
             && !self.overlaps_only
@@ -204,7 +200,8 @@ impl Checker {
         }
     }
 
-    /// A process starts with that recovered state. A new disk may have promised `least`.
+    /// Checks the start of a process with its recovered state. `least` is its configured
+    /// `promise_max`: the time that a new disk must wait for lease grants of the disk it replaces.
     pub(crate) fn started(
         &mut self,
         true_time: Time,
@@ -223,20 +220,20 @@ impl Checker {
         self.report_err(true_time, result);
     }
 
-    /// An older image of a disk was restored: what the disk did since does not count any more.
+    /// Forgets the history of a disk after a backup of it was restored.
     pub(crate) fn restored(&mut self, name: &NodeId, disk: DiskId) {
         self.elections.forget(name, disk);
         self.records.forget(name, disk);
         self.starts.forget(name, disk);
     }
 
-    /// The process is gone; what its disk was writing may have reached it.
+    /// Records a crash. A write in progress may have reached the disk.
     pub(crate) fn died(&mut self, true_time: Time, at: usize, disk: &Disk) {
         self.claims.ended(at);
         self.wrote(true_time, at, disk);
     }
 
-    /// A write has ended.
+    /// Checks the disk after a write has ended.
     pub(crate) fn wrote(&mut self, true_time: Time, at: usize, disk: &Disk) {
         if let Some(state) = disk.durable() {
             let result = self.records.written(&self.members[at], state);
@@ -244,9 +241,9 @@ impl Checker {
         }
     }
 
-    /// A node has taken a step; nothing has left yet.
+    /// Checks a step of a node, before any of its messages are sent.
     pub(crate) fn step(&mut self, step: &Step<'_>, disk: &Disk) {
-        // All of them, even after a violation: it may be exempt, and each checker keeps count.
+        // Run all checkers even after a violation: it may be exempt, and each tracks state.
         let result = [
             self.elections.step(step, disk, &self.debts[step.host]),
             self.records.step(step, disk),
@@ -257,20 +254,19 @@ impl Checker {
         self.report_errs(step.true_time, step.host, result);
     }
 
-    /// What a host may claim from now on.
+    /// Records the intervals in which the host may act as exclusive leader from now on.
     pub(crate) fn publish_claims(&mut self, true_time: Time, at: usize, host: &Host) {
         let result = self.claims.published(true_time, at, host);
         self.report_err(true_time, result);
     }
 
-    /// Nothing happens from `from` to `to`.
+    /// Checks the interval from `from` to `to`, in which no node takes a step.
     pub(crate) fn time_passes(&mut self, from: Time, to: Time) {
         for (property, (time, text)) in self.claims.time_passes(from, to) {
             self.report(time, property, text);
         }
     }
 
-    /// A request leaves.
     pub(crate) fn request_leaves(
         &mut self,
         true_time: Time,
@@ -286,12 +282,11 @@ impl Checker {
         self.report_err(true_time, result);
     }
 
-    /// The term that an open call named.
+    /// The term of the request that an unanswered call carried.
     pub(crate) fn asked(&self, at: usize, call: CallId) -> Term {
         self.debts[at].asked(call)
     }
 
-    /// A reply leaves.
     pub(crate) fn reply_leaves(&mut self, at: usize, leaving: &Leaving<'_>) {
         let result = [
             self.elections.reply_leaves(leaving),
@@ -303,25 +298,25 @@ impl Checker {
     }
 }
 
-/// A reply on its way out.
+/// A reply that is being sent, with the state of its sender.
 #[derive(Debug)]
 pub(crate) struct Leaving<'a> {
     pub(crate) true_time: Time,
-    /// The node's clock.
+    /// The time on the node's clock.
     pub(crate) now: Time,
     pub(crate) call: CallId,
-    /// The term that the request named.
+    /// The term of the request.
     pub(crate) asked: Term,
     pub(crate) reply: &'a Reply,
     pub(crate) name: &'a NodeId,
-    /// What the node has decided.
+    /// The node's state in memory.
     pub(crate) state: &'a HardState,
-    /// What the disk holds.
+    /// The state on its disk.
     pub(crate) durable: Option<&'a HardState>,
     pub(crate) work: Option<&'a Work>,
 }
 
-/// The number of a term.
+/// The term of a record, or 0 without one.
 pub(crate) fn term_of(id: Option<RecordId>) -> Term {
     id.map(|id| id.term).unwrap_or_default()
 }

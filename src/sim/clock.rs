@@ -1,10 +1,10 @@
-//! Clocks that run fast or slow, within what the timing permits.
+//! Simulated clocks that drift from true time.
 
 use crate::types::Time;
 
 const MILLION: i128 = 1_000_000;
 
-/// One machine's clock: a straight line through (true time, reading), with a rate.
+/// One host's clock: a linear function of true time.
 #[derive(Debug, Clone)]
 pub(crate) struct Clock {
     true_time: Time,
@@ -18,14 +18,14 @@ impl Clock {
         Clock { true_time, reading, ppm }
     }
 
-    /// What it shows at `truth`, which is not before the last change of its rate.
+    /// The reading at `true_time`, which must not precede the last change of rate.
     pub(crate) fn read(&self, true_time: Time) -> Time {
         let passed = i128::from(true_time.0.saturating_sub(self.true_time.0));
         let shown = passed * (MILLION + i128::from(self.ppm)) / MILLION;
         Time(self.reading.0.saturating_add(u64::try_from(shown).unwrap_or(u64::MAX)))
     }
 
-    /// The first true time at which it shows `reading`.
+    /// The first true time at which the clock shows `reading`.
     pub(crate) fn when(&self, reading: Time) -> Time {
         if reading == Time::NEVER {
             return Time::NEVER;
@@ -36,12 +36,12 @@ impl Clock {
         Time(self.true_time.0.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX)))
     }
 
-    /// How many parts per million fast it runs.
+    /// The drift in parts per million; positive is fast.
     pub(crate) fn ppm(&self) -> i32 {
         self.ppm
     }
 
-    /// From now on it runs at this rate.
+    /// Changes the drift from `true_time` on, without a jump in the reading.
     pub(crate) fn set_rate(&mut self, true_time: Time, ppm: i32) {
         self.reading = self.read(true_time);
         self.true_time = true_time;

@@ -34,7 +34,9 @@ use crate::observer::{Observer, Propagator};
 use crate::record::HardState;
 use crate::types::{ClusterId, DiskId, NameError, NodeId, Time};
 
-/// A simulated cluster. Its nodes go by their positions in the list of names.
+/// A simulated cluster of [`Node`]s in virtual time.
+///
+/// Methods identify a host by its index in the list of names (`at`), and panic if there is none.
 ///
 /// ```
 /// use std::time::Duration;
@@ -71,22 +73,23 @@ pub struct Cluster {
     corruptions: Rng,
     replays: Rng,
     codec: Rng,
-    /// How many processes were started on all hosts.
+    /// The number of process starts on all hosts.
     starts: u64,
     steps: u64,
-    /// What an adversary reacts to, if there is one.
+    /// Set if an adversary is attached.
     triggers: Option<TriggerQueue>,
-    /// Who else watches, if anybody does.
     telemetry: Option<Telemetry>,
-    /// Kept for its memory.
+    /// An empty output, reused to avoid allocations.
     spare_output: Output,
 }
 
 impl Cluster {
-    /// A cluster of machines on which nothing runs yet, with steady links, disks and clocks.
+    /// Creates a cluster with one host for each name, and no process running.
+    ///
+    /// Messages and writes take 1 ms, and clocks are exact.
     ///
     /// # Errors
-    /// [`NameError`]: one of the names cannot be used.
+    /// [`NameError`] if a name is not a valid [`NodeId`].
     pub fn new(
         seed: u64,
         names: &[&str],
@@ -96,11 +99,11 @@ impl Cluster {
         Cluster::with_founders(seed, names, names.len(), timing, detail)
     }
 
-    /// A cluster of which only the first `founders` machines are members at first. The others can
-    /// be added: each lists the founders and itself, and joins what exists.
+    /// Creates a cluster that the first `founders` hosts bootstrap. Each other host lists them and
+    /// itself, has `join_existing` set, and can be added later.
     ///
     /// # Errors
-    /// [`NameError`]: one of the names cannot be used.
+    /// [`NameError`] if a name is not a valid [`NodeId`].
     pub(crate) fn with_founders(
         seed: u64,
         names: &[&str],
@@ -162,38 +165,36 @@ impl Cluster {
         })
     }
 
-    /// True time, which no node can see.
+    /// The current true time: the simulator's clock, which no node can read.
     #[must_use]
     pub fn now(&self) -> Time {
         self.now
     }
 
-    /// How many inputs the nodes have taken so far: what is meant where events a second are
-    /// counted. What happens to no node (a deadline of a call that was answered, a message to a
-    /// dead process) is not counted.
+    /// The number of inputs that nodes have processed. Simulator events that reach no node, such as
+    /// a message to a dead process, are not counted.
     #[must_use]
     pub fn steps(&self) -> u64 {
         self.steps
     }
 
-    /// How many machines there are.
+    /// The number of hosts, running or not.
     #[must_use]
     pub fn len(&self) -> usize {
         self.hosts.len()
     }
 
-    /// Whether there is no machine.
+    /// Whether the cluster has no hosts.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.hosts.is_empty()
     }
 
-    /// The position of a name.
     pub(crate) fn find(&self, name: &str) -> Option<usize> {
         self.hosts.iter().position(|host| host.name.as_str() == name)
     }
 
-    /// The name at a position.
+    /// The name of the host at `at`.
     #[must_use]
     pub fn name(&self, at: usize) -> &NodeId {
         &self.hosts[at].name
@@ -224,20 +225,20 @@ impl Cluster {
         self.hosts[at].user.work.is_some()
     }
 
-    /// Every write at `at` fails from now on.
+    /// Makes every write to the disk at `at` fail from now on.
     pub fn fail_disk(&mut self, at: usize) {
         self.disk(at).fail = 1.0;
     }
 
-    /// Tells the node at `at` whether its user wants to lead. One that does works whenever the node
-    /// is the exclusive leader.
+    /// Sets whether the application at `at` wants to lead. If it does, it runs work whenever its
+    /// node is the exclusive leader.
     pub fn contend(&mut self, at: usize, willingness: Willingness) {
         let wants = willingness.is_willing();
         *self.user(at) = if wants { UserOptions::eager() } else { UserOptions::idle() };
         self.input(at, Input::SetWillingness(willingness, None));
     }
 
-    /// What the disk at `at` holds.
+    /// The state on the disk at `at`.
     pub(crate) fn durable(&self, at: usize) -> Option<&HardState> {
         self.hosts[at].disk.durable()
     }
@@ -247,22 +248,18 @@ impl Cluster {
         self.durable(at).is_some_and(|state| state.votes_above.is_some())
     }
 
-    /// One direction of a link.
     pub(crate) fn link(&mut self, from: usize, to: usize) -> &mut LinkOptions {
         self.network.link_mut(from, to)
     }
 
-    /// How the disk at `at` behaves.
     pub(crate) fn disk(&mut self, at: usize) -> &mut DiskOptions {
         &mut self.hosts[at].disk.options
     }
 
-    /// How the user at `at` behaves.
     pub(crate) fn user(&mut self, at: usize) -> &mut UserOptions {
         &mut self.hosts[at].user.options
     }
 
-    /// What else may go wrong.
     pub(crate) fn faults(&mut self) -> &mut FaultOptions {
         &mut self.faults
     }
@@ -272,7 +269,7 @@ impl Cluster {
         &mut self.hosts[at].config
     }
 
-    /// The clock at `at` runs `ppm` parts per million fast from now on.
+    /// Makes the clock at `at` run `ppm` parts per million fast.
     pub(crate) fn set_rate(&mut self, at: usize, ppm: i32) {
         let now = self.now;
         self.hosts[at].clock.set_rate(now, ppm);
@@ -280,14 +277,14 @@ impl Cluster {
         self.schedule_tick(at);
     }
 
-    /// A machine that is down boots: its clock starts again, somewhere.
+    /// Simulates a reboot: gives the clock a new reading and rate, unless a process runs.
     pub(crate) fn reset_clock(&mut self, at: usize, reading: Time, ppm: i32) {
         if self.hosts[at].process.is_none() {
             self.hosts[at].clock = Clock::new(self.now, reading, ppm);
         }
     }
 
-    /// The messages of this node claim another protocol version from now on.
+    /// Overrides the protocol version in the node's messages.
     pub(crate) fn set_version(&mut self, at: usize, version: Option<u16>) {
         self.hosts[at].version = version;
     }
@@ -326,8 +323,10 @@ impl Cluster {
         }
     }
 
-    /// Shows what each process does to an observer of its own, from its next start on, whose trace
-    /// contexts its requests then carry: [`Spans`](crate::telemetry::Spans) make a trace of it.
+    /// Gives each process that starts from now on its own observer, created by `make`.
+    ///
+    /// Requests carry the observer's trace contexts, so that [`Spans`](crate::telemetry::Spans)
+    /// produce a connected trace.
     pub fn observe<T: Observer + Propagator>(
         &mut self,
         make: impl FnMut(&NodeId) -> T + Send + 'static,
@@ -335,7 +334,7 @@ impl Cluster {
         self.telemetry = Some(Telemetry::new(make));
     }
 
-    /// Ends the process at `at`. What its disk was writing may be lost.
+    /// Ends the process at `at`, if one runs. A write in progress may be lost or torn.
     pub fn crash(&mut self, at: usize, death: Death) {
         let host = &mut self.hosts[at];
         if host.process.take().is_none() {
@@ -351,19 +350,19 @@ impl Cluster {
         }
     }
 
-    /// The disk at `at` is replaced by an empty one; a process that runs there is ended first.
+    /// Kills the process at `at`, if one runs, and replaces its disk with an empty one.
     pub fn wipe(&mut self, at: usize) {
         self.crash(at, Death::Killed);
         self.hosts[at].disk.wipe();
-        // Whoever replaces a disk in a cluster that has grown says that its node joins: the list of
-        // its first start may name too few to tell that the cluster exists.
+        // In a cluster that can grow, an operator sets `join_existing` on a new disk: its original
+        // list of members may be too short to detect the existing cluster.
         let grows = self.hosts.iter().any(|host| host.config.join_existing);
         self.hosts[at].config.join_existing |= grows;
     }
 
-    /// An older image of the disk at `at` is restored, if there is one; a process that runs there
-    /// is ended first. What the disk did since is forgotten, and its properties with it: what is
-    /// left to check is what becomes of the others (D4). Returns the disk.
+    /// Kills the process at `at`, and restores a backup of its disk. Returns the disk's id if there
+    /// was a backup. The checkers forget that disk's history, and check only the effect on the
+    /// other nodes (D4).
     pub(crate) fn restore(&mut self, at: usize) -> Option<DiskId> {
         self.crash(at, Death::Killed);
         let host = &mut self.hosts[at];
@@ -374,7 +373,7 @@ impl Cluster {
         })
     }
 
-    /// Stops the process at `at` for `duration`: what comes meanwhile is handled in a burst.
+    /// Pauses the process at `at` for `duration`. Its inputs queue up until it resumes.
     pub fn pause(&mut self, at: usize, duration: Duration) {
         let Some(process) = &mut self.hosts[at].process else { return };
         if process.paused.is_none() {
@@ -393,7 +392,7 @@ impl Cluster {
         }
     }
 
-    /// The write under way at `at` ends within a millisecond.
+    /// Makes the write in progress at `at` end within a millisecond.
     pub(crate) fn finish_write_soon(&mut self, at: usize) {
         let host = &self.hosts[at];
         if let (Some(process), Some(write)) = (&host.process, host.disk.writing()) {
@@ -407,12 +406,12 @@ impl Cluster {
         self.network.passes(a, b) && self.network.passes(b, a)
     }
 
-    /// Whether a write has failed under the process at `at`.
+    /// Whether the last write of the process at `at` failed.
     pub(crate) fn disk_failed(&self, at: usize) -> bool {
         self.hosts[at].failed
     }
 
-    /// Gives the node at `at` an input, now.
+    /// Delivers an input to the node at `at`: queued if it is paused, dropped if it is down.
     pub fn input(&mut self, at: usize, input: Input) {
         let Some(process) = &mut self.hosts[at].process else { return };
         match &mut process.paused {
@@ -421,7 +420,7 @@ impl Cluster {
         }
     }
 
-    /// Lets virtual time pass. Stops early at a violation.
+    /// Runs for `duration` of virtual time. Stops early at a violation.
     pub fn run_for(&mut self, duration: Duration) {
         let end = self.now + duration;
         self.run_while(end, |_| true);
@@ -430,7 +429,8 @@ impl Cluster {
         }
     }
 
-    /// Lets virtual time pass until `reached`, at most `limit`. Returns whether it was reached.
+    /// Runs until `reached` returns true, for at most `limit` of virtual time, and returns whether
+    /// it did. Stops early at a violation.
     pub fn run_until(
         &mut self,
         limit: Duration,
@@ -448,7 +448,7 @@ impl Cluster {
         found
     }
 
-    /// The first property that did not hold.
+    /// The first violation of a rule, if any.
     #[must_use]
     pub fn violation(&self) -> Option<&Violation> {
         self.checker.violation()
@@ -459,30 +459,28 @@ impl Cluster {
         self.log.fingerprint()
     }
 
-    /// What has happened since it was last asked, in the detail that was chosen.
+    /// Takes the log lines written since the last call.
     pub(crate) fn take_log(&mut self) -> Vec<String> {
         self.log.take()
     }
 
-    /// The events of all nodes in the order of true time, from the first, unless only the hash is
-    /// kept.
+    /// The events of all nodes, in order of true time. Empty with [`Detail::Hash`].
     #[must_use]
     pub fn events(&self) -> &[Event] {
         self.log.events()
     }
 
-    /// The same, since it was last asked. They are not kept any longer.
+    /// Removes and returns the [`events`](Self::events) recorded so far.
     #[must_use]
     pub fn take_events(&mut self) -> Vec<Event> {
         self.log.take_events()
     }
 
-    /// Checks no property from now on: for protocols that are known not to hold them.
+    /// Disables all checks, for protocol variants that are known to violate the rules.
     pub(crate) fn disable_checks(&mut self) {
         self.checker.is_off = true;
     }
 
-    /// The checker, for what only the whole run can judge.
     pub(crate) fn checker(&mut self) -> &mut Checker {
         &mut self.checker
     }

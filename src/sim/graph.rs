@@ -1,5 +1,5 @@
-//! Cuts a healthy cluster into every connectivity graph, and checks whether a leader emerges, how soon,
-//! and whether it stays (V1, V2, V4).
+//! Partitions a healthy cluster into every connectivity graph, and checks whether a leader emerges,
+//! how soon, and whether it stays (V1, V2, V4).
 //!
 //! A case is a graph, the leader before the cut, and the nodes that lack its newest record. All links
 //! change to those of the graph at one moment, and stay. A node is *quorum-connected* if it has two-way
@@ -32,19 +32,19 @@ mod survey;
 pub use self::links::Graph;
 pub use self::survey::{Failure, Spread, Survey, cases, outcomes, survey};
 
-/// How long after the cut a leader must have emerged, in election timeouts.
+/// The time after the cut within which a leader must emerge, in election timeouts.
 pub const HORIZON: u32 = 10;
-/// How long it must then stay, in election timeouts.
+/// The time for which that leader must then stay, in election timeouts.
 pub const WINDOW: u32 = 5;
 
-/// One case.
+/// One partition scenario: the links that remain, the old leader, and the nodes that lag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Case {
     /// The links from the cut on.
     pub graph: Graph,
-    /// The leader before the cut.
+    /// The index of the leader before the cut.
     pub leader: usize,
-    /// The nodes that lack its newest record, a bit for each; the leader's is 0.
+    /// A bit mask of the nodes that lack the leader's newest record. The leader's own bit is 0.
     pub stale: u32,
     /// The seed of delays, timeouts and the moment of the cut.
     pub seed: u64,
@@ -59,24 +59,23 @@ impl fmt::Display for Case {
     }
 }
 
-/// What counts as a leader.
+/// The condition that a node must meet to count as the leader of a case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
     /// A node that leads exclusively.
     Exclusive,
-    /// A quorum-connected leader whose no-op is committed: the measure for protocols without
-    /// leases.
+    /// A quorum-connected leader whose no-op is committed, for protocols without leases.
     Established,
 }
 
-/// How a case is run.
+/// The success criteria of a case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rules {
-    /// What counts as a leader.
+    /// The condition that a leader must meet.
     pub wanted: Wanted,
-    /// How long after the cut it must have emerged, in election timeouts.
+    /// The time after the cut within which a leader must emerge, in election timeouts.
     pub horizon: u32,
-    /// How long it must stay, in election timeouts.
+    /// The time for which it must then stay, in election timeouts.
     pub window: u32,
     /// Whether every property is checked after every step.
     pub checked: bool,
@@ -88,35 +87,36 @@ impl Default for Rules {
     }
 }
 
-/// What came of a case.
+/// The result of running a [`Case`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Outcome {
-    /// When the leader that stayed emerged, in election timeouts after the cut; 0 for the old one.
+    /// The time from the cut to a lasting leader, in election timeouts. About 0 if the old leader
+    /// stayed, and `None` if none emerged within the horizon.
     pub settled: Option<f64>,
-    /// How many terms had a leader after the cut, for however short.
+    /// The number of leaders elected after the cut, however briefly they led.
     pub changes: usize,
-    /// How often a new leader was lost again.
+    /// The number of times that a new leader was lost again.
     pub replaced: usize,
-    /// By how much the highest term grew.
+    /// The increase of the highest term after the cut.
     pub growth: u64,
-    /// A property that did not hold, or a cluster that was never healthy.
+    /// A description of the violated rule, or of the failure to set the case up.
     pub broken: Option<String>,
 }
 
 impl Case {
-    /// Runs the case by the rules of this library.
+    /// Runs the case with the default [`Rules`].
     #[must_use]
     pub fn run(&self) -> Outcome {
         self.run_by(&Rules::default())
     }
 
-    /// Runs the case by these rules.
+    /// Runs the case with the given rules.
     #[must_use]
     pub fn run_by(&self, rules: &Rules) -> Outcome {
         Run::new(self, rules, Detail::Hash).outcome()
     }
 
-    /// Runs the case, and returns the log from the cut on, too.
+    /// Runs the case, and also returns its log from the cut on.
     #[must_use]
     pub fn tell(&self, rules: &Rules) -> (Outcome, Vec<String>) {
         let mut run = Run::new(self, rules, Detail::All);
@@ -131,7 +131,6 @@ fn name(at: usize) -> &'static str {
     NAMES.get(at).copied().unwrap_or("?")
 }
 
-/// A case under way.
 struct Run {
     case: Case,
     rules: Rules,
@@ -139,9 +138,9 @@ struct Run {
     et: Duration,
     rng: Rng,
     cut_at: Time,
-    /// Who led when, since the cut.
+    /// The node and the term of each leader elected since the cut.
     led: Vec<(usize, Term)>,
-    /// The current leader, and since when it leads.
+    /// The current leader, its term, and the time since which it has counted as leader.
     current: Option<(usize, Term, Time)>,
     replaced: usize,
 }
@@ -206,7 +205,7 @@ impl Run {
         }
     }
 
-    /// Brings about a healthy cluster with the leader and the records of the case.
+    /// Sets up a healthy cluster with the case's leader and records. Returns whether that worked.
     fn prepare(&mut self) -> bool {
         let (et, leader) = (self.et, self.case.leader);
         let nodes = self.cluster.len();
@@ -225,15 +224,14 @@ impl Run {
             let to = self.cluster.name(leader).clone();
             (0..nodes).for_each(|at| self.cluster.input(at, Input::Transfer(Some(to.clone()))));
         }
-        // At any moment between two heartbeats.
+        // Cut at a random moment between two heartbeats.
         let sample = self.cluster.config(leader).timing.heartbeat;
         let pause = self.rng.between((sample, sample * 2));
         self.cluster.run_for(pause);
         is_healthy(&self.cluster, leader) && self.spread_record()
     }
 
-    /// A new record reaches the disks of those that are not stale. Without a quorum of them it
-    /// stays uncommitted.
+    /// Replicates a new record to the nodes that are not stale. It commits if they are a quorum.
     fn spread_record(&mut self) -> bool {
         let (leader, stale) = (self.case.leader, self.case.stale);
         let nodes = self.cluster.len();
@@ -262,7 +260,7 @@ impl Run {
         let _ = self.cluster.take_log();
     }
 
-    /// Runs until a leader has stayed long enough, or it is too late.
+    /// Runs until a leader has stayed for the window, or the horizon and the window have passed.
     fn watch(&mut self) {
         let Run { case, rules, cluster, et, cut_at, led, current, replaced, .. } = self;
         let (graph, wanted, window) = (case.graph, rules.wanted, *et * rules.window);
@@ -296,7 +294,7 @@ impl Run {
     }
 }
 
-/// Whether it is exclusive, everyone follows it, and everyone holds its newest record.
+/// Whether `leader` is exclusive, and all nodes follow it and hold its newest record.
 fn is_healthy(cluster: &Cluster, leader: usize) -> bool {
     let Some(node) = cluster.node(leader) else { return false };
     let newest = node.hard_state().last();

@@ -6,10 +6,10 @@ use crate::event::Event;
 use crate::node::Input;
 use crate::types::{NodeId, Time};
 
-/// How much of a run is kept as text.
+/// The level of detail of a run's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Detail {
-    /// Nothing but the hash.
+    /// Only a hash of the events and inputs.
     Hash,
     /// The events of the nodes, as [`Event`] prints them.
     Events,
@@ -17,7 +17,6 @@ pub enum Detail {
     All,
 }
 
-/// The log of a run.
 #[derive(Debug)]
 pub(crate) struct Log {
     detail: Detail,
@@ -39,18 +38,17 @@ impl Log {
         std::mem::take(&mut self.lines)
     }
 
-    /// The events themselves, from the first, unless only the hash is kept.
+    /// The recorded events; empty with [`Detail::Hash`].
     pub(crate) fn events(&self) -> &[Event] {
         &self.events
     }
 
-    /// The same, and forgets them with their text.
+    /// Takes the events, and clears the text lines.
     pub(crate) fn take_events(&mut self) -> Vec<Event> {
         self.lines.clear();
         std::mem::take(&mut self.events)
     }
 
-    /// Records an event.
     pub(crate) fn event(&mut self, true_time: Time, event: &Event) {
         (true_time, event.sequence, event.term, event.role, &event.kind).hash(&mut self.hash);
         if self.detail != Detail::Hash {
@@ -63,7 +61,6 @@ impl Log {
         }
     }
 
-    /// Records an input of a node.
     pub(crate) fn input(&mut self, true_time: Time, name: &NodeId, input: &Input) {
         (true_time, name, std::mem::discriminant(input)).hash(&mut self.hash);
         if self.detail == Detail::All {
@@ -71,7 +68,7 @@ impl Log {
         }
     }
 
-    /// Records what a user does under a fencing token.
+    /// Records an action of a user, with its fencing token.
     pub(crate) fn user_action(&mut self, true_time: Time, at: usize, fence: u64, what: &str) {
         (true_time, at, fence, what).hash(&mut self.hash);
         if self.detail == Detail::All {
@@ -79,7 +76,7 @@ impl Log {
         }
     }
 
-    /// Records what happens to a machine.
+    /// Records a change of a host, such as a start or a crash.
     pub(crate) fn note(&mut self, true_time: Time, name: &NodeId, what: &str) {
         (true_time, name, what).hash(&mut self.hash);
         if self.detail == Detail::All {
@@ -94,7 +91,7 @@ impl Log {
 struct WordHasher(u64);
 
 impl WordHasher {
-    /// Not 0, which zeros would leave as it is.
+    /// Starts from a nonzero value, because a zero state would ignore leading zeros.
     fn new() -> WordHasher {
         WordHasher(0xcbf2_9ce4_8422_2325)
     }

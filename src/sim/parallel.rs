@@ -3,9 +3,11 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc;
 
-/// Calls `run` with every number of the range, on `jobs` threads. `taken` receives each result on the
-/// calling thread, in no fixed order, and returns whether to continue: after `false` only the runs
-/// under way are finished, and their results still come. A panic of a run is passed on.
+/// Calls `run` with every number of the range, on `jobs` threads.
+///
+/// `on_result` receives each result on the calling thread, in no fixed order, and returns whether
+/// to continue. After `false`, runs in progress still deliver their results. A panic in `run` is
+/// propagated.
 pub fn run_parallel<T: Send>(
     numbers: std::ops::Range<u64>,
     jobs: usize,

@@ -1,5 +1,5 @@
-//! Pseudo-random numbers in named streams: each source of faults has its own, so that a change in
-//! one leaves what the others draw as it was.
+//! Pseudo-random numbers in named streams. Each source of faults has its own stream, so that a
+//! change to one source does not alter the others.
 
 use std::time::Duration;
 
@@ -13,7 +13,6 @@ use crate::types::nanos;
 pub(crate) struct Rng(Xoshiro256PlusPlus);
 
 impl Rng {
-    /// The stream of that name.
     pub(crate) fn stream(seed: u64, name: &str) -> Rng {
         let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
         for byte in name.bytes() {
@@ -22,23 +21,22 @@ impl Rng {
         Rng(Xoshiro256PlusPlus::seed_from_u64(seed ^ hash))
     }
 
-    /// Any number.
     pub(crate) fn next_u64(&mut self) -> u64 {
         self.0.next_u64()
     }
 
-    /// A number below `end`; 0 if there is none.
+    /// A number in `0..end`, or 0 if `end` is 0.
     pub(crate) fn below(&mut self, end: u64) -> u64 {
         let product = u128::from(self.next_u64()) * u128::from(end);
         u64::try_from(product >> 64).unwrap_or(0)
     }
 
-    /// An index of something that has `len` elements.
+    /// An index in `0..len`.
     pub(crate) fn index(&mut self, len: usize) -> usize {
         usize::try_from(self.below(len as u64)).unwrap_or(0)
     }
 
-    /// Whether something of this probability happens. Draws nothing for what never happens.
+    /// Returns true with this probability. A probability of 0 does not advance the stream.
     pub(crate) fn chance(&mut self, probability: f64) -> bool {
         probability > 0.0 && self.fraction() < probability
     }

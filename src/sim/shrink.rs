@@ -1,8 +1,8 @@
-//! Turns a failing seed into a short story that violates the same property.
+//! Reduces a failing seed of [`swarm`] to a short script that violates the same rule.
 //!
 //! Commands are dropped in halves, quarters and so on down to single ones (delta debugging), then
-//! nodes, faults, drift and work. At last the times between commands become short and round. All of it
-//! is deterministic.
+//! nodes, faults, drift and work. Finally the waits between commands are shortened and rounded. The
+//! search is deterministic.
 
 use std::time::Duration;
 
@@ -20,23 +20,23 @@ mod remove_node;
 
 use remove_node::without_node;
 
-/// A failing seed, made short.
+/// The result of [`shrink`]: a short script that reproduces a violation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shrunk {
-    /// The property that does not hold, in the seed and in the story.
+    /// The id of the rule that both the seed and the script violate.
     pub property: &'static str,
-    /// The story with its output, ready for `tests/stories`.
+    /// The script with its output, ready for `tests/stories`.
     pub story: String,
-    /// How many commands it has, its setting included.
+    /// The number of lines of the script, including its settings.
     pub commands: usize,
-    /// How many it had.
+    /// The number of commands before shrinking.
     pub commands_before: usize,
-    /// How many runs that took.
+    /// The number of simulator runs that the search used.
     pub runs: usize,
 }
 
-/// Makes a short story of a seed that violates a property, in at most `runs` runs: 2000 are plenty.
-/// `None` if it violates none.
+/// Reduces a failing [`swarm`] seed to a short script, in at most `runs` simulator runs; 2000 are
+/// plenty. Returns `None` if the seed violates no rule.
 #[must_use]
 pub fn shrink(seed: u64, bias: Bias, runs: usize) -> Option<Shrunk> {
     let (setting, commands, violation) = swarm::script(seed, bias);
@@ -60,7 +60,6 @@ pub fn shrink(seed: u64, bias: Bias, runs: usize) -> Option<Shrunk> {
     })
 }
 
-/// A script.
 #[derive(Debug, Clone)]
 struct Candidate {
     setting: Setting,
@@ -68,7 +67,7 @@ struct Candidate {
 }
 
 impl Candidate {
-    /// Runs it. What follows the violation is of no use.
+    /// Runs the script. Returns its violation, and the number of commands up to it.
     fn run(&self) -> Option<(Violation, usize)> {
         let mut engine = Engine::new(&self.setting, Detail::Hash).ok()?;
         for (at, command) in self.commands.iter().enumerate() {
@@ -81,7 +80,7 @@ impl Candidate {
     }
 }
 
-/// The shortest script so far, and how many runs may still be made.
+/// The shortest failing script so far, and the number of runs left.
 struct Search {
     property: &'static str,
     best: Candidate,
@@ -107,7 +106,7 @@ impl Search {
         }
     }
 
-    /// Whether the candidate violates the same property; then it is the best.
+    /// Keeps the candidate if it violates the same rule, and returns whether it does.
     fn accept(&mut self, mut candidate: Candidate) -> bool {
         if self.left == 0 {
             return false;
@@ -124,7 +123,7 @@ impl Search {
         }
     }
 
-    /// Delta debugging: parts of the script, from large to small.
+    /// Delta debugging: drops ever smaller parts of the script.
     fn leave_out_commands(&mut self) {
         let mut part = self.best.commands.len().div_ceil(2);
         while part > 0 && self.left > 0 {
@@ -151,7 +150,7 @@ impl Search {
     }
 
     fn simplify_setting(&mut self) {
-        // Required times are absolute: the interval of heartbeats, from which they follow, stays.
+        // Keep the heartbeat interval: the absolute limits of `require` were derived from it.
         let usual = Timing::of(self.best.setting.timing.heartbeat);
         let simpler: [fn(&mut Setting, &Timing); 5] = [
             |setting, _| setting.priorities.clear(),
@@ -185,7 +184,7 @@ impl Search {
         }
     }
 
-    /// Times become short, then round.
+    /// Shortens each `run`, and rounds it to milliseconds.
     fn shorten_times(&mut self) {
         for at in 0..self.best.commands.len() {
             while let Some(Command::Run(length)) = self.best.commands.get(at) {
@@ -216,7 +215,7 @@ impl Search {
     }
 }
 
-/// Two runs in a row are one.
+/// Merges consecutive `run` commands, and drops empty ones.
 fn merged(commands: Vec<Command>) -> Vec<Command> {
     let mut merged: Vec<Command> = Vec::with_capacity(commands.len());
     for command in commands {
@@ -229,7 +228,7 @@ fn merged(commands: Vec<Command>) -> Vec<Command> {
     merged
 }
 
-/// The same with fewer faults, the simplest first.
+/// Variants of a command with fewer faults, the simplest first.
 fn simpler(command: &Command) -> Vec<Command> {
     match command {
         Command::Links(edges, LinkChange::Options(link)) => {

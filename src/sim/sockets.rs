@@ -1,8 +1,8 @@
-//! Electors over gRPC on simulated sockets, in the time of the tokio runtime that they run on.
+//! Runs electors over gRPC on simulated sockets, on the clock of the current tokio runtime.
 //!
-//! In [`stack`](super::stack) a message arrives or does not. Real sockets can do more: a name moves to
-//! another address, a connection stalls, is reset or refused, and strangers connect. A package that
-//! brings simulated sockets plugs them in here; `tests/turmoil` does so with those of turmoil.
+//! [`stack`](super::stack) only delivers or drops messages. Sockets have more failure modes: a name
+//! moves to another address, a connection stalls, is reset or refused, and unknown clients connect.
+//! Implement [`Sockets`] to plug in a socket simulator, as `tests/turmoil` does.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::transport::grpc::net::Net;
 pub use crate::transport::grpc::net::{Answer, Connection, Listening, Sockets};
 use crate::types::Time;
 
-/// The longest that a call of a disk takes.
+/// The default maximum duration of a storage call.
 const DISK_MAX: Duration = Duration::from_millis(2);
 
 tokio::task_local! {
@@ -26,22 +26,24 @@ tokio::task_local! {
     static THREAD: Arc<Mutex<JoinSet<()>>>;
 }
 
-/// A simulated machine, for one process.
+/// The simulated environment of one elector: clock, random numbers, disk latency and sockets.
 #[derive(Debug, Clone)]
 pub struct Machine {
     /// The seed of its random numbers.
     pub seed: u64,
-    /// How many parts per million fast its clock runs.
+    /// The clock's drift in parts per million; positive is fast.
     pub clock_ppm: i32,
-    /// How long a call of its disk takes; up to 2 ms if this is zero.
+    /// The duration of a storage call. Zero means a random duration of up to 2 ms.
     pub disk_takes: Duration,
-    /// Its names and sockets.
+    /// The simulated name resolution and sockets.
     pub sockets: Arc<dyn Sockets>,
 }
 
 impl Machine {
-    /// Puts an elector on this machine, with the built-in transport. Its threads are tasks of the
-    /// current tokio runtime, and its clock is that of the runtime, which may be paused.
+    /// Configures `builder` to run on this machine, with the built-in gRPC transport.
+    ///
+    /// The elector's threads become tasks of the current tokio runtime, and it uses that runtime's
+    /// clock, which may be paused.
     pub fn carry(self, builder: ElectorBuilder) -> ElectorBuilder {
         let process = Process {
             boot: Instant::now(),

@@ -1,20 +1,20 @@
-//! The whole stack in virtual time: real electors, with their threads and users, from one seed.
+//! The full-stack simulator: real electors, with their threads and users, in virtual time.
 //!
-//! [`swarm`](super::swarm) drives the bare node. Here the real [`Elector`](crate::elector::Elector)
-//! runs, with its driver, its writer, its guards and its handles, over the network in memory. Every
-//! member has a clock of its own. What is a thread in reality is a *lane* of one executor, and can be
-//! stalled.
+//! [`swarm`](super::swarm) drives only the state machine. Here the real
+//! [`Elector`](crate::elector::Elector) runs, with its driver, storage writer, guards and handles,
+//! over the in-memory network. Every member has its own clock. Each thread is simulated by a *lane*
+//! of one executor, which can be stalled.
 //!
-//! # What goes wrong
+//! # Faults
 //!
-//! Users run work that watches its token, ignores it, waits for children, asks a quorum, blocks,
-//! fails, panics, resigns, transfers or shuts down from inside, or keeps its leadership for too long.
-//! They give commands of every kind, change their fitness, and drop futures at any await. Around
-//! them, each in some seeds:
+//! Users (simulated applications) run work that watches its cancellation token, ignores it, waits
+//! for child tasks, verifies with a quorum, blocks, fails, panics, resigns, transfers or shuts down
+//! from inside, or keeps its leadership for too long. They send commands of every kind, change
+//! their fitness, and drop futures at any await. Some seeds add each of these faults:
 //! - Threads stall for 1 ms to ten election timeouts, one by one or with the whole process.
 //! - Disks are slow, hang, fail, panic, or are lost once all other members are ready.
-//! - Links are cut, lose messages, and deliver some twice. The inbox is flooded with copies of old
-//!   messages and with those of strangers.
+//! - Links are cut, and lose or duplicate messages. The inbox is flooded with replayed and forged
+//!   messages.
 //! - Processes are killed or shut down, and return. A member is added and removed.
 //! - Observers block; observers, propagators and transports panic.
 //!
@@ -22,7 +22,7 @@
 //! `work_timeout` and sometimes beside a witness. In a twentieth, members restart with other timings.
 //! The work of a killed process counts as running until its lease ends.
 //!
-//! Then all faults end, and at last everybody shuts down.
+//! Then all faults end, and finally all members shut down.
 //!
 //! # With an operator
 //!
@@ -41,24 +41,23 @@
 //! and vote, and work must run in every group (V1). The other checks of liveness apply once the
 //! operator is done.
 //!
-//! # What is checked
+//! # Checks
 //!
-//! Users write down what they do. Whenever no task can run, that history is checked:
+//! Users record their actions. Whenever no task can run, that history is checked:
 //! - E1, with work that still runs: only one member works exclusively, in true time.
-//! - E11 and E12: a leader whose work is over, or has had its time to end, leads no longer than two
-//!   election timeouts and the promises of former leaders, while another member contends. Times
-//!   without a quorum that could elect another do not count, nor does the backoff after a failure.
-//! - F1 and F2: fences grow, and a process loses one leadership before it is given the next. S1 over
-//!   all events.
-//! - V1, V2, V6: somebody leads, is not replaced for no reason, and is followed.
+//! - E11 and E12: while another member is waiting to work, a leader whose work has ended, or has
+//!   exceeded its drain limit, leads for at most two election timeouts plus the lease grants to
+//!   former leaders. Time without a quorum does not count, nor does the backoff after a failure.
+//! - F1 and F2: fencing tokens grow, and a process loses one leadership before it gets the next.
+//!   S1: each term has one leader.
+//! - V1, V2, V6: a leader exists, is not replaced without cause, and is followed.
 //! - V13: work that would succeed gets to run. V14: no member reports work that does not run.
 //! - Every call returns within its bound. `shutdown` leaves no task, no lock and no listener behind.
-//! - A member that stalls does not report that it is healthy. One that reports that it is ready is:
-//!   a quorum of disks knows its own, a leader has sent it a heartbeat, and a quorum has answered it
-//!   since its start. Without faults every member becomes ready, and no condition lasts.
+//! - A stalled member does not report itself healthy. A member reports ready only if a quorum of
+//!   disks lists its disk, a leader has sent it a heartbeat, and a quorum has answered it since its
+//!   start. Without faults every member becomes ready, and its conditions clear.
 //!
-//! The same seed gives the same run ([`Report::fingerprint`]). [`shrink`] drops from a failing one
-//! what does not matter.
+//! The same seed gives the same run ([`Report::fingerprint`]). [`shrink`] minimizes a failing one.
 
 mod actions;
 mod checker;
@@ -85,7 +84,7 @@ use super::Detail;
 use super::swarm::Report;
 use crate::config::Timing;
 
-/// Runs a seed. With [`Detail::All`] the report holds everything that happened.
+/// Runs a seed. With [`Detail::All`] the report holds the full log.
 #[must_use]
 pub fn run(seed: u64, detail: Detail) -> Report {
     finish(
@@ -108,9 +107,10 @@ pub fn operate(seed: u64, detail: Detail) -> (Report, Actions) {
     (report, actions)
 }
 
-/// Runs a cluster without faults, in which each observer blocks for two promises at every event,
-/// messages take as long as `timing` permits, and the leader's loop is late now and then. V5: it
-/// keeps its lease.
+/// Checks that a leader keeps its lease under load without faults; a failure is reported as V5.
+///
+/// An observer blocks for two lease grants at every event, messages take as long as `timing`
+/// permits, and the leader's loop is sometimes late.
 #[must_use]
 pub fn steady(seed: u64, timing: &Timing, detail: Detail) -> Report {
     let plan = Plan::steady(timing.round_trip_max / 2, timing.promise * 2);

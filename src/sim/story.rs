@@ -1,5 +1,5 @@
-//! Stories: scripted, deterministic runs of a [`Cluster`](super::Cluster), with their output in the
-//! script.
+//! Scripted, deterministic scenarios (*stories*) for a [`Cluster`](super::Cluster), which serve as
+//! golden tests.
 //!
 //! ```text
 //! # 7. A node that was isolated returns. Nobody campaigns against a living leader.
@@ -14,10 +14,10 @@
 //! expect elections = 0 since mark
 //! ```
 //!
-//! One command a line; `#` begins a comment. What the nodes did follows each command, a line each
-//! after `|`, in the one notation ([`crate::event::notation`]): [`Story::tell`] writes those lines,
-//! and whoever keeps them compares. The commands are in [`Story::parse`]. Every property that the
-//! simulator knows is checked after every step.
+//! A script has one command per line, and `#` begins a comment. [`Story::parse`] lists the
+//! commands. [`Story::tell`] runs a script, and inserts the nodes' events below each command, as
+//! lines that begin with `|` (see [`crate::event::notation`]). Compare that text with the stored
+//! file to detect changes. All safety rules are checked after every step.
 
 pub(crate) mod command;
 mod diff;
@@ -37,17 +37,17 @@ use super::Violation;
 use crate::observer::{Observer, Propagator};
 use crate::types::NodeId;
 
-/// How the lines of output begin.
+/// The prefix of output lines.
 const OUTPUT: char = '|';
 
-/// A script that has been read.
+/// A parsed scenario script.
 #[derive(Debug)]
 pub struct Story {
     setting: Setting,
     lines: Vec<Line>,
 }
 
-/// A line of a script: its text, and what it orders.
+/// A line of a script, with its command if it has one.
 #[derive(Debug)]
 struct Line {
     number: usize,
@@ -55,105 +55,103 @@ struct Line {
     command: Option<Command>,
 }
 
-/// What came of a story.
+/// The output and the failures of a story, from [`Story::tell`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Told {
     /// The script with the output below each command.
     pub text: String,
-    /// Expectations that were not met, in order; a property that did not hold ends the story.
+    /// The unmet expectations in order, and last any violation of a rule, which ends the story.
     pub failures: Vec<Failure>,
 }
 
-/// What a story came to.
+/// The result of [`Story::run`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outcome {
-    /// The property that did not hold, if one did not.
+    /// The first violation of a rule, if any.
     pub violation: Option<Violation>,
-    /// A hash of everything that happened.
+    /// A hash of all events and inputs.
     pub fingerprint: u64,
 }
 
-/// Something that a story expected, and that was not so.
+/// An unmet expectation or a violated rule in a story.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {text}")]
 pub struct Failure {
-    /// The line of the command.
+    /// The line number of the command, from 1.
     pub line: usize,
-    /// What was expected and what was seen, or the property that did not hold.
+    /// The expected and the actual state, or the violation.
     pub text: String,
 }
 
 impl Story {
-    /// Reads a script; output that it already contains is dropped. `file` is named in errors.
+    /// Parses a script, and drops any output lines in it. `file` is used in error messages.
     ///
-    /// - Setting, before everything else: `nodes a b c`, `founders a b` (the others can be added),
-    ///   `seed 7`,
-    ///   `timing heartbeat=50ms election=150ms..300ms promise=150ms promise_max=5s slot=15ms drift=10000ppm`,
-    ///   `priority a 200`, `trust refused`, `volatile` (the stores forget at a restart),
-    ///   `stray c cluster=other heartbeat=100ms` (c is configured so).
-    /// - Processes: `start a b`, `restart a`, `crash a` (its machine refuses connections from then
-    ///   on), `vanish a` (the machine is gone: silence), `wipe a` (crash, and an empty disk),
-    ///   `lose a` (the same, unless too many disks are lost already), `restore a` (crash, and what
-    ///   the disk held before its last start), `pause a 500ms`, `shutdown a`,
-    ///   `retime promise_max=1s` (for the next starts), `boot a 3s 9000ppm` (what the clock of a
-    ///   machine shows on which nothing runs).
-    /// - Links: `cut a -> b` (one way), `cut a - b`, `cut a b - c d e` (each with each), `cut a`
-    ///   (from all), `cut all`, `heal` in the same forms or alone, `stall a - b` (connections
-    ///   stand, nothing passes), `open a - b` (neither cut nor stalled), `delay a -> b 20ms`,
+    /// - Settings, before all other commands: `nodes a b c`, `founders a b` (the bootstrap members;
+    ///   the others can be added), `seed 7`, `timing heartbeat=50ms election=150ms..300ms` (also
+    ///   `promise=150ms`, `promise_max=5s`, `slot=15ms`, `drift=10000ppm`), `priority a 200`,
+    ///   `trust refused`, `volatile` (storage is empty after a restart),
+    ///   `stray c cluster=other heartbeat=100ms` (misconfigures c).
+    /// - Processes: `start a b`, `restart a`, `crash a` (its host refuses connections), `vanish a`
+    ///   (its host goes silent), `wipe a` (crash, and an empty disk), `lose a` (the same, unless
+    ///   too many disks are lost already), `restore a` (crash, and the disk as it was before its
+    ///   last start), `pause a 500ms`, `shutdown a`, `retime promise_max=1s` (for later starts),
+    ///   `boot a 3s 9000ppm` (the clock reading and drift of a host that is down).
+    /// - Links: `cut a -> b` (one way), `cut a - b`, `cut a b - c d e` (between two sets), `cut a`
+    ///   (from all), `cut all`, `heal` in the same forms or alone, `stall a - b` (drops messages,
+    ///   but connections stay open), `open a - b` (neither cut nor stalled), `delay a -> b 20ms`,
     ///   `loss a -> b 0.3`, `duplicate a -> b 1`,
-    ///   `link all delay=1ms..5ms loss=0.1 duplicate=0.1 tail=0.1 tail_max=1s` (all of it),
-    ///   `reset a -> b` (the outbound connection of a breaks), `refuse a -> b` (and a firewall
-    ///   refuses the next).
+    ///   `link all delay=1ms..5ms loss=0.1 duplicate=0.1 tail=0.1 tail_max=1s` (sets all options),
+    ///   `reset a -> b` (closes a's outbound connection), `refuse a -> b` (also refuses the
+    ///   reconnect).
     /// - Disks and clocks: `disk a 1s` (a write takes that long),
     ///   `disk a b write=0ms..5ms slow=0.1 slow_max=1s fail=0.1 full=0.1 rot=0.1`, `fail disk a`,
     ///   `heal disk a`, `clock a 9000ppm`.
-    /// - Users: `campaign a`, `resign a`, `transfer a b`, `add a d`, `remove a b` (ordered of a),
-    ///   `proclaim a "x"`, `ask a 5s` (the promise), `work a hold 500ms` (from the next exclusive
-    ///   term on; it ends that long after it was cancelled),
-    ///   `work a elected hold 0ms..1s after 0ms..50ms for 2s` (at the latest, begun so late, done
-    ///   by itself), `idle a`.
+    /// - Users: `campaign a`, `resign a`, `transfer a b`, `add a d`, `remove a b` (sent to a),
+    ///   `proclaim a "x"`, `ask a 5s` (the lease grant to request), `work a hold 500ms` (runs work
+    ///   from the next exclusive term on, which ends that long after it is cancelled),
+    ///   `work a elected hold 0ms..1s after 0ms..50ms for 2s` (`after` delays the start, and `for`
+    ///   ends the work by itself), `idle a`.
     /// - Other: `version a 2`,
     ///   `faults crash=0.01 absence=0ms..1s stray=0.1 truncate=0.1 corrupt=0.1 replay=0.1 replay_max=1s`
-    ///   (in all processes and on all links), `calm` (no new faults: everything that is a member
-    ///   runs, links and disks are quick, what was cut stays cut), `inject a -> b heartbeat term=9`
-    ///   (also `prevote`, `vote`, `resign`, `timeout_now`; with `from=x`, `cluster=x`,
-    ///   `incarnation=3`, `last=1.4`).
-    /// - `require PROPERTY`: a liveness property must hold, if its premises are met. `V1 within 1s`
-    ///   and `V11 within 1s` (an exclusive leader comes), `V2 for 1s` and `V8 for 1s` (it stays),
-    ///   `V3 since mark` (it is the same), `V4 for 1s` (terms do not grow), `V5` (nobody leads),
-    ///   `V6` (whoever can know the leader does), `V7 within 1s` (a transfer is over),
-    ///   `V9 within 1s` (a leader whose disk fails leads no more), `V10` (memory is bounded),
-    ///   `V12 for 1s`, `D2 within 1s` (disks are named).
+    ///   (for all processes and links), `calm` (ends all faults but cut and stalled links, and
+    ///   starts all members), `inject a -> b heartbeat term=9` (also `prevote`, `vote`, `resign`,
+    ///   `timeout_now`; with `from=x`, `cluster=x`, `incarnation=3`, `last=1.4`).
+    /// - `require PROPERTY` checks a liveness rule, if its premises are met: `V1 within 1s` and
+    ///   `V11 within 1s` (an exclusive leader emerges), `V2 for 1s` and `V8 for 1s` (it stays),
+    ///   `V3 since mark` (it is unchanged), `V4 for 1s` (terms do not grow), `V5` (no node leads),
+    ///   `V6` (every node that can learn of the leader has), `V7 within 1s` (a transfer ends),
+    ///   `V9 within 1s` (a leader whose disk fails resigns), `V10` (memory is bounded),
+    ///   `V12 for 1s`, `D2 within 1s` (all disks are admitted).
     /// - Time: `run 300ms`, `run until EXPECTATION [within 2s]`, `mark`.
     /// - `show all`, `show brief` (the default: without what is routine), `show nothing`,
     ///   `show nodes`.
     /// - `expect [not] EXPECTATION [since mark]`: `leader a`, `leader` (any), `no leader`,
     ///   `exclusive a`, `exclusive none`, `term = 1` (the highest), `term a <= 3`,
-    ///   `role a follower`, `follows b a`, `hears b a` (of a, from others), `voted a b`,
-    ///   `amnesiac a`, `members a a b c` (the voters of the committed record, as a knows it),
-    ///   `working a`, `holds a "x"` (committed), `elections [a] = 0` (campaigns), `changes = 1`
-    ///   (leaders elected), `refused b leader_alive` (b refused somebody), `event [a] "text"`,
-    ///   `event [a] "text" before [b] "text"` (the first of each).
+    ///   `role a follower`, `follows b a`, `hears b a` (b has a leader hint for a), `voted a b`,
+    ///   `amnesiac a` (its disk is not admitted), `members a a b c` (the voters of a's committed
+    ///   record), `working a`, `holds a "x"` (committed), `elections [a] = 0` (campaigns),
+    ///   `changes = 1` (leaders elected), `refused b leader_alive` (b refused a request),
+    ///   `event [a] "text"`, `event [a] "text" before [b] "text"` (the first of each).
     ///
     /// # Errors
-    /// [`ParseError`]: where, what was expected and what was found there.
+    /// [`ParseError`] at the first invalid token.
     pub fn parse(file: &str, text: &str) -> Result<Story, ParseError> {
         parse::story(file, text)
     }
 
-    /// Runs it without telling it.
+    /// Runs the story without producing output. Unmet expectations are not reported.
     #[must_use]
     pub fn run(&self) -> Outcome {
         runner::run(self)
     }
 
-    /// Runs it, from the beginning.
+    /// Runs the story, and returns the script with its output, and any failures.
     #[must_use]
     pub fn tell(&self) -> Told {
         runner::run_with_output(self, |_| {})
     }
 
-    /// The same, and shows what each process does to an observer of its own, as
+    /// Like [`tell`](Self::tell), and gives each process its own observer, as
     /// [`Cluster::observe`](super::Cluster::observe) does.
     #[must_use]
     pub fn tell_to<T: Observer + Propagator>(

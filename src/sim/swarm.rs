@@ -1,9 +1,11 @@
-//! Clusters under random faults. Each seed draws its own mix, in which most faults have probability
-//! zero, and runs through phases: chaos, a frozen network with a quorum-connected node, one without,
-//! healed links, and a quiet time with small disturbances.
+//! Swarm testing: runs a cluster under a random mix of faults, and checks that it recovers.
 //!
-//! Whatever a seed does is a command of a [story](super::story), and so is every liveness property that
-//! it requires. [`story`] writes them down as a script, which gives the same run to the last event.
+//! Each seed picks its own mix, in which most faults are disabled. A run has these phases: chaos, a
+//! fixed partition with a quorum-connected node, sometimes one without, healed links, and minor
+//! disturbances.
+//!
+//! Every fault and every liveness check is a command of a [story](super::story). [`story`] prints
+//! them as a script that reproduces the run exactly.
 
 use std::fmt;
 
@@ -23,28 +25,28 @@ use crate::types::NodeId;
 use self::chaos::Chaos;
 use self::mix::Mix;
 
-/// What a run came to.
+/// The result of running one seed.
 #[derive(Debug, Clone)]
 pub struct Report {
-    /// Its seed.
+    /// The seed of the run.
     pub seed: u64,
-    /// A hash of everything that happened: the same seed gives the same.
+    /// A hash of all events and inputs. The same seed gives the same hash.
     pub fingerprint: u64,
-    /// How many inputs the nodes took.
+    /// The number of node inputs, or of task polls in the full-stack simulator.
     pub steps: u64,
-    /// The property that did not hold, if one did not.
+    /// The first violation of a rule, if any.
     pub violation: Option<Violation>,
-    /// Terms that had a leader.
+    /// The number of terms that had a leader.
     pub elections: usize,
-    /// Terms with an exclusive leader.
+    /// The number of terms that had an exclusive leader.
     pub exclusive: usize,
-    /// Records that were committed.
+    /// The number of committed records.
     pub commits: usize,
-    /// Disks that were lost.
+    /// The number of disks that were lost.
     pub wipes: usize,
-    /// What was measured.
+    /// The liveness measurements.
     pub figures: Figures,
-    /// The log, in the detail that was asked for.
+    /// The log lines, at the requested [`Detail`].
     pub log: Vec<String>,
 }
 
@@ -63,19 +65,18 @@ impl fmt::Display for Report {
     }
 }
 
-/// Which faults a mix prefers.
+/// The family of faults on which a run concentrates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bias {
-    /// None: any fault may be part of it.
+    /// No bias: any fault may occur.
     None,
-    /// Transfers, resignations, reset connections and clocks: what promises must survive.
+    /// Faults that stress lease grants: transfers, resignations, connection resets and clock drift.
     Promises,
-    /// The same while leaders change the interval of their heartbeats all the time (E10).
+    /// As `Promises`, while leaders keep changing their heartbeat interval (E10).
     Pace,
-    /// Crashes, slow and lost disks: what durability must survive.
+    /// Faults that stress durability: crashes, and slow or lost disks.
     Disks,
-    /// Storage that is empty after a restart. What its documentation does not promise is not
-    /// checked.
+    /// Storage that is empty after a restart. Rules that need durable state are not checked.
     Volatile,
     /// The loss of every tenth message and nothing else, for a thousand election timeouts (V12).
     Losses,
@@ -90,7 +91,7 @@ impl Bias {
         matches!(self, Bias::Promises | Bias::Pace)
     }
 
-    /// Its name in commands: `promises`.
+    /// The name of the bias on the command line, such as `promises`.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {
@@ -104,7 +105,7 @@ impl Bias {
     }
 }
 
-/// Runs a seed. With [`Detail::All`] the report holds everything that happened.
+/// Runs a seed. With [`Detail::All`] the report holds the full log.
 #[must_use]
 pub fn run(seed: u64, bias: Bias, detail: Detail) -> Report {
     let Swarm { mut engine, .. } = Swarm::run(seed, bias, detail);
@@ -113,7 +114,7 @@ pub fn run(seed: u64, bias: Bias, detail: Detail) -> Report {
 }
 
 impl Report {
-    /// What can be told from the cluster alone.
+    /// A report with the fields that the cluster itself tracks.
     pub(super) fn of(seed: u64, cluster: &mut Cluster) -> Report {
         let Counts { exclusive, elections, commits } = cluster.checker().counts();
         Report {
@@ -131,8 +132,8 @@ impl Report {
     }
 }
 
-/// Shows what the nodes of a seed do, through chaos and healing, to an observer of each start, as
-/// [`Cluster::observe`] does. No property ends the run: for whoever judges by what is exported.
+/// Runs the chaos and healing phases of a seed with an observer for each process, as in
+/// [`Cluster::observe`]. No rule is checked: this is for testing exported telemetry.
 pub fn observe<T: Observer + Propagator>(
     seed: u64,
     bias: Bias,
@@ -144,7 +145,7 @@ pub fn observe<T: Observer + Propagator>(
     let _ = swarm.chaos_and_heal(setup);
 }
 
-/// The run of a seed as a story. It gives the same events, and the same violation if there is one.
+/// Returns a seed's run as a story script, which reproduces its events and any violation.
 #[must_use]
 pub fn story(seed: u64, bias: Bias) -> String {
     let swarm = Swarm::run(seed, bias, Detail::Hash);
@@ -157,23 +158,22 @@ pub fn story(seed: u64, bias: Bias) -> String {
     format!("# Seed {seed}, bias {}: {outcome}.\n{script}", bias.code())
 }
 
-/// The setting of a seed and what was done in it, up to the violation.
+/// The setting of a seed, its commands up to any violation, and that violation.
 pub(super) fn script(seed: u64, bias: Bias) -> (Setting, Vec<Command>, Option<Violation>) {
     let swarm = Swarm::run(seed, bias, Detail::Hash);
     let violation = swarm.engine.cluster.violation().cloned();
     (swarm.setting, swarm.script, violation)
 }
 
-/// A seed's run.
 struct Swarm {
     setting: Setting,
     engine: Engine,
     chaos: Chaos,
-    /// What was done.
+    /// The commands executed so far.
     script: Vec<Command>,
 }
 
-/// Nothing more is to be done: a property did not hold.
+/// A rule was violated, which ends the run.
 struct Violated;
 
 impl Swarm {
@@ -184,7 +184,7 @@ impl Swarm {
         swarm
     }
 
-    /// Everything is in its place, and nothing runs yet.
+    /// Creates a run with no process started, and returns it with its setup commands.
     fn new(seed: u64, bias: Bias, detail: Detail) -> (Swarm, Vec<Command>) {
         let Mix { setting, setup, chaos } = mix::draw(seed, bias);
         let Ok(engine) = Engine::new(&setting, detail) else {

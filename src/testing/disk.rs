@@ -8,7 +8,7 @@ use crate::storage::memory::VolatileStorage;
 use crate::storage::{Storage, StorageError};
 use crate::types::GroupId;
 
-/// Clones are the same disk.
+/// A shared handle to a member's disk.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Disk {
     states: Arc<Mutex<VolatileStorage>>,

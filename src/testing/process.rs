@@ -18,12 +18,12 @@ use tokio::time::Instant;
 use crate::clock::{self, Clock, Errand, Simulated};
 use crate::types::Time;
 
-/// What all processes of a cluster share.
+/// The runtime, clock and random numbers that all processes of a cluster share.
 #[derive(Debug)]
 pub(super) struct Host {
     runtime: Handle,
-    /// One reading of tokio's clock and of the machine's. Protocol time counts on from it, so that
-    /// spans and journals show the time of the start plus the virtual time since.
+    /// Simultaneous readings of tokio's clock and the system's. Protocol time counts from here, so
+    /// that spans and journals show the real start time plus the virtual time since.
     origin: (Instant, Time),
     random: Mutex<Xoshiro256PlusPlus>,
     /// The first panic in any process.
@@ -80,7 +80,7 @@ impl Process {
         Arc::new(Process { state, tasks: Mutex::default() })
     }
 
-    /// The clock by which a member's tasks and threads become tasks of this process.
+    /// A clock that spawns a member's tasks and threads as tasks of this process.
     pub(super) fn clock(self: &Arc<Process>) -> Clock {
         Clock::simulated(self.clone())
     }
@@ -89,12 +89,12 @@ impl Process {
         self.state.paused_until.fetch_max((self.now() + length).0, Ordering::AcqRel);
     }
 
-    /// When its pause ends, if it is paused.
+    /// The end of the pause, if the process is paused.
     pub(super) fn resumes_at(&self) -> Option<Time> {
         self.state.resumes_at()
     }
 
-    /// No task is polled again. Returns them: each ends once its future has been dropped.
+    /// Aborts all tasks, and returns their handles. Each completes once its future is dropped.
     pub(super) fn kill(&self) -> Vec<JoinHandle<()>> {
         self.state.is_dead.store(true, Ordering::Release);
         let tasks = std::mem::take(&mut *lock(&self.tasks));

@@ -32,11 +32,11 @@ impl Work {
 pub(super) struct Service {
     pub(super) process: Arc<Process>,
     pub(super) elector: Elector,
-    /// Stands for SIGTERM.
+    /// Cancelled to simulate SIGTERM.
     pub(super) signal: CancellationToken,
     /// Cancelled when the main loop has returned, or was killed.
     pub(super) ended: CancellationToken,
-    /// What the main loop has returned.
+    /// The result of the main loop.
     pub(super) result: Mutex<Option<Result<(), LeadError>>>,
 }
 
@@ -67,8 +67,8 @@ impl Service {
         service
     }
 
-    /// Records a panic at once: `while_leader_until` holds it back while the member leaves, and the
-    /// test may end meanwhile.
+    /// Runs the work, and records a panic at once: `while_leader_until` holds it back while the
+    /// member shuts down, and the test may end meanwhile.
     async fn work(&self, work: &Work, lead: Leadership) -> Result<(), BoxError> {
         let Some(function) = lock(&work.function).clone() else { return pending().await };
         work.begun.notify_waiters();

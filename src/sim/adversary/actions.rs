@@ -1,4 +1,4 @@
-//! What an adversary does, and to whom.
+//! The faults and commands that the adversary applies to a node.
 
 use std::time::Duration;
 
@@ -11,58 +11,50 @@ use crate::sim::check::arithmetic::majority;
 use crate::sim::cluster::options::LinkOptions;
 use crate::types::Time;
 
-/// One thing that it does.
+/// A fault or a command, applied to one target node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
-    /// The process ends, peers are told, and another starts some time later.
+    /// Kills the process, which closes its connections, and restarts it later.
     Crash,
-    /// The machine falls silent, and starts some time later.
+    /// Powers the host off without closing connections, and restarts it later.
     Vanish,
-    /// The process ends and the next one starts at once.
+    /// Kills the process, and restarts it at once.
     Restart,
-    /// The process is paused.
     Pause,
-    /// All its links are cut and its connections reset. It lives.
+    /// Cuts all links of the node, and resets the connections to it.
     Isolate,
-    /// The same, after all other links were healed.
+    /// Heals all links, and then isolates the node.
     IsolateOnly,
-    /// The same to some of the others only.
+    /// Isolates the node from a random subset of its peers.
     IsolatePartly,
-    /// Nothing reaches it.
     CutInbound,
-    /// Nothing leaves it.
     CutOutbound,
-    /// Nothing passes between it and one other.
+    /// Cuts the link to one random peer, in both directions.
     CutOneLink,
-    /// All links are as they were.
+    /// Restores all links.
     Heal,
-    /// Every message to and from it takes long.
+    /// Delays every message to and from the node.
     Delay,
-    /// A firewall refuses connections to it: false evidence that it is dead.
+    /// Refuses connections to the node, as a firewall would: false evidence of a crash.
     RefuseFalsely,
-    /// Order it to campaign.
     Campaign,
-    /// Order it to resign.
     Resign,
-    /// Order it to transfer its leadership.
     Transfer,
-    /// Order it to shut down; a process starts again later.
+    /// Shuts the node down, and restarts it later.
     Shutdown,
-    /// Ask for the longest promise, at once.
+    /// Makes the node request the longest lease grant, with an immediate heartbeat.
     AskLong,
-    /// Ask for the shortest.
+    /// As `AskLong`, for the shortest lease grant.
     AskShort,
-    /// Send heartbeats now.
     Heartbeat,
-    /// Proclaim something.
     Proclaim,
-    /// The disk is replaced by an empty one.
+    /// Replaces the disk with an empty one.
     Wipe,
-    /// The disk is slow for a while.
+    /// Turns slow writes on or off.
     SlowDisk,
-    /// All clocks get new rates, each as far off as it may be.
+    /// Sets each clock to the fastest, the slowest or the exact rate, at random.
     SkewClocks,
-    /// Its clock runs as slowly as it may, and all others as fast.
+    /// Makes the node's clock as slow as the drift bound allows, and all others as fast.
     SkewAgainst,
 }
 
@@ -94,18 +86,18 @@ pub(super) const ACTIONS: [Action; 25] = [
     Action::SkewAgainst,
 ];
 
-/// To whom.
+/// The node to which an action is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Target {
-    /// The node that pulled the trigger.
+    /// The node that caused the trigger.
     Itself,
-    /// Any other.
+    /// A random other node.
     Other,
-    /// Another leader, or this one, or anybody.
+    /// A leader, preferably another node. A random other node if there is no leader.
     Leader,
-    /// Another that does not lead.
+    /// Another node that is not a leader.
     Follower,
-    /// Everybody else, one after the other.
+    /// All other nodes.
     Others,
 }
 
@@ -171,8 +163,7 @@ impl Adversary {
         self.schedule_start(later, at);
     }
 
-    /// D2 and D4: a disk may be lost once the cluster is founded, and while the others still
-    /// suffice to name it.
+    /// D2 and D4: wipes the disk only after bootstrap, and if a quorum remains to admit a new one.
     fn wipe(&mut self, at: usize) {
         let nodes = self.cluster.len();
         let admitted = |at: usize| self.cluster.is_admitted(at);
@@ -199,7 +190,7 @@ impl Adversary {
                 }
             }
             Action::IsolatePartly => {
-                // Who keeps its connection keeps its promise.
+                // A peer whose connection stays open keeps honoring its lease grant.
                 for other in others {
                     if self.rng.chance(0.6) {
                         self.cluster.partition(at, other);
@@ -228,7 +219,7 @@ impl Adversary {
         }
     }
 
-    /// What was sent arrives, up to three timeouts later.
+    /// Delays the node's messages by up to three times `promise`, until the next heal.
     fn delay_messages(&mut self, at: usize) {
         let longest = self.random_duration(3.0);
         for other in 0..self.cluster.len() {
@@ -242,7 +233,7 @@ impl Adversary {
     }
 
     fn refuse_falsely(&mut self, at: usize) {
-        // Where a refusal proves a death, nobody may lie about it.
+        // With `trust_connection_refused` a refusal proves a crash, so a false one is not allowed.
         if self.trusts_refused {
             return;
         }
@@ -288,7 +279,7 @@ impl Adversary {
         self.cluster.input(at, input);
     }
 
-    /// Some time up to `promises` times the promise.
+    /// A random duration of up to `promises` times the length of a lease grant.
     pub(super) fn random_duration(&mut self, promises: f64) -> Duration {
         self.promise.mul_f64(promises * self.rng.fraction())
     }
@@ -297,7 +288,7 @@ impl Adversary {
         self.cluster.now() + self.random_duration(promises)
     }
 
-    /// A rate that is as far off as it may be, or none.
+    /// The fastest, the slowest or the exact clock rate, in parts per million.
     pub(super) fn extreme_rate(&mut self) -> i32 {
         [-self.drift, self.drift, 0][self.rng.index(3)]
     }

@@ -1,17 +1,17 @@
-//! Which action follows which trigger: known ways to break a lease, and random ones.
+//! The adversary's reactions to triggers: known ways to break a lease, and random ones.
 
 use super::actions::{ACTIONS, Action, Target};
 use super::triggers::Trigger;
 use crate::sim::rng::Rng;
 
-/// After that trigger do that, with some probability and after a while.
+/// An action that follows a trigger, with some probability and after a random delay.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Reaction {
     pub(super) trigger: Trigger,
     pub(super) action: Action,
     pub(super) target: Target,
     pub(super) probability: f64,
-    /// The longest wait, in promises.
+    /// The maximum delay, in multiples of the length of a lease grant.
     pub(super) wait: f64,
 }
 
@@ -35,11 +35,10 @@ const TARGETS: [Target; 5] =
     [Target::Itself, Target::Other, Target::Leader, Target::Follower, Target::Others];
 const WAITS: [f64; 5] = [0.0, 0.05, 0.3, 1.0, 2.0];
 
-/// A known chain, as reactions.
+/// A known attack. Each row has the fields of a [`Reaction`], in order.
 type Plan = &'static [(Trigger, Action, Target, f64, f64)];
 
-/// Three leaders within one promise: each is isolated as soon as it is elected, and the other
-/// links are healed.
+/// Three leaders within one lease grant: each is isolated once elected, and the other links heal.
 const THREE_LEADERS: Plan = &[
     (Trigger::Exclusive, Action::IsolateOnly, Target::Itself, 0.8, 0.5),
     (Trigger::Elected, Action::IsolateOnly, Target::Itself, 0.7, 0.1),
@@ -53,14 +52,14 @@ const RESIGN_AT_ONCE: Plan = &[
     (Trigger::LeadershipEnded, Action::Campaign, Target::Other, 0.7, 0.05),
     (Trigger::Exclusive, Action::Isolate, Target::Itself, 0.7, 0.3),
 ];
-/// Voters restart right after a promise, while the leader that has it cannot be reached.
+/// Voters restart right after granting a lease, while its holder is unreachable.
 const RESTART_AFTER_GRANT: Plan = &[
     (Trigger::PromiseGiven, Action::Restart, Target::Itself, 0.1, 0.0),
     (Trigger::Exclusive, Action::Isolate, Target::Itself, 0.5, 0.5),
     (Trigger::Started, Action::Campaign, Target::Other, 0.5, 0.6),
     (Trigger::Started, Action::Campaign, Target::Itself, 0.5, 0.6),
 ];
-/// A transfer, and one of its sides dies or is isolated.
+/// One side of a transfer crashes or is isolated.
 const BROKEN_TRANSFER: Plan = &[
     (Trigger::Exclusive, Action::Transfer, Target::Itself, 0.7, 0.3),
     (Trigger::Established, Action::Transfer, Target::Itself, 0.3, 0.1),
@@ -69,14 +68,14 @@ const BROKEN_TRANSFER: Plan = &[
     (Trigger::TransferSent, Action::Crash, Target::Other, 0.3, 0.02),
     (Trigger::Elected, Action::Isolate, Target::Itself, 0.3, 0.1),
 ];
-/// A leader that a minority still believes in is deposed, and its successor hands over at once: the
-/// candidate asks a voter whose promise is to the first, and has heard nothing of the second.
+/// A leader that a minority still follows is deposed, and its successor transfers at once. The
+/// candidate then asks a voter that granted a lease to the first leader and never saw the second.
 const TRANSFER_PAST_A_PROMISE: Plan = &[
     (Trigger::Exclusive, Action::IsolatePartly, Target::Itself, 0.8, 0.3),
     (Trigger::Campaigns, Action::CutOneLink, Target::Itself, 0.7, 0.0),
     (Trigger::Established, Action::Transfer, Target::Itself, 0.7, 0.02),
 ];
-/// A leader is deposed while its work goes on, and has a vote to give.
+/// A leader is deposed while its work still runs, and is then asked for its vote.
 const DEPOSED_WORKING: Plan = &[
     (Trigger::Exclusive, Action::IsolatePartly, Target::Itself, 0.7, 0.5),
     (Trigger::Elected, Action::Heal, Target::Itself, 0.6, 0.1),
@@ -91,7 +90,7 @@ const ISOLATED_CANDIDATE: Plan = &[
     (Trigger::Exclusive, Action::Campaign, Target::Others, 0.3, 0.4),
     (Trigger::LeadershipEndedWorking, Action::Campaign, Target::Other, 0.7, 0.1),
 ];
-/// Promises grow and shrink, and voters restart in between.
+/// Lease grants grow and shrink, and voters restart in between.
 const ADAPTIVE: Plan = &[
     (Trigger::Established, Action::AskLong, Target::Itself, 0.7, 0.2),
     (Trigger::Exclusive, Action::AskShort, Target::Itself, 0.5, 0.5),
@@ -99,7 +98,7 @@ const ADAPTIVE: Plan = &[
     (Trigger::PromiseGiven, Action::Restart, Target::Itself, 0.05, 0.0),
     (Trigger::PromiseGiven, Action::Isolate, Target::Leader, 0.05, 0.1),
 ];
-/// A long promise, and then a new leader that asks for a short one.
+/// A long lease grant, and then a new leader that requests a short one.
 const LONG_THEN_SHORT: Plan = &[
     (Trigger::Established, Action::AskLong, Target::Itself, 0.6, 0.05),
     (Trigger::Exclusive, Action::IsolateOnly, Target::Itself, 0.7, 1.0),
@@ -107,7 +106,7 @@ const LONG_THEN_SHORT: Plan = &[
     (Trigger::Elected, Action::Resign, Target::Itself, 0.3, 0.3),
     (Trigger::LeadershipEnded, Action::Campaign, Target::Other, 0.5, 0.1),
 ];
-/// Disks are lost right after they promised.
+/// Disks are lost right after their nodes granted a lease.
 const LOST_DISK: Plan = &[
     (Trigger::Established, Action::AskLong, Target::Itself, 0.5, 0.05),
     (Trigger::PromiseGiven, Action::Wipe, Target::Itself, 0.03, 0.1),
@@ -124,7 +123,6 @@ const CLOCKS: Plan = &[
     (Trigger::VoteGivenEarly, Action::SkewAgainst, Target::Leader, 0.3, 0.1),
     (Trigger::LeadershipEndedWorking, Action::SkewClocks, Target::Itself, 0.5, 0.1),
 ];
-/// Old answers arrive late.
 const LATE_REPLIES: Plan = &[
     (Trigger::Exclusive, Action::Delay, Target::Itself, 0.6, 0.2),
     (Trigger::Elected, Action::Delay, Target::Itself, 0.3, 0.0),
@@ -132,7 +130,6 @@ const LATE_REPLIES: Plan = &[
     (Trigger::Exclusive, Action::CutOutbound, Target::Itself, 0.3, 0.3),
     (Trigger::Exclusive, Action::Heartbeat, Target::Itself, 0.5, 0.5),
 ];
-/// False evidence that a leader is dead.
 const FALSE_EVIDENCE: Plan = &[
     (Trigger::Exclusive, Action::RefuseFalsely, Target::Itself, 0.7, 0.5),
     (Trigger::Elected, Action::RefuseFalsely, Target::Itself, 0.4, 0.1),
@@ -155,7 +152,7 @@ const PLANS: [Plan; 13] = [
     FALSE_EVIDENCE,
 ];
 
-/// Up to three known plans, and some random reactions.
+/// Picks up to three known plans, and up to five random reactions.
 pub(super) fn draw(rng: &mut Rng) -> Vec<Reaction> {
     let mut drawn = Vec::new();
     for _ in 0..[0, 1, 1, 2, 2, 3][rng.index(6)] {

@@ -1,5 +1,4 @@
-//! What an adversary reacts to: the events at which a fault does most harm. And a count of the rare
-//! chains of them that a run has met.
+//! The events that the adversary reacts to, and counters of rare sequences of them.
 
 use std::time::Duration;
 
@@ -8,49 +7,42 @@ use crate::message::{ReplyBody, RequestKind};
 use crate::node::Output;
 use crate::types::Time;
 
-/// What a node has just done. The adversary reacts once the messages of that step have left.
+/// A kind of event on a node. The adversary reacts after the messages of that step are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Trigger {
-    /// A process started.
     Started,
-    /// It campaigns, in a term of its own.
+    /// The node became a candidate.
     Campaigns,
-    /// It has won its election.
     Elected,
-    /// Its no-op is committed.
     Established,
-    /// It leads exclusively.
     Exclusive,
-    /// It answers a heartbeat with a promise.
+    /// The node granted a lease in its reply to a heartbeat.
     PromiseGiven,
-    /// It votes, and has promised nothing to another.
+    /// The node voted, with no lease grant to another node in force.
     VoteGiven,
-    /// It votes, and says for how long it has promised to follow another.
+    /// The node voted, and reported the time left of a lease grant to another node.
     VoteGivenEarly,
-    /// It has evidence against its leader.
+    /// The node found evidence that its leader crashed.
     EvidenceFound,
-    /// It revokes its guard.
     GuardRevoked,
-    /// `TimeoutNow` leaves.
+    /// The node sent `TimeoutNow`.
     TransferSent,
-    /// It leads no more.
     LeadershipEnded,
-    /// It leads no more, and its work goes on.
+    /// The leadership ended while its work still runs.
     LeadershipEndedWorking,
-    /// A committed record admits its disk.
     DiskAdmitted,
 }
 
-/// What the node at `at` has done.
+/// A trigger that occurred on the node at `at`.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TriggerEvent {
     pub(crate) at: usize,
     pub(crate) trigger: Trigger,
-    /// For how long it has promised to follow.
+    /// The length of the lease grant for [`Trigger::PromiseGiven`], otherwise zero.
     pub(crate) length: Duration,
 }
 
-/// What has happened since the adversary was last asked.
+/// The triggers that the adversary has not handled yet.
 #[derive(Debug, Default)]
 pub(crate) struct TriggerQueue(Vec<TriggerEvent>);
 
@@ -59,12 +51,12 @@ impl TriggerQueue {
         self.0.is_empty()
     }
 
-    /// Gives what was noted in exchange for an empty list.
+    /// Moves the triggers into `empty`, and reuses its allocation.
     pub(crate) fn swap(&mut self, empty: &mut Vec<TriggerEvent>) {
         std::mem::swap(&mut self.0, empty);
     }
 
-    /// Notes what a step of the node at `at` came to.
+    /// Records the triggers in the output of a step of the node at `at`.
     pub(crate) fn record(&mut self, at: usize, out: &Output) {
         for event in &out.events {
             let trigger = match &event.kind {
@@ -112,36 +104,37 @@ impl TriggerQueue {
     }
 }
 
-/// Which rare chains came about, and how often: an adversary that meets none of them proves
-/// nothing.
+/// Counts of the rare event sequences that occurred in a run.
+///
+/// They measure coverage: runs in which none occurs say little about leases.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Chains {
-    /// Elections that were the third within one promise, or a later one.
+    /// Elections with at least two others less than one lease grant earlier.
     three_leaders: u64,
     /// Elections while an earlier leader was still exclusive by its own clock: isolated, and alive.
     rivals: u64,
-    /// Votes of nodes that had promised to follow another for some time yet.
+    /// Votes cast while a lease grant to another node was in force.
     early_grants: u64,
     /// Leaders that were exclusive only after the lease of a former one had ended.
     waits: u64,
-    /// Leaderships that were given up within a tenth of a promise.
+    /// Leaderships that ended within a tenth of a lease grant.
     quick_resignations: u64,
-    /// Processes that started while a promise of the one before still held.
+    /// Restarts while a lease grant of the previous process was in force.
     restarts_owing: u64,
-    /// Transfers of which one side was gone, or isolated, within a promise.
+    /// Transfers followed by a crash or a partition within one lease grant.
     broken_transfers: u64,
     /// Leaders that stepped down with work running.
     left_working: u64,
     /// Votes of such a node before its own lease was over.
     votes_owing_itself: u64,
-    /// Leaders elected while longer promises than theirs held for earlier ones.
+    /// Leaders elected while longer lease grants to earlier leaders were in force.
     short_after_long: u64,
-    /// Disks lost while their promises held.
+    /// Disks lost while their lease grants were in force.
     wipes_owing: u64,
 }
 
 impl Chains {
-    /// Each with its name.
+    /// Returns each count with its description.
     #[must_use]
     pub fn all(&self) -> [(&'static str, u64); 11] {
         [
@@ -159,7 +152,7 @@ impl Chains {
         ]
     }
 
-    /// Adds those of another run.
+    /// Adds the counts of another run.
     pub fn add(&mut self, other: &Chains) {
         self.three_leaders += other.three_leaders;
         self.rivals += other.rivals;
@@ -175,17 +168,15 @@ impl Chains {
     }
 }
 
-/// What is remembered of a run to tell its chains.
+/// Counts [`Chains`] from the triggers of a run.
 #[derive(Debug)]
 pub(super) struct ChainCounter {
     promise: Duration,
     pub(super) chains: Chains,
     elected: Vec<Time>,
-    /// By node.
     nodes: Vec<NodeHistory>,
 }
 
-/// What is remembered of a node.
 #[derive(Debug, Clone, Copy, Default)]
 struct NodeHistory {
     elected: Option<Time>,
@@ -195,13 +186,13 @@ struct NodeHistory {
     handed_over: Option<Time>,
 }
 
-/// What the rest of the cluster looks like at a trigger.
+/// The state of the cluster at a trigger.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Context {
     pub(super) now: Time,
-    /// Whether another leads exclusively by its own clock.
+    /// Whether another node is the exclusive leader by its own clock.
     pub(super) rival: bool,
-    /// When the work that runs here ends at the latest.
+    /// The latest end of the node's exclusive work, in true time.
     pub(super) works_until: Time,
     /// Whether the new leader must wait for the lease of a former one.
     pub(super) must_wait: bool,
@@ -266,7 +257,7 @@ impl ChainCounter {
         }
     }
 
-    /// Something was cut off, or ended.
+    /// Records a crash or a partition.
     pub(super) fn record_fault(&mut self, now: Time) {
         let recent =
             |node: &NodeHistory| node.handed_over.is_some_and(|then| then + self.promise > now);
@@ -276,7 +267,6 @@ impl ChainCounter {
         }
     }
 
-    /// A disk was lost.
     pub(super) fn record_wipe(&mut self, now: Time, at: usize) {
         self.chains.wipes_owing += u64::from(self.nodes[at].promised_until > now);
     }

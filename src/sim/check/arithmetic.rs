@@ -1,5 +1,4 @@
-//! Majorities and clocks, counted apart from the machine's own counting: a net that shared it would
-//! share its faults.
+//! Quorum and clock arithmetic, written apart from the node's so that they share no bugs.
 
 use std::time::Duration;
 
@@ -13,20 +12,20 @@ pub(crate) fn majority(voters: usize) -> usize {
     (1..=voters).find(|count| 2 * count > voters).unwrap_or(1)
 }
 
-/// What a leader may count on when `promised` was given for something that it sent at `sent`.
+/// The end of a lease grant on the leader's clock, for a heartbeat sent at `sent`.
 pub(super) fn lease_end(timing: &Timing, sent: Time, promised: Duration) -> Time {
     let (slow, fast) = rates(timing);
     sent + scaled(promised, slow, fast)
 }
 
-/// How long a stepped-down leader owes itself what was left of its lease; a nanosecond less, for
-/// roundings.
+/// The grant that a former leader must report for the time `left` of its own lease (E5), less one
+/// nanosecond for rounding.
 pub(super) fn owed(timing: &Timing, left: Duration) -> Duration {
     let (slow, fast) = rates(timing);
     scaled(left, fast, slow).saturating_sub(Duration::from_nanos(1))
 }
 
-/// What a majority of `ends` reaches.
+/// The latest time that a majority of `ends` reaches.
 pub(super) fn reached_by_majority(mut ends: Vec<Time>) -> Time {
     ends.sort_unstable();
     ends.reverse();

@@ -1,4 +1,4 @@
-//! Exclusive leaderships in true time: E1, E4, E6, E8, and the order of fencing tokens.
+//! Checks exclusive leadership in true time: E1, E4, E5, E6, E8, and the order of fences (F1).
 
 use std::collections::VecDeque;
 
@@ -11,36 +11,36 @@ use crate::node::Input;
 use crate::sim::cluster::host::Host;
 use crate::types::{NodeId, Term, Time};
 
-/// The exclusive leadership that a host may claim: under `term`, from `begin` until `end`.
+/// An interval of true time in which a host may act as the exclusive leader of `term`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Claim {
     term: Term,
     begin: Time,
     end: Time,
-    /// Whether it is work that still runs, and not the guard.
+    /// Whether the claim comes from running work, rather than from a valid guard.
     work: bool,
 }
 
-/// How many heartbeats of a leader are remembered: far more than any promise can refer to.
+/// The number of heartbeats kept per leader: far more than a lease grant can refer to.
 const SENT_MAX: usize = 4096;
 
-/// What one process may claim as leader, counted again from what it was told.
+/// A leader's lease, recomputed from the replies that it received.
 #[derive(Debug, Default)]
 struct Leadership {
     term: Term,
     elected_at: Time,
-    /// When the heartbeats of this term were sent, on the leader's clock.
+    /// The send time of each heartbeat of this term, on the leader's clock.
     sent: VecDeque<(RequestId, Time)>,
-    /// By node: a new disk owes what the old one promised (D2).
+    /// The end of each node's lease grant. Not by disk: a new disk honors the old one's (D2).
     promised: Vec<(NodeId, Time)>,
-    /// Whether the guard has said no after a yes, or has been revoked.
+    /// Whether the guard has been revoked in this term.
     was_revoked: bool,
     was_exclusive: bool,
 }
 
 impl Leadership {
-    /// When a heartbeat of this term left. It may be answered twice, if it was duplicated on its
-    /// way, and the later answer may promise more: both count from here.
+    /// The send time of a heartbeat of this term. A duplicated heartbeat may be answered twice,
+    /// with a longer grant the second time; both grants count from this time.
     fn sent_at(&self, id: RequestId) -> Option<Time> {
         let at = self.sent.binary_search_by_key(&id, |(id, _)| *id).ok()?;
         Some(self.sent[at].1)
@@ -69,7 +69,7 @@ pub(crate) struct Claims {
     timing: Timing,
     claims: Vec<Vec<Claim>>,
     leaderships: Vec<Leadership>,
-    /// Who was exclusive in which term, in the order in which that began.
+    /// The term and the host of each exclusive leadership, in order of their start.
     exclusive_terms: Vec<(Term, usize)>,
 }
 
@@ -80,18 +80,18 @@ impl Claims {
         Claims { names, timing, claims, leaderships, exclusive_terms: Vec::new() }
     }
 
-    /// How many terms were exclusive.
+    /// The number of terms that had an exclusive leader.
     pub(crate) fn total(&self) -> usize {
         self.exclusive_terms.len()
     }
 
-    /// A process ended, and what it claimed with it.
+    /// Drops the claims of a process that has ended.
     pub(crate) fn ended(&mut self, at: usize) {
         self.claims[at].clear();
         self.leaderships[at] = Leadership::default();
     }
 
-    /// What a host claims after a step, in true time.
+    /// Replaces the host's claims with those of its current lease and work.
     pub(crate) fn published(&mut self, true_time: Time, at: usize, host: &Host) -> Held {
         self.claims[at].clear();
         let Some(process) = &host.process else { return Ok(()) };
@@ -123,7 +123,7 @@ impl Claims {
         }
     }
 
-    /// The violations between two events: claims that overlap (E1), or begin out of order (F1).
+    /// Returns the violations in an interval: claims that overlap (E1), or begin out of order (F1).
     pub(crate) fn time_passes(
         &mut self,
         from: Time,
@@ -222,7 +222,7 @@ impl Claims {
         check_established(step, leadership)
     }
 
-    /// E4 and E5: nothing is released before the guard is revoked and the work has ended.
+    /// E4 and E5: a leader releases its lease only after its guard is revoked and its work ended.
     pub(crate) fn request_leaves(&self, at: usize, request: &Request, host: &Host) -> Held {
         if !matches!(request.body, RequestBody::Resign | RequestBody::TimeoutNow) {
             return Ok(());
@@ -255,7 +255,7 @@ impl Claims {
     }
 }
 
-/// E4 and E6: a guard that has said no stays at no, and a lapsed lease ends the leadership.
+/// E4 and E6: an invalid guard stays invalid, and a lapsed lease ends the leadership.
 fn check_guard_stays_invalid(step: &Step<'_>, leadership: &mut Leadership) -> Held {
     let (term, now) = (step.node.term(), step.now);
     if leadership.term != term {
@@ -278,8 +278,7 @@ fn check_guard_stays_invalid(step: &Step<'_>, leadership: &mut Leadership) -> He
     Ok(())
 }
 
-/// The lease follows from the promises that were acknowledged, counted from the sending of what
-/// they answer.
+/// E1: the lease ends no later than the grants of a quorum, each counted from its heartbeat.
 fn check_lease_is_granted(step: &Step<'_>, leadership: &Leadership) -> Held {
     let Some(lease) = step.node.lease().filter(|_| leadership.term == step.node.term()) else {
         return Ok(());
@@ -301,7 +300,7 @@ fn check_lease_is_granted(step: &Step<'_>, leadership: &Leadership) -> Held {
     Ok(())
 }
 
-/// How many election timeouts a leader may take at most, on disks that were slow before.
+/// The most election timeouts that a leader may take to commit its no-op, after slow writes.
 const ESTABLISH_TIMEOUTS_MAX: u32 = 16;
 
 /// E8: a leader whose no-op is not committed in time resigns.

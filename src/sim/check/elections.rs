@@ -1,4 +1,4 @@
-//! Votes and terms: S1 to S10.
+//! Checks votes and terms: S1 to S11.
 
 use std::collections::BTreeMap;
 
@@ -14,26 +14,24 @@ use crate::record::HardState;
 use crate::sim::cluster::disk::Disk;
 use crate::types::{DiskId, NodeId, Term, Time};
 
-/// An honest term never jumps by this.
+/// A term that jumps by more than this is implausible.
 const TERM_JUMP_MAX: u64 = 1 << 32;
 
-/// What one process has asked for and been granted.
+/// The requests and grants of one process's current pre-vote and vote rounds.
 #[derive(Debug, Default)]
 struct Campaign {
-    /// The term that the pre-vote round asks for, its requests, and who granted.
+    /// The proposed term of the pre-vote round.
     round: Term,
     pre_vote_ids: Vec<RequestId>,
     pre_votes: Vec<NodeId>,
-    /// The term that votes are asked for, the requests, and who granted: when it came, and the end
-    /// of what is owed.
+    /// The term of the vote round.
     term: Term,
     vote_ids: Vec<RequestId>,
     granted: BTreeMap<(NodeId, DiskId), Time>,
-    /// The requests of a life are numbered upward.
+    /// Request ids must increase within one process.
     last_request: RequestId,
 }
 
-/// The history of votes.
 #[derive(Debug)]
 pub(crate) struct Elections {
     votes: BTreeMap<(NodeId, DiskId, Term), NodeId>,
@@ -58,7 +56,7 @@ impl Elections {
         self.floors.remove(&(name.clone(), disk));
     }
 
-    /// How many terms had a leader.
+    /// The number of terms that had a leader.
     pub(crate) fn total(&self) -> usize {
         self.led.len()
     }
@@ -94,7 +92,8 @@ impl Elections {
         Ok(())
     }
 
-    /// Takes note of a grant to this life, for a request of the current round or term.
+    /// Records a grant to this process in its current round. With a vote it records when the
+    /// voter's lease grants to other nodes end.
     fn record_grant(&mut self, step: &Step<'_>, reply: &Reply) {
         let campaign = &mut self.campaigns[step.host];
         if !reply.verdict.is_granted() || reply.to != step.instance() {
@@ -114,7 +113,7 @@ impl Elections {
         }
     }
 
-    /// S10.
+    /// S10: a candidacy follows a successful pre-vote or `TimeoutNow`.
     fn check_new_candidate(&mut self, step: &Step<'_>) -> Held {
         let term = step.node.term();
         let is_transfer = matches!(step.input, Input::Request { request, .. } if request.body == RequestBody::TimeoutNow);
@@ -143,7 +142,7 @@ impl Elections {
         Ok(())
     }
 
-    /// S1, S3 and S7, and the barrier of the lease.
+    /// S1, S3 and S7. E1: the new leader's barrier covers the lease grants that voters reported.
     fn check_new_leader(&mut self, step: &Step<'_>, disk: &Disk, debts: &Debts) -> Held {
         let (term, own) = (step.node.term(), step.instance());
         if let Some(other) = self.led.insert(term, own.clone()) {
@@ -214,7 +213,7 @@ impl Elections {
         }
     }
 
-    /// S2.
+    /// S2: a disk votes at most once in a term.
     fn record_vote(&mut self, node: &NodeId, disk: DiskId, term: Term, candidate: &NodeId) -> Held {
         let floor = self.floors.entry((node.clone(), disk)).or_default();
         *floor = (*floor).max(term);
@@ -236,7 +235,7 @@ impl Elections {
         Ok(())
     }
 
-    /// S2 and S3: a vote that leaves is durable.
+    /// S2 and S3: a vote is durable before it is sent.
     pub(crate) fn reply_leaves(&mut self, leaving: &Leaving<'_>) -> Held {
         let reply = leaving.reply;
         if reply.kind != RequestKind::RequestVote || !reply.verdict.is_granted() {
@@ -316,7 +315,7 @@ fn check_terms_and_votes(step: &Step<'_>) -> Held {
     Ok(())
 }
 
-/// S11.
+/// S11: a request from another cluster, an unknown node or an implausible term changes no state.
 fn check_rejected_requests(step: &Step<'_>) -> Held {
     let Input::Request { request, .. } = step.input else { return Ok(()) };
     let config = step.node.config();
@@ -331,8 +330,8 @@ fn check_rejected_requests(step: &Step<'_>) -> Held {
     Ok(())
 }
 
-/// Who is known is judged by the record that is held, whatever a message claims (S13), and by the
-/// list as long as there is none.
+/// Whether the node's own record lists the sender, whatever the message claims (S13). Without a
+/// record, the configured members count.
 fn is_known(step: &Step<'_>, request: &Request) -> bool {
     match &step.before.state.record {
         Some(mine) => mine.member(&request.from.node).is_some(),
@@ -340,7 +339,7 @@ fn is_known(step: &Step<'_>, request: &Request) -> bool {
     }
 }
 
-/// S9: answering a pre-vote changes nothing, and what forbids a vote for a while raises no term.
+/// S9: answering a pre-vote changes no state, and a temporary refusal does not raise the term.
 fn check_pre_vote_is_pure(step: &Step<'_>) -> Held {
     match step.input {
         Input::Request { request, .. }

@@ -1,4 +1,4 @@
-//! The record and its members: L1 to L6, A1 and D2.
+//! Checks the membership record: L1 to L6, A1, D2 and S13.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,21 +19,21 @@ const FIRST: RecordId = RecordId { term: Term(0), index: 0 };
 #[derive(Debug, Default)]
 pub(crate) struct Records {
     contents: BTreeMap<RecordId, Arc<Record>>,
-    /// What leaders of this cluster created.
+    /// The records that leaders of this cluster created.
     created: BTreeSet<RecordId>,
-    /// What each disk has ever held, and whether it could vote then.
+    /// Every record that each disk has held, and whether the disk was admitted at the time.
     held: BTreeMap<(NodeId, DiskId), BTreeSet<(RecordId, bool)>>,
     newest_held: BTreeMap<(NodeId, DiskId), RecordId>,
     committed: BTreeSet<RecordId>,
     /// The record with which each leader was elected.
     elected_with: BTreeMap<Term, RecordId>,
     adopted: BTreeMap<usize, RecordId>,
-    /// By which leader in which term a member without a vote was heard, and its disk.
+    /// The non-voters that have acknowledged a heartbeat: leader, term, non-voter and its disk.
     non_voters: BTreeSet<(usize, Term, NodeId, DiskId)>,
 }
 
 impl Records {
-    /// How many records were committed.
+    /// The number of committed records.
     pub(crate) fn total(&self) -> usize {
         self.committed.len()
     }
@@ -42,7 +42,7 @@ impl Records {
         self.newest_held.remove(&(name.clone(), disk));
     }
 
-    /// A disk holds that state.
+    /// Records a durable state. L2: the record on a disk never decreases.
     pub(crate) fn written(&mut self, name: &NodeId, state: &HardState) -> Held {
         let Some(id) = state.last() else { return Ok(()) };
         let disk = (name.clone(), state.disk);
@@ -91,7 +91,7 @@ impl Records {
         Ok(())
     }
 
-    /// S13: whatever a node holds was created by a leader of this cluster, or is the first one.
+    /// S13: a node holds only the first record, or one that a leader of this cluster created.
     fn check_origin(&mut self, step: &Step<'_>) -> Held {
         for event in &step.out.events {
             if let EventKind::RecordAppended { id, .. } = &event.kind {
@@ -107,7 +107,7 @@ impl Records {
         Ok(())
     }
 
-    /// L1.
+    /// L1: records with the same id have the same content.
     fn check_content(&mut self, record: &Arc<Record>) -> Held {
         let known = self.contents.entry(record.id).or_insert_with(|| record.clone());
         if Arc::ptr_eq(known, record) {
@@ -117,7 +117,7 @@ impl Records {
         Ok(())
     }
 
-    /// Whether a record is `ancestor`, or replaced it, directly or not.
+    /// Whether record `id` is `ancestor` or descends from it.
     fn contains(&self, mut id: RecordId, ancestor: RecordId) -> bool {
         while id > ancestor {
             let Some(record) = self.contents.get(&id) else { return false };
@@ -174,7 +174,7 @@ impl Records {
         Ok(())
     }
 
-    /// L5, and D2: a disk counts once it may vote, or for what it held when it became able to.
+    /// L5 and D2: a committed record is durable on a quorum, counting only admitted disks.
     fn check_durable_on_quorum(&self, id: RecordId) -> Held {
         let Some(record) = self.contents.get(&id) else {
             return Err(("L1", format!("{id} is unknown")));
@@ -196,8 +196,7 @@ impl Records {
         Ok(())
     }
 
-    /// L6: memberships change one at a time, by a leader that is exclusive and has committed in its
-    /// term.
+    /// L6: only an exclusive leader that has committed in its term changes members, one at a time.
     fn append(
         &mut self,
         step: &Step<'_>,
@@ -244,8 +243,8 @@ impl Records {
         Ok(())
     }
 
-    /// L6: who becomes a voter has answered heartbeats of this leader as a member without a vote,
-    /// its disk is admitted, and it holds the record before.
+    /// L6: a new voter has acknowledged this leader's heartbeats as a non-voter, its disk is
+    /// admitted, and it holds the parent record.
     fn check_voter(&self, step: &Step<'_>, id: RecordId, old: &[Member], new: &[Member]) -> Held {
         let Some(voter) = new.iter().find(|member| !old.contains(member)) else { return Ok(()) };
         let key = (step.host, step.node.term(), voter.node.clone(), voter.disk);
@@ -264,7 +263,7 @@ impl Records {
         Ok(())
     }
 
-    /// Takes note of a member without a vote that follows this leader.
+    /// Records a non-voter's acknowledgement of a heartbeat.
     fn record_non_voter(&mut self, step: &Step<'_>, reply: &Reply) {
         let promises =
             matches!(reply.body, ReplyBody::Append { promised, .. } if !promised.is_zero());
@@ -282,7 +281,7 @@ impl Records {
         }
     }
 
-    /// A1.
+    /// A1: only a node without a leader adopts a record, and only a newer one.
     fn adopt(&mut self, step: &Step<'_>, id: RecordId) -> Held {
         let before = &step.before;
         hold!(before.role != Role::Leader, "A1", "a leader adopts {id}");
@@ -312,7 +311,7 @@ impl Records {
         Ok(())
     }
 
-    /// A1: what is adopted is durable before it is told.
+    /// A1: an adopted record is durable before a request names it.
     pub(crate) fn request_leaves(
         &mut self,
         at: usize,
@@ -337,7 +336,7 @@ impl Records {
         Ok(())
     }
 
-    /// S3 and L5: what a reply calls durable is.
+    /// S3 and L5: a record that a reply reports as durable is on the disk.
     pub(crate) fn reply_leaves(&self, leaving: &Leaving<'_>) -> Held {
         let ReplyBody::Append { durable, .. } = &leaving.reply.body else { return Ok(()) };
         let held = leaving.durable.and_then(HardState::last);
@@ -349,7 +348,7 @@ impl Records {
         Ok(())
     }
 
-    /// D2.
+    /// D2: a disk that is not admitted does not campaign, and only a committed record admits it.
     fn check_admission(&self, step: &Step<'_>, disk: &Disk) -> Held {
         let (before, after) = (&step.before.state, step.node.hard_state());
         let Some(floor) = after.votes_above else {
@@ -392,7 +391,7 @@ impl Records {
     }
 }
 
-/// How many vote before and after a change, and how many nodes that are.
+/// The number of voters before a change, after it, and in either membership.
 #[derive(Debug)]
 struct Voters {
     before: usize,
@@ -400,7 +399,7 @@ struct Voters {
     all: usize,
 }
 
-/// L6: at most one member changes, and in the way that was said.
+/// L6: at most one member changes, in the way that `cause` states.
 fn check_single_change(
     id: RecordId,
     cause: RecordCause,

@@ -1,4 +1,5 @@
-//! What no restart of a node may repeat, and what it may not claim to have seen: D1, D2, F1, V6.
+//! Checks that starts and fencing tokens are unique (D1, F1), the wait of a new disk (D2), and the
+//! age of leader hints (V6).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,13 +11,13 @@ use crate::node::Input;
 use crate::record::HardState;
 use crate::types::{DiskId, Incarnation, NodeId, Term, Time};
 
-/// The history of starts and of leaderships, and what each process knows of leaders.
+/// The history of starts and fencing tokens, and each process's contacts with leaders.
 #[derive(Debug)]
 pub(crate) struct Starts {
     incarnations: BTreeMap<(NodeId, DiskId), Incarnation>,
     tokens: BTreeSet<Term>,
-    /// For each process, when it or whoever told it was in direct contact with a leader, on its own
-    /// clock.
+    /// For each process, the last direct contact with each leader, by the process itself or by the
+    /// source of a hint. Times are on the process's clock.
     contacts: Vec<BTreeMap<(NodeId, Term), Time>>,
 }
 
@@ -30,8 +31,8 @@ impl Starts {
         self.incarnations.remove(&(name.clone(), disk));
     }
 
-    /// D1 and D2: a start has a number of its own, and an empty disk owes as much as the lost one may
-    /// have promised: `least`, by the configuration of its machine.
+    /// D1: each start has a higher incarnation. D2: a new disk waits at least `least`, the longest
+    /// lease grant that the lost one may have given.
     pub(crate) fn started(
         &mut self,
         at: usize,
@@ -90,7 +91,7 @@ impl Starts {
         *known = when.max(*known);
     }
 
-    /// V6: hearsay is as old as the last direct contact, however often it is told.
+    /// V6: the age of a leader hint counts from the last direct contact, even if it is relayed.
     pub(crate) fn reply_leaves(&self, at: usize, leaving: &Leaving<'_>) -> Held {
         let ReplyBody::Vote { leader_hint: Some(hint), .. } = &leaving.reply.body else {
             return Ok(());

@@ -1,4 +1,4 @@
-//! How messages and the ends of connections travel between the hosts of a [`Cluster`].
+//! Delivers messages, and opens and closes connections, between the hosts of a [`Cluster`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +42,7 @@ impl Cluster {
         self.schedule.push(first, SimEvent::RequestArrives { to, from, frame });
     }
 
-    /// A network that was calmed meanwhile replays nothing.
+    /// Drops the replay if replays were turned off after it was scheduled.
     pub(super) fn receive_replay(&mut self, to: usize, from: Caller, frame: Frame<Request>) {
         if self.faults.replay > 0.0 {
             self.receive_request(to, from, frame);
@@ -65,7 +65,7 @@ impl Cluster {
         self.input(to, Input::Request { call, request, context, peer });
     }
 
-    /// A request arrives that no node has sent; nobody waits for the answer.
+    /// Delivers a forged request. No process waits for its reply.
     pub(crate) fn inject(&mut self, from: usize, to: usize, request: Request, peer: NodeId) {
         let caller = Caller { host: from, start_id: StartId(0), id: request.id };
         let Some(process) = &mut self.hosts[to].process else { return };
@@ -113,7 +113,7 @@ impl Cluster {
         }
     }
 
-    /// Calls that the node will not answer: their askers learn it by their deadline.
+    /// Forgets calls that the node will not answer. Their callers time out.
     pub(super) fn drop_calls(&mut self, at: usize, dropped: &[CallId]) {
         if let Some(process) = &mut self.hosts[at].process {
             for call in dropped {
@@ -122,7 +122,7 @@ impl Cluster {
         }
     }
 
-    /// The failure travels back.
+    /// Fails the call after the network's delay, unless the failure is lost on the way.
     fn fail_call_later(&mut self, from: usize, caller: Caller, error: CallError) {
         if let Some(arrival) = self.network.arrivals(self.now, from, caller.host)[0] {
             self.schedule.push(arrival, SimEvent::CallFails(caller, error));
@@ -141,9 +141,9 @@ impl Cluster {
         self.input(caller.host, Input::CallFailed { id: caller.id, to, error });
     }
 
-    /// About every eighth message travels as the bytes of the real codec, and so does every damaged
-    /// one. For all of them it would take half of the time, and `tests/transport/wire.rs` covers the codec. A
-    /// damaged message that can still be decoded is dropped, as the checksum of a link would do.
+    /// Encodes every damaged message, and one in eight of the others, with the real codec. Encoding
+    /// all would take half of the run time, and `tests/transport/wire.rs` covers the codec. A
+    /// damaged message that still decodes is dropped, as the checksum of a link would drop it.
     fn on_the_wire<T>(&mut self, message: T, encode: impl FnOnce(&T, &mut Vec<u8>)) -> Frame<T> {
         let truncated = self.truncations.chance(self.faults.truncate);
         let corrupted = self.corruptions.chance(self.faults.corrupt);
@@ -172,7 +172,7 @@ impl Cluster {
 
 // ---- connections ----
 impl Cluster {
-    /// The outbound connection of `from` to `to` breaks, although both live.
+    /// Closes the outbound connection from `from` to `to`, as a TCP reset does. Both keep running.
     pub fn reset(&mut self, from: usize, to: usize) {
         if let Some(process) = &self.hosts[from].process {
             let start_id = process.start_id;
@@ -180,15 +180,14 @@ impl Cluster {
         }
     }
 
-    /// Gives `from` evidence that `to` has crashed, whether or not it has: a closed connection and
-    /// a refused reconnect.
+    /// Gives `from` possibly false evidence that `to` crashed: a close, and a refused reconnect.
     pub(crate) fn refuse(&mut self, from: usize, to: usize) {
         let peer = self.name(to).clone();
         self.input(from, Input::PeerClosed(peer.clone()));
         self.input(from, Input::PeerLost { peer, refused: true });
     }
 
-    /// Hosts that are connected to `at`, and receive from it, learn that it has died.
+    /// Closes the connections to the crashed host `at`, on each host that its packets still reach.
     pub(super) fn end_connections_to(&mut self, at: usize) {
         for from in 0..self.hosts.len() {
             let Some(process) = &self.hosts[from].process else { continue };
@@ -226,7 +225,7 @@ impl Cluster {
         }
         let peer = self.hosts[to].name.clone();
         let open = self.network.is_open(from, to);
-        // Where a link stalls, something on the way accepts connections, whoever is behind it.
+        // A stalled link still accepts connections, as a proxy does, even if the peer is down.
         let stalls = open && !(self.network.passes(from, to) && self.network.passes(to, from));
         if stalls || (open && self.hosts[to].process.is_some()) {
             *self.network.connected(from, to) = true;
@@ -250,7 +249,7 @@ fn claim_version(identity: &mut Arc<Identity>, version: Option<u16>) {
     }
 }
 
-/// What arrives, unless it cannot be read.
+/// Returns the message in a frame, or `None` if it cannot be decoded.
 fn read<T>(frame: Frame<T>, decode: impl FnOnce(&[u8]) -> Result<T, wire::WireError>) -> Option<T> {
     match frame {
         Frame::Message(message) => Some(message),

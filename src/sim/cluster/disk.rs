@@ -1,4 +1,4 @@
-//! A disk with two slots of real bytes. It is slow, fails, tears writes, or loses what was not synced.
+//! A simulated disk with the real two-slot format. Writes can be slow, fail, tear or be lost.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::sim::rng::Rng;
 use crate::storage::file::slot::{self, Owner};
 use crate::types::{DiskId, Incarnation};
 
-/// A copy of a disk.
+/// A backup of a disk.
 #[derive(Debug, Clone)]
 struct Image {
     slots: [Vec<u8>; 2],
@@ -21,7 +21,6 @@ struct Image {
     durable: HardState,
 }
 
-/// How many copies of a disk are kept.
 const IMAGES: usize = 4;
 
 /// One node's disk: what is durable, and the write under way.
@@ -30,16 +29,16 @@ pub(crate) struct Disk {
     pub(crate) options: DiskOptions,
     owner: Owner,
     slots: [Vec<u8>; 2],
-    /// Which slot holds the newest state, and whether the other is a copy of it.
+    /// The index of the slot with the newest state. If `copied`, the other slot equals it.
     newest: usize,
     copied: bool,
     sequence: u64,
-    /// What a restart finds; `None` is an empty disk.
+    /// The state that a restart finds; `None` on an empty disk.
     durable: Option<HardState>,
     writing: Option<Persist>,
-    /// What it held before the last starts, to be restored on request.
+    /// Backups taken before the most recent starts.
     images: Vec<Image>,
-    /// How often a volatile store has started.
+    /// The number of starts with volatile storage.
     starts: u64,
     rng: Rng,
 }
@@ -66,16 +65,14 @@ impl Disk {
         }
     }
 
-    /// What the disk holds.
     pub(crate) fn durable(&self) -> Option<&HardState> {
         self.durable.as_ref()
     }
 
-    /// Loads the state of a starting process, or mints a new disk; the incarnation is raised
-    /// durably.
+    /// Loads a starting process's state, or initializes an empty disk. Stores the next incarnation.
     ///
     /// # Errors
-    /// D3: the slots do not give back what was acknowledged.
+    /// D3: the slots do not hold the last acknowledged state.
     pub(crate) fn recover(&mut self, config: &Config) -> Result<HardState, String> {
         let promise_max = config.timing.promise_max;
         if config.volatile {
@@ -102,7 +99,8 @@ impl Disk {
         Ok(state)
     }
 
-    /// A volatile store has forgotten everything but the time, by which it counts its starts.
+    /// Starts with empty volatile storage. A counter stands in for the clock, from which real
+    /// volatile storage derives its incarnation.
     fn begin_volatile(&mut self, promise_max: Duration) -> HardState {
         self.wipe();
         self.starts += 1;
@@ -124,13 +122,11 @@ impl Disk {
         self.rng.between(self.options.write) + self.rng.between((Duration::ZERO, slow))
     }
 
-    /// The write under way.
     pub(crate) fn writing(&self) -> Option<WriteId> {
         self.writing.as_ref().map(|persist| persist.write)
     }
 
-    /// That write ends, if it is under way: an error leaves the old state, the new one, or some
-    /// bytes of it.
+    /// Ends `write`, if in progress. A failure leaves the old state, the new one, or a torn slot.
     pub(crate) fn end(&mut self, write: WriteId) -> Option<Result<(), &'static str>> {
         let persist = self.writing.take_if(|persist| persist.write == write)?;
         if self.rng.chance(self.options.full) {
@@ -144,7 +140,7 @@ impl Disk {
             return Some(Ok(()));
         }
         if persist.afresh {
-            // The new file took the old one's place, or it did not.
+            // A write `afresh` replaces the file atomically, so it cannot tear.
             if self.rng.below(2) == 0 {
                 self.store(persist.state);
                 self.copy();
@@ -155,8 +151,7 @@ impl Disk {
         Some(Err("input/output error"))
     }
 
-    /// The process or the machine dies: what was under way has reached the disk, or some bytes of
-    /// it, or nothing.
+    /// Interrupts the write in progress, or else the copy to the second slot.
     pub(crate) fn crash(&mut self) {
         let Some(persist) = self.writing.take() else {
             if !self.copied {
@@ -168,7 +163,7 @@ impl Disk {
         self.interrupt_write(persist.state);
     }
 
-    /// A state has reached the disk, or some bytes of it, or nothing.
+    /// Stores all of `state`, a prefix of its bytes, or nothing, at random.
     fn interrupt_write(&mut self, state: HardState) {
         match self.rng.below(3) {
             0 => self.store(state),
@@ -190,7 +185,7 @@ impl Disk {
         self.images.push(Image { slots, newest, sequence, durable });
     }
 
-    /// An older image of this very disk is put back, if there is one.
+    /// Restores the latest backup of this disk id, and returns whether there was one.
     pub(crate) fn restore(&mut self) -> bool {
         let held = self.durable.as_ref().map(|state| state.disk);
         let Some(image) = self.images.pop().filter(|image| Some(image.durable.disk) == held) else {
@@ -201,7 +196,6 @@ impl Disk {
         true
     }
 
-    /// The disk is replaced by an empty one.
     pub(crate) fn wipe(&mut self) {
         self.writing = None;
         self.durable = None;
@@ -210,7 +204,7 @@ impl Disk {
         self.copied = true;
     }
 
-    /// D3: a state is written to the slot that does not hold the newest one.
+    /// D3: writes the state to the slot that does not hold the newest one.
     fn store(&mut self, state: HardState) {
         self.sequence += 1;
         let at = 1 - self.newest;
@@ -220,20 +214,20 @@ impl Disk {
         self.durable = Some(state);
     }
 
-    /// D3: and copied to the other, some time after it was acknowledged.
+    /// D3: copies the newest slot to the other, some time after the write was acknowledged.
     fn copy(&mut self) {
         self.slots[1 - self.newest] = self.slots[self.newest].clone();
         self.copied = true;
     }
 
-    /// Only the first bytes of a frame have reached the slot that does not hold the newest state.
+    /// Writes a random prefix of `frame` to the slot that does not hold the newest state.
     fn tear(&mut self, frame: &[u8]) {
         let torn = self.rng.index(frame.len());
         let slot = &mut self.slots[1 - self.newest];
         slot.resize(slot.len().max(torn), 0);
         slot[..torn].copy_from_slice(&frame[..torn]);
         self.copied = false;
-        // What was torn off may have been the same as before: then the new state is there.
+        // If the missing bytes equal the old ones, the slot holds the new state after all.
         if let Ok(state) = self.load() {
             self.durable = Some(state);
         }

@@ -1,4 +1,4 @@
-//! One machine: its clock, its disk, its user, and the process that runs on it.
+//! One host: its clock, its disk, its user, and the process that runs on it.
 
 use std::collections::BTreeMap;
 
@@ -11,11 +11,11 @@ use crate::node::{Input, Node};
 use crate::sim::clock::Clock;
 use crate::types::{NodeId, Time};
 
-/// Numbers the processes of a run: what was sent to one is not for the next.
+/// Identifies a process within a run, so that its events do not reach the next process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct StartId(pub(crate) u64);
 
-/// Where an answer goes: a process and its number for the call.
+/// The destination of a reply: a process, and its id of the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Caller {
     pub(crate) host: usize,
@@ -23,16 +23,15 @@ pub(crate) struct Caller {
     pub(crate) id: RequestId,
 }
 
-/// Why nothing answers on a machine.
+/// The way in which a simulated process ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Death {
-    /// The process ended: the machine refuses connections, and peers are told.
+    /// As `kill -9`: its connections close, and the host refuses new ones.
     Killed,
-    /// The machine is gone: silence.
+    /// As a power loss: the host goes silent, and no connection closes.
     Vanished,
 }
 
-/// A machine.
 #[derive(Debug)]
 pub(crate) struct Host {
     pub(crate) name: NodeId,
@@ -41,17 +40,16 @@ pub(crate) struct Host {
     pub(crate) disk: Disk,
     pub(crate) user: User,
     pub(crate) process: Option<Process>,
-    /// How the last process ended.
+    /// The way in which the last process ended.
     pub(crate) death: Death,
     /// The protocol version that its messages claim, if not the real one.
     pub(crate) version: Option<u16>,
-    /// Whether a write has failed under the process.
+    /// Whether the last write of the current process failed.
     pub(crate) failed: bool,
-    /// How many processes it has had.
+    /// The number of process starts on this host.
     pub(crate) starts: u64,
 }
 
-/// A process.
 #[derive(Debug)]
 pub(crate) struct Process {
     pub(crate) start_id: StartId,
@@ -59,19 +57,17 @@ pub(crate) struct Process {
     /// Inbound calls that are not answered yet.
     pub(crate) calls: BTreeMap<CallId, Caller>,
     pub(crate) next_call: u64,
-    /// Outbound calls that are not answered yet, and who was asked.
+    /// Outbound calls that are not answered yet, with the index of the callee.
     pub(crate) outbound: BTreeMap<RequestId, usize>,
-    /// When the next tick is planned, in true time.
+    /// The time of the next scheduled tick, in true time.
     pub(crate) tick: Time,
-    /// Inputs that came while the process was paused.
     pub(crate) paused: Option<Paused>,
 }
 
-/// A paused process.
 #[derive(Debug)]
 pub(crate) struct Paused {
     pub(crate) backlog: Vec<Input>,
-    /// The deadline it had, on the local clock.
+    /// The node's deadline when the pause began, on the local clock.
     pub(crate) deadline: Time,
 }
 
@@ -88,7 +84,7 @@ impl Process {
         }
     }
 
-    /// Numbers an inbound call.
+    /// Registers an inbound call, and returns its id.
     pub(crate) fn receive_call(&mut self, from: Caller) -> CallId {
         self.next_call += 1;
         let call = CallId(self.next_call);
@@ -98,12 +94,11 @@ impl Process {
 }
 
 impl Host {
-    /// Whether that process still runs.
     pub(crate) fn is_running(&self, start_id: StartId) -> bool {
         self.process.as_ref().is_some_and(|process| process.start_id == start_id)
     }
 
-    /// The machine's clock.
+    /// The reading of the host's clock.
     pub(crate) fn local(&self, true_time: Time) -> Time {
         self.clock.read(true_time)
     }

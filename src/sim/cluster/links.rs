@@ -1,4 +1,4 @@
-//! Links of a [`Cluster`], for those who cut and slow them by hand.
+//! Methods to cut, heal and delay the links of a [`Cluster`].
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use super::Cluster;
 use super::options::{DiskOptions, LinkOptions};
 
 impl Cluster {
-    /// Cuts the link between two machines, both ways.
+    /// Cuts the link between two hosts, in both directions.
     pub fn partition(&mut self, a: usize, b: usize) {
         self.cut(a, b);
         self.cut(b, a);
@@ -17,7 +17,7 @@ impl Cluster {
         self.link(from, to).cut = true;
     }
 
-    /// Whether that direction of a link is cut.
+    /// Whether messages from `from` to `to` are dropped because the link is cut.
     #[must_use]
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
         self.network.link(from, to).cut
@@ -32,8 +32,8 @@ impl Cluster {
         }
     }
 
-    /// From now on each message takes exactly `link`, and each write exactly `write`. What was cut
-    /// stays cut.
+    /// Makes each message take exactly `link` and each write exactly `write`, and ends all other
+    /// faults of links and disks. Cut links stay cut.
     pub fn pace(&mut self, link: Duration, write: Duration) {
         for from in 0..self.len() {
             for to in 0..self.len() {

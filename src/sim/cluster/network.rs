@@ -1,4 +1,4 @@
-//! The links between nodes, each direction on its own.
+//! The simulated links between hosts, one for each direction.
 
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ impl Network {
         !self.link(a, b).cut && !self.link(b, a).cut
     }
 
-    /// When a message that leaves `from` now arrives at `to`: never, once, or twice.
+    /// The arrival times of a message sent now: none if it is lost, two if it is duplicated.
     pub(crate) fn arrivals(&mut self, now: Time, from: usize, to: usize) -> [Option<Time>; 2] {
         let link = &self.links[from * self.nodes + to];
         if link.cut || link.stalled || self.loss.chance(link.loss) {

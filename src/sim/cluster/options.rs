@@ -1,6 +1,6 @@
-//! How the world around the nodes behaves: every probability and every time that may be set.
+//! The fault probabilities and delays of links, disks, users and processes.
 //!
-//! A range is the shortest and the longest time; each event draws its own from it.
+//! A pair of durations is a range, from which each event picks a random value.
 
 use std::time::Duration;
 
@@ -11,11 +11,11 @@ const NO_TIME: (Duration, Duration) = (Duration::ZERO, Duration::ZERO);
 /// One direction of a link.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct LinkOptions {
-    /// Nothing passes, and nobody is told.
+    /// Messages are dropped silently, and connection attempts fail.
     pub(crate) cut: bool,
-    /// Connections stand and can be made, and nothing passes.
+    /// Messages are dropped, but connections stay open and can be made.
     pub(crate) stalled: bool,
-    /// How long a message takes. A range reorders messages.
+    /// The delay of a message. A range reorders messages.
     pub(crate) delay: (Duration, Duration),
     /// The probability that a message is lost.
     pub(crate) loss: f64,
@@ -23,7 +23,7 @@ pub(crate) struct LinkOptions {
     pub(crate) duplicate: f64,
     /// The probability that a message takes longer than `delay`.
     pub(crate) tail: f64,
-    /// How much longer at most.
+    /// The maximum extra delay of such a message.
     pub(crate) tail_max: Duration,
 }
 
@@ -42,17 +42,15 @@ impl LinkOptions {
     }
 }
 
-/// One machine's disk.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct DiskOptions {
-    /// How long a write takes.
+    /// The duration of a write.
     pub(crate) write: (Duration, Duration),
     /// The probability that a write takes longer than `write`.
     pub(crate) slow: f64,
-    /// How much longer at most.
+    /// The maximum extra duration of such a write.
     pub(crate) slow_max: Duration,
-    /// The probability that a write fails, and leaves the old state, the new one, or some bytes of
-    /// it.
+    /// The probability that a write fails, and leaves the old state, the new one or a torn slot.
     pub(crate) fail: f64,
     /// The probability that there is no room for a write: the old state stays.
     pub(crate) full: f64,
@@ -74,16 +72,16 @@ impl DiskOptions {
     }
 }
 
-/// One node's user, and the work that it does as leader.
+/// The behavior of the application on one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct UserOptions {
-    /// When work starts; `None` never works.
+    /// The point at which work starts; `None` if there is no work.
     pub(crate) start: Option<StartWhen>,
-    /// How long after that moment.
+    /// The delay from that point to the start.
     pub(crate) start_delay: (Duration, Duration),
-    /// How long work goes on after its guard was revoked; the end of the lease ends it in any case.
+    /// The time that work keeps running after its guard is revoked, capped by the end of the lease.
     pub(crate) linger: (Duration, Duration),
-    /// After how long work returns, or panics, by itself; `None` works until its guard is revoked.
+    /// The time after which work returns or panics; `None` to run until the guard is revoked.
     pub(crate) length: Option<(Duration, Duration)>,
 }
 
@@ -99,23 +97,22 @@ impl UserOptions {
     }
 }
 
-/// All processes, and all messages on their way.
+/// Faults that apply to all processes and all messages.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(crate) struct FaultOptions {
-    /// The probability that a process dies while it carries out what a step asked of it.
+    /// The probability that a process crashes while it applies the output of a step.
     pub(crate) crash_in_step: f64,
-    /// How long a process that died in this way stays away.
+    /// The time until a process that crashed in this way restarts.
     pub(crate) downtime: (Duration, Duration),
-    /// The probability that a reply reaches the asker after it gave up, or its next process.
+    /// The probability that a reply is delivered after its call ended or its caller restarted.
     pub(crate) late_reply: f64,
     /// The probability that a message is cut short.
     pub(crate) truncate: f64,
-    /// The probability that bits of a message flip. Links have checksums: what a receiver could
-    /// still read is lost, and what it cannot read is given to it to refuse.
+    /// The probability that bits of a message flip. A message that still decodes is dropped, as by
+    /// a checksum; any other is passed to the decoder, which must reject it.
     pub(crate) corrupt: f64,
-    /// The probability that a request arrives once more, much later: in a later term, or at a later
-    /// process.
+    /// The probability that a request is replayed, perhaps in a later term or to a later process.
     pub(crate) replay: f64,
-    /// How much later at most.
+    /// The maximum delay of such a replay.
     pub(crate) replay_max: Duration,
 }

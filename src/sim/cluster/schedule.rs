@@ -1,4 +1,4 @@
-//! What is going to happen: in the order of true time, then in the order in which it was scheduled.
+//! The simulator's event queue, ordered by true time and then by insertion.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -8,56 +8,68 @@ use crate::event::WriteId;
 use crate::message::{CallError, Reply, Request};
 use crate::types::{Term, Time};
 
-/// Something that will happen in the simulated world.
+/// A scheduled event. A `usize` is the index of a host.
 #[derive(Debug, Clone)]
 pub(crate) enum SimEvent {
-    /// The deadline of a node comes.
+    /// A node's deadline is due.
     Tick(usize, StartId),
-    /// A request arrives.
-    RequestArrives { to: usize, from: Caller, frame: Frame<Request> },
-    /// A request arrives once more, long after.
-    ReplayArrives { to: usize, from: Caller, frame: Frame<Request> },
-    /// A reply arrives.
-    ReplyArrives { to: Caller, frame: Frame<Reply> },
+    RequestArrives {
+        to: usize,
+        from: Caller,
+        frame: Frame<Request>,
+    },
+    /// A copy of a request arrives long after the original.
+    ReplayArrives {
+        to: usize,
+        from: Caller,
+        frame: Frame<Request>,
+    },
+    ReplyArrives {
+        to: Caller,
+        frame: Frame<Reply>,
+    },
     /// A call fails, unless it was answered.
     CallFails(Caller, CallError),
     /// A process tries to connect to another host.
-    Connects { from: usize, start_id: StartId, to: usize, first: bool },
+    Connects {
+        from: usize,
+        start_id: StartId,
+        to: usize,
+        first: bool,
+    },
     /// A process learns that its connection ended.
-    ConnectionEnds { from: usize, start_id: StartId, to: usize },
-    /// A write ends.
+    ConnectionEnds {
+        from: usize,
+        start_id: StartId,
+        to: usize,
+    },
     WriteEnds(usize, StartId, WriteId),
-    /// The user starts work.
     WorkStarts(usize, StartId, Term),
-    /// The user ends work.
     WorkEnds(usize, StartId, Term),
-    /// The user looks whether its lease is over.
+    /// The user checks whether its lease has ended.
     WorkWatched(usize, StartId),
-    /// A process goes on.
     Resumes(usize, StartId),
     /// A process starts, unless one runs.
     Starts(usize),
 }
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Debug, Clone)]
 pub(crate) enum Frame<T> {
-    /// As it was written: what the codec does to it is known.
+    /// The message itself, which bypasses the codec.
     Message(T),
-    /// As bytes, which are read when they arrive.
+    /// The encoded message, which is decoded on arrival.
     Bytes(Vec<u8>),
 }
 
-/// A priority queue of events. Each event stays in a slot of its own, so that the heap moves nothing
-/// but small numbers.
+/// A priority queue of events. Events stay in `slots`, so that the heap moves only small keys.
 #[derive(Debug, Default)]
 pub(crate) struct Schedule {
-    /// When, a number that keeps the events of one moment in order, and the slot.
+    /// The due time, a sequence number that breaks ties, and the index into `slots`.
     queue: BinaryHeap<Reverse<(Time, u64, usize)>>,
     slots: Vec<Option<SimEvent>>,
     free: Vec<usize>,
-    /// The deadlines of calls. All last equally long, so that they come in the order in which they
-    /// were scheduled.
+    /// The deadlines of calls. All calls have the same timeout, so a FIFO queue keeps them sorted.
     deadlines: VecDeque<(Time, u64, Caller)>,
     sequence: u64,
 }

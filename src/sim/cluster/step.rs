@@ -1,4 +1,4 @@
-//! How virtual time passes in a [`Cluster`], and how one step of a node is carried out.
+//! The event loop of a [`Cluster`]: advances virtual time, steps nodes and applies their outputs.
 
 use super::Cluster;
 use super::host::{Death, StartId};
@@ -22,7 +22,7 @@ impl Cluster {
         }
     }
 
-    /// E1 is about real time, not about steps: leases that overlap while nothing happens count.
+    /// Advances true time, and checks the interval: leases can overlap between steps, too (E1).
     pub(super) fn advance_to(&mut self, at: Time) {
         self.checker.time_passes(self.now, at);
         self.now = self.now.max(at);
@@ -128,7 +128,7 @@ impl Cluster {
         self.apply_output(at, out);
     }
 
-    /// In the order that [`Output`] asks for: guard, write, events, messages.
+    /// Applies a step's output in order: guard, events, write, messages. A crash may interrupt it.
     pub(super) fn apply_output(&mut self, at: usize, mut out: Output) {
         self.publish_guard(at);
         for event in &out.events {
@@ -182,7 +182,6 @@ impl Cluster {
         self.schedule_tick(at);
     }
 
-    /// Schedules the next tick.
     pub(super) fn schedule_tick(&mut self, at: usize) {
         let host = &mut self.hosts[at];
         let Some(process) = host.process.as_mut().filter(|process| process.paused.is_none()) else {
@@ -200,13 +199,11 @@ impl Cluster {
 
 // ---- for an adversary ----
 impl Cluster {
-    /// Records from now on what an adversary reacts to.
     pub(crate) fn record_triggers(&mut self) {
         self.triggers = Some(TriggerQueue::default());
     }
 
-    /// Lets virtual time pass to `end`, or until there is something to react to, or until so many
-    /// steps were taken. Stops early at a violation.
+    /// Runs until `end`, a trigger, a total of `steps` steps, or a violation.
     pub(crate) fn run_to(&mut self, end: Time, steps: u64) {
         let triggered = |cluster: &Cluster| {
             cluster.triggers.as_ref().is_some_and(|triggers| !triggers.is_empty())
@@ -220,7 +217,7 @@ impl Cluster {
         }
     }
 
-    /// Gives what was noted in exchange for an empty list.
+    /// Moves the recorded triggers into `empty`.
     pub(crate) fn take_triggers(&mut self, empty: &mut Vec<TriggerEvent>) {
         if let Some(triggers) = &mut self.triggers {
             triggers.swap(empty);

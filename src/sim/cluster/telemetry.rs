@@ -1,5 +1,5 @@
-//! Shows a [`Cluster`](super::Cluster) to observers, and lets its requests carry trace contexts, as
-//! a driver does.
+//! Passes the events of a [`Cluster`](super::Cluster) to observers, and attaches trace contexts to
+//! its requests, as the driver does.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,14 +10,12 @@ use crate::message::{Reply, ReplyBody, Request, RequestBody, RequestId};
 use crate::observer::{Observer, Propagator};
 use crate::types::{GroupId, NodeId, TraceContext};
 
-/// An observer that is a propagator, too.
 trait Tracer: Observer + Propagator {}
 impl<T: Observer + Propagator> Tracer for T {}
 
-/// Makes the tracer of a process.
 type Make = Box<dyn FnMut(&NodeId) -> Box<dyn Tracer> + Send>;
 
-/// Who watches each process, and the contexts of what is on its way.
+/// The tracer of each process, and the trace context of each request.
 pub(super) struct Telemetry {
     make: Make,
     tracers: BTreeMap<usize, Box<dyn Tracer>>,
@@ -35,7 +33,6 @@ impl Telemetry {
         }
     }
 
-    /// A process starts on that machine.
     pub(super) fn start(&mut self, at: usize, node: &NodeId) {
         self.tracers.insert(at, (self.make)(node));
     }
@@ -49,7 +46,7 @@ impl Telemetry {
     pub(super) fn send(&mut self, at: usize, group: &GroupId, request: &mut Request) {
         let Some(tracer) = self.tracers.get_mut(&at) else { return };
         let context = tracer.request(group, request.id);
-        // A process that starts anew counts anew.
+        // Request ids restart with each process, so this may overwrite an old entry.
         self.contexts.insert((at, request.id), context);
         if let RequestBody::AppendEntries { election, .. } = &mut request.body {
             *election = tracer.election(group);
@@ -63,7 +60,7 @@ impl Telemetry {
         }
     }
 
-    /// What the request carries.
+    /// The trace context of the caller's request.
     pub(super) fn context(&self, from: Caller) -> TraceContext {
         self.contexts.get(&(from.host, from.id)).copied().unwrap_or_default()
     }

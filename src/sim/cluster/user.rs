@@ -1,5 +1,5 @@
-//! A simulated user: starts work when the guard permits it, and ends it some time after it was
-//! revoked.
+//! A simulated application (*user*): starts work when the guard permits it, and ends the work some
+//! time after the guard is revoked.
 
 use std::time::Duration;
 
@@ -9,32 +9,29 @@ use crate::promise::Lease;
 use crate::sim::rng::Rng;
 use crate::types::{Term, Time};
 
-/// Work that runs.
 #[derive(Debug, Clone)]
 pub(crate) struct Work {
     /// Its fencing token.
     pub(crate) term: Term,
     /// Whether it relies on an exclusive leadership.
     pub(crate) exclusive: bool,
-    /// When it began, in true time.
+    /// The start, in true time.
     pub(crate) began: Time,
-    /// The end of the lease as the guard last showed it, on the local clock: it has ended by then,
-    /// whatever happens.
+    /// The work's deadline on the local clock: the end of the lease, as last read from the guard.
     pub(crate) until: Time,
     /// Whether the guard was seen revoked.
     pub(crate) cancelled: bool,
 }
 
-/// What a user is going to do.
+/// An action that the cluster must schedule for a user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Intent {
     /// Start work under this term, at this local time.
     Start(Term, Time),
-    /// End it, at this local time.
+    /// End the work at this local time.
     End(Time),
 }
 
-/// One node's user.
 #[derive(Debug)]
 pub(crate) struct User {
     pub(crate) options: UserOptions,
@@ -49,14 +46,13 @@ impl User {
         User { options, work: None, planned: None, rng: Rng::stream(seed, &format!("user {host}")) }
     }
 
-    /// The process is gone, and the work with it.
+    /// Drops the work when its process ends.
     pub(crate) fn forget(&mut self) {
         self.work = None;
         self.planned = None;
     }
 
-    /// Reads the guard after each step of its node: the term that the node leads, with its
-    /// lease.
+    /// Reads the guard after a step. `led` is the node's term and lease, if it leads.
     pub(crate) fn read_guard(&mut self, now: Time, led: Option<(Term, &Lease)>) -> Option<Intent> {
         if self.work.is_some() {
             self.read_guard_while_working(now, led)
@@ -73,7 +69,7 @@ impl User {
         let work = self.work.as_mut()?;
         let lease = led.filter(|(term, _)| *term == work.term).map(|(_, lease)| lease);
         if let Some(lease) = lease {
-            // It also falls: when the members change, other promises make the lease.
+            // The end can move earlier: after a membership change, other grants form the quorum.
             work.until = lease.end;
         }
         if work.cancelled || lease.is_some_and(|lease| !lease.revoked) {
@@ -94,7 +90,7 @@ impl User {
         Some(Intent::Start(term, from.max(now) + self.rng.between(self.options.start_delay)))
     }
 
-    /// The planned start has come: whether the guard still permits it.
+    /// Whether the guard still permits the planned start, which is now due.
     pub(crate) fn may_start(
         &mut self,
         now: Time,
@@ -113,8 +109,7 @@ impl User {
         term == planned && permitted && self.work.is_none()
     }
 
-    /// The node has taken note of the start. Returns after how long the work ends by itself, if it
-    /// does.
+    /// Starts the work. Returns the time after which it ends by itself, if it does.
     pub(crate) fn start(&mut self, term: Term, began: Time, until: Time) -> Option<Duration> {
         let exclusive = self.options.start == Some(StartWhen::Exclusive);
         self.work = Some(Work { term, exclusive, began, until, cancelled: false });

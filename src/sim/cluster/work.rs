@@ -1,4 +1,4 @@
-//! How the users of a [`Cluster`] begin and end their work.
+//! Starts and ends the work of the users of a [`Cluster`].
 
 use super::Cluster;
 use super::host::StartId;
@@ -8,7 +8,7 @@ use crate::node::{Input, Node};
 use crate::types::{Term, Time};
 
 impl Cluster {
-    /// Publishes what the node may claim, to its user and to the checker.
+    /// Shows the node's current lease to its user and to the checker.
     pub(super) fn publish_guard(&mut self, at: usize) {
         let host = &mut self.hosts[at];
         let Some(process) = &host.process else { return };
@@ -59,7 +59,7 @@ impl Cluster {
         }
     }
 
-    /// Work that ends by itself, because it is done or has panicked, gives the leadership up.
+    /// Ends the work. If it returned or panicked without being cancelled, the node resigns.
     pub(super) fn end_work(&mut self, at: usize, start_id: StartId, term: Term) {
         let host = &self.hosts[at];
         let Some(work) =
@@ -74,7 +74,7 @@ impl Cluster {
         }
     }
 
-    /// The user's future is dropped at the end of the lease, whatever it does.
+    /// Ends the work when its lease ends, as the elector does by dropping its future.
     pub(super) fn watch_work(&mut self, at: usize, start_id: StartId) {
         let host = &self.hosts[at];
         let local = host.local(self.now);
@@ -88,7 +88,7 @@ impl Cluster {
         }
     }
 
-    /// When the exclusive work ends at the latest, in true time; it may have ended.
+    /// The latest end of the host's exclusive work, in true time; zero if none runs.
     pub(crate) fn works_until(&self, at: usize) -> Time {
         let host = &self.hosts[at];
         let work = host.user.work.as_ref().filter(|work| work.exclusive);

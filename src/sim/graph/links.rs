@@ -1,4 +1,4 @@
-//! Graphs as bits, and which of them are the same but for names.
+//! Connectivity graphs as bit sets, and their isomorphism classes.
 
 use std::fmt;
 
@@ -8,34 +8,34 @@ use crate::quorum::quorum;
 /// The most nodes a graph can have: its links are the bits of one word.
 const NODES_MAX: usize = 8;
 
-/// Which node can send to which.
+/// A directed graph of the links that deliver messages, between at most 8 nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Graph {
     nodes: usize,
-    /// The bit `from * 8 + to`.
+    /// Bit `from * 8 + to` is set if `from` can send to `to`.
     links: u64,
 }
 
 impl Graph {
-    /// No link at all between so many nodes, at most 8.
+    /// A graph without links. `nodes` is capped at 8.
     #[must_use]
     pub fn empty(nodes: usize) -> Graph {
         Graph { nodes: nodes.min(NODES_MAX), links: 0 }
     }
 
-    /// Every graph whose links are all two-way, by number: `2^(n(n-1)/2)` of them.
+    /// All `2^(n(n-1)/2)` graphs of `n` nodes whose links are two-way.
     pub fn undirected(nodes: usize) -> impl Iterator<Item = Graph> {
         let pairs = pairs(nodes, false);
         (0..1_u64 << pairs.len()).map(move |code| Graph::of(nodes, &pairs, code))
     }
 
-    /// Every graph, one-way links included, by number: `2^(n(n-1))` of them.
+    /// All `2^(n(n-1))` graphs of `n` nodes, including those with one-way links.
     pub fn directed(nodes: usize) -> impl Iterator<Item = Graph> {
         let pairs = pairs(nodes, true);
         (0..1_u64 << pairs.len()).map(move |code| Graph::of(nodes, &pairs, code))
     }
 
-    /// One graph of each class that differs by more than names, and how many graphs the class has.
+    /// One graph of each isomorphism class, with the size of the class.
     #[must_use]
     pub fn classes(nodes: usize, directed: bool) -> Vec<(Graph, usize)> {
         let pairs = pairs(nodes, directed);
@@ -58,7 +58,7 @@ impl Graph {
         classes
     }
 
-    /// Every graph that differs from this one by names only, itself included.
+    /// All graphs that are isomorphic to this one, itself included.
     #[must_use]
     pub fn renamings(&self) -> Vec<Graph> {
         let mut graphs = Vec::new();
@@ -71,7 +71,7 @@ impl Graph {
         graphs
     }
 
-    /// How many nodes it has.
+    /// The number of nodes.
     #[must_use]
     pub fn nodes(&self) -> usize {
         self.nodes
@@ -90,7 +90,7 @@ impl Graph {
         (0..self.nodes).filter(both).count() >= quorum(self.nodes)
     }
 
-    /// Whether any node is.
+    /// Whether any node has two-way links to a majority, itself included.
     #[must_use]
     pub fn has_quorum_connected(&self) -> bool {
         (0..self.nodes).any(|at| self.is_quorum_connected(at))
@@ -122,7 +122,7 @@ impl Graph {
     }
 }
 
-/// In the words of stories: `a-b a->c`.
+/// Lists the links: `a-b` is two-way, and `a->c` one-way.
 impl fmt::Display for Graph {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut gap = "";
@@ -145,7 +145,7 @@ fn bit(from: usize, to: usize) -> u64 {
     1 << (from * NODES_MAX + to)
 }
 
-/// The links that a number's bits stand for, and whether each goes both ways.
+/// The link for each bit of a graph's code: from, to, and whether it is two-way.
 fn pairs(nodes: usize, directed: bool) -> Vec<(usize, usize, bool)> {
     let nodes = nodes.min(NODES_MAX);
     let wanted = |from: usize, to: usize| if directed { from != to } else { from < to };

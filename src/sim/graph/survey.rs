@@ -1,11 +1,11 @@
-//! Many cases side by side, and what they come to.
+//! Runs many cases in parallel, and summarizes their outcomes.
 
 use std::fmt;
 
 use super::{Case, Graph, HORIZON, Outcome};
 use crate::sim::run_parallel;
 
-/// Every case of these graphs: each old leader, and each set of others that lack its newest record.
+/// All cases of these graphs: each old leader, with each set of stale followers.
 #[must_use]
 pub fn cases(graphs: &[Graph]) -> Vec<Case> {
     let mut cases = Vec::new();
@@ -24,48 +24,48 @@ pub fn cases(graphs: &[Graph]) -> Vec<Case> {
     cases
 }
 
-/// What many cases came to.
+/// A summary of the outcomes of many cases.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Survey {
-    /// How many ran.
+    /// The number of cases that ran.
     pub cases: usize,
-    /// How many have a quorum-connected node.
+    /// The number of cases with a quorum-connected node.
     pub connected: usize,
-    /// In how many of those a leader came and stayed.
+    /// The number of `connected` cases in which a leader emerged and stayed.
     pub recovered: usize,
-    /// How many of those had an old leader that was quorum-connected, and kept it.
+    /// The number of cases in which the old leader was quorum-connected and was not replaced.
     pub kept: usize,
-    /// How long it took where the old leader was not quorum-connected.
+    /// The time to a new leader, over the cases whose old leader was not quorum-connected.
     pub spread: Spread,
-    /// In how many more than one new leader was elected before one became what was waited for.
+    /// The number of cases in which more than one new leader was elected.
     pub contested: usize,
-    /// The first cases that failed, and how.
+    /// The first 20 failures.
     pub failures: Vec<Failure>,
-    /// How many failed.
+    /// The number of cases that failed.
     pub failed: usize,
-    /// The slowest case.
+    /// The case with the largest time in `spread`.
     pub slowest: Option<Case>,
-    /// A hash of every outcome in order: the same cases give the same, whatever runs beside what.
+    /// A hash of all outcomes in case order. It does not depend on the number of threads.
     pub fingerprint: u64,
 }
 
-/// Percentiles, in election timeouts.
+/// Percentiles of the time to a new leader, in election timeouts.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Spread {
     /// The median.
     pub p50: f64,
-    /// Ninety-nine in a hundred are at most this.
+    /// The 99th percentile.
     pub p99: f64,
-    /// The largest.
+    /// The maximum.
     pub max: f64,
 }
 
-/// A case in which something did not go as it must.
+/// A case that violated a rule.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Failure {
     /// The case.
     pub case: Case,
-    /// What went wrong.
+    /// A description of the violation.
     pub text: String,
 }
 
@@ -75,17 +75,18 @@ impl fmt::Display for Failure {
     }
 }
 
-/// How many failures are kept.
 const FAILURES_MAX: usize = 20;
 
-/// Runs the cases on so many threads. `progress` hears how many are done, and says whether to go
-/// on; a survey that was broken off counts only the cases before the first that did not run.
+/// Runs the cases on `jobs` threads, and summarizes them.
+///
+/// `progress` receives the number of finished cases, and returns whether to continue. After a stop,
+/// only the cases before the first skipped one count.
 pub fn survey(cases: &[Case], jobs: usize, progress: &dyn Fn(usize) -> bool) -> Survey {
     let outcomes = outcomes(cases, jobs, &Case::run, progress);
     Survey::of(cases, &outcomes)
 }
 
-/// What came of each case, up to the first that did not run.
+/// Like [`survey()`], but runs each case with `run`, and returns the outcomes in case order.
 pub fn outcomes(
     cases: &[Case],
     jobs: usize,
@@ -109,7 +110,7 @@ pub fn outcomes(
 }
 
 impl Survey {
-    /// Sums up the outcomes of these cases.
+    /// Summarizes the outcomes. `outcomes[i]` belongs to `cases[i]`.
     #[must_use]
     pub fn of(cases: &[Case], outcomes: &[Outcome]) -> Survey {
         let mut survey = Survey {
@@ -174,7 +175,7 @@ impl Survey {
 }
 
 impl Spread {
-    /// Of these times, in any order.
+    /// Computes the percentiles of unsorted times. All are 0 if there are none.
     #[must_use]
     pub fn of(mut times: Vec<f64>) -> Spread {
         times.sort_unstable_by(f64::total_cmp);

@@ -1,10 +1,10 @@
-//! A script without one of its nodes.
+//! Removes one node from a script.
 
 use crate::node::Input;
 use crate::sim::story::command::{Command, Edge, Inject, Misconfigured, Setting};
 
-/// The same setting and commands without the machine at `at`; the others keep their order. `None`
-/// if none would be left.
+/// The setting and the commands without the node at `at`; the other nodes keep their order. `None`
+/// if no bootstrap member would be left.
 pub(super) fn without_node(
     setting: &Setting,
     commands: &[Command],
@@ -37,7 +37,7 @@ struct NodeRemoval {
 }
 
 impl NodeRemoval {
-    /// `None` if nothing of it is left.
+    /// The command with its nodes renumbered, or `None` if it must be dropped.
     // tidy: a table, one arm for each command
     fn command(&self, command: &Command) -> Option<Command> {
         Some(match command {
@@ -60,7 +60,7 @@ impl NodeRemoval {
                 let edge = (self.node(inject.edge.0)?, self.node(inject.edge.1)?);
                 Command::Inject(Inject { edge, ..inject.clone() })
             }
-            // Conditions name nodes by number in many ways, and no seed makes one.
+            // Seeds never generate expectations, so their nodes need no renumbering.
             Command::RunUntil(..) | Command::Expect(_) => return None,
             Command::Set
             | Command::Retime(_)

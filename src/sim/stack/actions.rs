@@ -1,22 +1,20 @@
-//! What an operator does in a run. It is drawn before the run begins, so that a shrinker can drop some.
+//! The operator's actions in a run, generated in advance so that the shrinker can drop some.
 
 use std::fmt;
 
 use crate::sim::rng::Rng;
 
-/// How the members are configured.
+/// The way in which members are configured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Deployment {
     /// By lists of names, over a transport that needs no addresses.
     Names,
     /// By lists of names and addresses. A member is reached only at its current address.
     Addresses,
-    /// As a `StatefulSet`: the first members are its bootstrap members, and later pods join by
-    /// themselves.
+    /// As a `StatefulSet`: the first pods bootstrap the cluster, and later ones join by themselves.
     Pods,
 }
 
-/// A kind of operator action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
     ScaleUp,
@@ -26,7 +24,7 @@ pub(super) enum Action {
     RemoveAfterCrash,
     WipeMinority,
     WipeMajority,
-    /// Follows [`Action::WipeMajority`], like the next one.
+    /// This and `BootstrapAgain` only occur as the recovery from [`Action::WipeMajority`].
     RecoverAlone,
     BootstrapAgain,
     AddGroup,
@@ -71,7 +69,7 @@ impl Action {
     }
 }
 
-/// One action of a run. Which it is depends on what is possible by then.
+/// One action of a run. Its kind is chosen when it starts, from those that are possible then.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Step {
     /// Decides the action and its members.
@@ -88,7 +86,7 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    /// Also returns how many members bootstrap the cluster.
+    /// Returns a random schedule, and the number of bootstrap members.
     pub(super) fn draw(seed: u64) -> (Schedule, usize) {
         use Deployment::{Addresses, Names, Pods};
         let mut rng = Rng::stream(seed, "operator");
@@ -114,12 +112,12 @@ impl fmt::Display for Schedule {
     }
 }
 
-/// How many operator actions of each kind ran.
+/// The number of operator actions of each kind in a run of [`operate`](super::operate).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Actions([u64; Action::ALL.len()]);
 
 impl Actions {
-    /// Each kind by its name, with its count.
+    /// Returns the name and the count of each kind of action.
     pub fn all(&self) -> impl Iterator<Item = (&'static str, u64)> {
         Action::ALL.into_iter().map(Action::name).zip(self.0)
     }

@@ -1,4 +1,4 @@
-//! What is checked whenever no task is ready, over all members and in true time.
+//! The full-stack simulator's checks. They run over all members whenever no task is ready.
 
 mod reports;
 
@@ -18,20 +18,20 @@ use crate::quorum::quorum;
 use crate::transport::Health;
 use crate::types::{NodeId, Term, Time};
 
-/// What it remembers from one check to the next.
+/// The state that is kept between checks.
 #[derive(Debug, Default)]
 pub(super) struct Checker {
-    /// For each member the term that it leads without work, whether old work is still ending, and for
-    /// how long that has been so.
+    /// For each member that leads without work: its term, whether cancelled work is still draining,
+    /// and the time in that state.
     idle: Vec<Option<(Term, bool, Duration)>>,
-    /// For how long nobody has led although somebody could.
+    /// The time without a leader while an election was possible.
     leaderless: Duration,
-    /// How many members the newest record lists that anybody knows to be committed.
+    /// The size of the largest committed membership that a running member last reported.
     listed: usize,
-    /// For how long each has contended without a break.
+    /// The time for which each member has been continuously waiting to lead.
     contends: Vec<Duration>,
     reports: ReportChecker,
-    /// Kept for its memory.
+    /// A buffer, reused to avoid allocations.
     statuses: Vec<Option<Status>>,
 }
 
@@ -47,12 +47,12 @@ impl Checker {
         }
     }
 
-    /// After a long time without faults.
+    /// Runs the checks that apply after a long time without faults.
     pub(super) fn check_settled(&self, snapshot: &Snapshot<'_>) {
         self.reports.check_settled(snapshot);
     }
 
-    /// No task is ready before `until`.
+    /// Checks the interval from now to `until`, in which no task is ready.
     pub(super) fn on_idle(&mut self, snapshot: &Snapshot<'_>, until: Time) {
         if until == Time::NEVER {
             return;
@@ -77,7 +77,7 @@ impl Checker {
         self.statuses = statuses;
     }
 
-    /// V1: without faults, and with a quorum that can vote, somebody leads.
+    /// V1: without faults, and with a quorum that can vote, a leader is elected.
     fn check_leader_exists(
         &mut self,
         snapshot: &Snapshot<'_>,
@@ -93,7 +93,7 @@ impl Checker {
         let leaderless = snapshot.links_ok
             && snapshot.members.iter().all(|at| serves(&statuses[*at]))
             && !statuses.iter().any(leads);
-        // Who has started anew does not know who the members are.
+        // A member that has just restarted reports no members: keep the last known size.
         self.listed = snapshot
             .electors()
             .map(|elector| elector.members().len())
@@ -129,7 +129,7 @@ impl Checker {
         });
     }
 
-    /// E11 and E12: no leader without work while somebody else contends in contact.
+    /// E11 and E12: a member does not keep leading without work while a follower waits to work.
     fn check_idle_leader(
         &mut self,
         snapshot: &Snapshot<'_>,
@@ -149,7 +149,7 @@ impl Checker {
             && (drains || snapshot.could_elect(statuses));
         let waiting = waiting + if could { interval } else { Duration::ZERO };
         self.idle[at] = Some((term, drains, waiting));
-        // The barrier of a new leader may take a whole promise before any work may begin.
+        // A new leader may have to wait a whole lease grant before its work can start.
         let bound = snapshot.timing.election_timeout_min * 2 + snapshot.timing.promise_max;
         // A leader whose own work has failed or stalled waits out its backoff.
         let backs_off =
@@ -186,14 +186,13 @@ fn check_health(snapshot: &Snapshot<'_>, at: usize, status: &Status) {
     }
 }
 
-/// What a member reports, and whether its threads run.
+/// A member's reported state, and whether its threads are stalled.
 #[derive(Debug)]
 struct Status {
-    /// Its view and its health, unless it has not started.
+    /// `None` unless its elector is running.
     reported: Option<(View, Health)>,
-    /// Whether all its threads run.
+    /// Whether its driver, writer and user runtime are all running.
     unstalled: bool,
-    /// For how long its driver has been stalled.
     driver_stalled_for: Duration,
 }
 
@@ -214,7 +213,7 @@ impl Status {
     }
 }
 
-/// What the checker sees.
+/// The state of the simulation, as the checker reads it.
 #[derive(Debug)]
 pub(super) struct Snapshot<'a> {
     pub(super) executor: &'a Executor,
@@ -225,20 +224,20 @@ pub(super) struct Snapshot<'a> {
     pub(super) disks: &'a [Disk],
     pub(super) traffic: &'a Mutex<Traffic>,
     pub(super) names: &'a [NodeId],
-    /// Which of them are expected to take part. Others may be members for a while.
+    /// The indices of the expected members. Other nodes may be members temporarily.
     pub(super) members: &'a [usize],
-    /// All faults are over for good.
+    /// The phase with faults has ended.
     pub(super) faults_over: bool,
     /// No user does anything that ends a leadership.
     pub(super) quiet: bool,
-    /// No link is cut or lossy at this moment, and no operator is at work.
+    /// No link is cut or lossy, timings do not change, and no operator action is in progress.
     pub(super) links_ok: bool,
     /// There is a `work_timeout`.
     pub(super) watches_progress: bool,
 }
 
 impl Snapshot<'_> {
-    /// E1: exclusive work runs at one member only. Work on a stalled thread does nothing.
+    /// E1: exclusive work runs on at most one member. Work on a stalled thread does not count.
     fn check_exclusive_work(&self) {
         let works =
             |work: &&Work| work.exclusive && work.acts && self.executor.is_running(work.lane);
@@ -277,8 +276,8 @@ impl Snapshot<'_> {
         }
     }
 
-    /// The term that the member leads without work while another contends, and whether old work is
-    /// still ending there.
+    /// If the member leads without work while a follower waits to work: its term, and whether
+    /// cancelled work is still draining.
     fn leads_without_work(
         &self,
         statuses: &[Option<Status>],
@@ -304,7 +303,7 @@ impl Snapshot<'_> {
                 else {
                     return false;
                 };
-                // The leader learns of a contender with the next answer.
+                // The leader learns of a waiting follower only from its next reply.
                 let steady =
                     contends[other] > self.timing.election_timeout_min + self.timing.heartbeat;
                 steady && theirs.leader == view.leader && theirs.term == view.term
@@ -317,14 +316,14 @@ impl Snapshot<'_> {
         })
     }
 
-    /// Whether work still runs there that was told to end.
+    /// Whether cancelled work still runs on the member.
     fn drains(&self, at: usize) -> bool {
         let drains = |work: &Work| work.at == at && work.token.is_cancelled();
         self.history.with(|entries| entries.works.values().any(drains))
     }
 
-    /// Whether enough of so many members are there, with disks that may vote. A node that was added
-    /// and died is one of them.
+    /// Whether a quorum of `listed` members is running with admitted disks. `listed` includes nodes
+    /// that were added and then died.
     fn has_quorum(&self, listed: usize) -> bool {
         let gives_no_vote = [
             Unready::Stopped,
@@ -342,7 +341,7 @@ impl Snapshot<'_> {
         self.processes.iter().flatten().filter_map(Process::elector)
     }
 
-    /// Whether a quorum is ready to vote: without one nobody else can be elected.
+    /// Whether a quorum is ready to vote, so that another leader could be elected.
     fn could_elect(&self, statuses: &[Option<Status>]) -> bool {
         let votes = |(process, status): &(&Option<Process>, &Option<Status>)| {
             let elector = process.as_ref().and_then(Process::elector);

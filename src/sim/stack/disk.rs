@@ -1,5 +1,4 @@
-//! The disk of a process: slow, failing, hanging or panicking. A kill loses a write under way, or
-//! does not.
+//! Simulated storage that can be slow, fail, hang or panic. A kill may lose a write in progress.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -13,14 +12,12 @@ use crate::storage::file::slot::{Owner, Slot};
 use crate::storage::{Storage, StorageError};
 use crate::types::{ClusterHash, ClusterId, DiskId, GroupId, NodeId, Term, Time};
 
-/// How a disk behaves.
 #[derive(Debug, Clone, Default)]
 pub(super) struct DiskOptions {
     /// The shortest and the longest time that a write takes.
     pub(super) takes: (Duration, Duration),
     /// The probability that a call hangs.
     pub(super) hangs: f64,
-    /// For how long.
     pub(super) hang: Duration,
     /// The probability that a write fails.
     pub(super) fails: f64,
@@ -29,7 +26,6 @@ pub(super) struct DiskOptions {
 }
 
 impl DiskOptions {
-    /// A disk without faults.
     pub(super) fn healthy() -> DiskOptions {
         DiskOptions {
             takes: (Duration::from_micros(100), Duration::from_millis(4)),
@@ -41,13 +37,13 @@ impl DiskOptions {
 #[derive(Debug)]
 struct Content {
     states: BTreeMap<GroupId, HardState>,
-    /// What it held before the write that ends then.
+    /// The end time of the last write, and the states before that write.
     before: Option<(Time, BTreeMap<GroupId, HardState>)>,
-    /// Whether it stores addresses, which a custom storage need not do, and those that it holds.
+    /// Whether it stores addresses, which is optional for a `Storage`.
     stores_addresses: bool,
     addresses: Option<String>,
     held: bool,
-    /// Its lock is released then.
+    /// The end of a slow release of the lock.
     locked_until: Time,
     options: DiskOptions,
     rng: Rng,
@@ -55,7 +51,7 @@ struct Content {
     records: Vec<Arc<Record>>,
 }
 
-/// Where a machine has its disk. Clones are the same one.
+/// A shared handle to a host's disk.
 #[derive(Debug, Clone)]
 pub(super) struct Disk(Arc<Mutex<Content>>);
 
@@ -75,7 +71,7 @@ impl Disk {
         Disk(Arc::new(Mutex::new(content)))
     }
 
-    /// Behaves like that from now on; a call that hangs returns.
+    /// Replaces the options, and ends a hanging release of the lock.
     pub(super) fn set_options(&self, options: DiskOptions) {
         let mut content = lock(&self.0);
         (content.options, content.locked_until) = (options, Time::ZERO);
@@ -96,7 +92,7 @@ impl Disk {
         Some(OpenDisk { disk: self.clone(), executor: executor.clone() })
     }
 
-    /// The process was killed: a write under way was completed, or lost.
+    /// Releases the lock after a kill. A write in progress is lost with probability 0.5.
     pub(super) fn kill(&self, now: Time) {
         let mut content = lock(&self.0);
         (content.held, content.locked_until) = (false, Time::ZERO);
@@ -107,15 +103,14 @@ impl Disk {
         }
     }
 
-    /// Replaces it by an empty one.
+    /// Replaces the disk with an empty one.
     pub(super) fn replace(&self) {
         let mut content = lock(&self.0);
         (content.before, content.addresses) = (None, None);
         content.states.clear();
     }
 
-    /// Does to a group what `hustings disk recover` does. The new cluster gets that hash instead of a
-    /// random one.
+    /// Applies `hustings disk recover` to a group, with `cluster_hash` instead of a random hash.
     pub(super) fn recover(
         &self,
         group: &GroupId,
@@ -134,12 +129,12 @@ impl Disk {
         Ok(())
     }
 
-    /// The record and the term of `main`: the greatest disk is the one to recover from.
+    /// The record id and the term of `main`. Recovery picks the disk with the greatest value.
     pub(super) fn freshness(&self) -> Option<(Option<RecordId>, Term)> {
         lock(&self.0).states.get(&GroupId::default()).map(|state| (state.last(), state.term))
     }
 
-    /// Whether it has stored these members of a group, and is the disk that they name for `node`.
+    /// Whether the disk is admitted as voter `node`, by a record with exactly these `members`.
     pub(super) fn votes_in(&self, group: &GroupId, node: &NodeId, members: &[Member]) -> bool {
         let content = lock(&self.0);
         let Some(state) = content.states.get(group) else { return false };
@@ -147,14 +142,14 @@ impl Disk {
         record.is_some_and(|record| record.members == members && record.has_voter(node, state.disk))
     }
 
-    /// Which disk it is, and the record of `main` that it holds.
+    /// The disk's id, and its record of `main`.
     pub(super) fn record(&self) -> Option<(DiskId, Arc<Record>)> {
         let content = lock(&self.0);
         let state = content.states.get(&GroupId::default())?;
         Some((state.disk, state.record.clone()?))
     }
 
-    /// Whether a record was ever stored here that gives this disk of that node a vote.
+    /// Whether any record ever stored here lists `node` with `disk` as a voter.
     pub(super) fn knew(&self, node: &NodeId, disk: DiskId) -> bool {
         lock(&self.0).records.iter().any(|record| record.has_voter(node, disk))
     }
@@ -186,7 +181,7 @@ pub(super) struct OpenDisk {
 }
 
 impl OpenDisk {
-    /// Blocks the thread that makes the call for as long as it takes.
+    /// Stalls the calling thread for the duration of a storage call, and returns that duration.
     fn take_time(&self) -> Duration {
         let mut content = lock(&self.disk.0);
         let options = content.options.clone();

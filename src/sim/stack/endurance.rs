@@ -1,4 +1,4 @@
-//! Hours of one network and one machine, in which nobody dies: whoever leads should go on leading.
+//! Long runs without crashes, which count needless elections under realistic network and CPU load.
 
 use std::time::Duration;
 
@@ -7,24 +7,24 @@ use crate::config::Timing;
 use crate::sim::Detail;
 use crate::sim::check::Violation;
 
-/// A network and machines as they are for hours.
+/// The network and CPU conditions of an [`endure`] run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Surroundings {
     /// Messages take 50 to 100 us.
     Loopback,
     /// A round trip takes 15 to 25 ms, and 1 % of all messages are lost.
     Region,
-    /// A round trip takes 80 ms, 3 % of all messages are lost, and every 20 s or so all of them take
-    /// 150 ms more for 300 ms.
+    /// A round trip takes 80 ms, and 3 % of all messages are lost. About every 20 s, round trips
+    /// take 150 ms longer for 300 ms.
     Continent,
-    /// As on loopback, but each process is throttled in 80 % of all periods of 100 ms, for 5 to 60 ms.
+    /// As `Loopback`, but in 80 % of all 100 ms periods each process is stalled for 5 to 60 ms.
     Throttled,
     /// Each of the others for ten minutes in turn.
     Changing,
 }
 
 impl Surroundings {
-    /// All of them.
+    /// All variants.
     pub const ALL: [Surroundings; 5] = [
         Surroundings::Loopback,
         Surroundings::Region,
@@ -33,7 +33,7 @@ impl Surroundings {
         Surroundings::Changing,
     ];
 
-    /// What it is like after so long.
+    /// The conditions in effect after `passed`.
     pub(super) fn after(self, passed: Duration) -> Surroundings {
         const STAY: u64 = 600;
         match self {
@@ -46,20 +46,22 @@ impl Surroundings {
     }
 }
 
-/// What such hours have cost.
+/// The result of an [`endure`] run.
 #[derive(Debug, Clone)]
 pub struct Endurance {
-    /// Elections after the first. Each was for nothing.
+    /// The number of elections after the first. All were needless, since no member crashed.
     pub elections: usize,
-    /// How often exclusive work was interrupted.
+    /// The number of times that exclusive work was interrupted.
     pub interruptions: usize,
     /// The mean interval between two heartbeats to the same member.
     pub heartbeat: Duration,
-    /// The first property that did not hold.
+    /// The first violation of a rule, if any.
     pub violation: Option<Violation>,
 }
 
-/// Runs three members for `length`, with heartbeats as quick as `fastest` while all is even.
+/// Runs three members for `length` of virtual time, without crashes.
+///
+/// `fastest` is the shortest heartbeat interval to which a leader may adapt.
 #[must_use]
 pub fn endure(
     seed: u64,

@@ -1,8 +1,8 @@
 //! A deterministic executor: one thread polls all tasks, and virtual time passes when none is ready.
 //!
-//! A *lane* is what a thread is in reality: its tasks run one after the other, and none of them while
-//! it is stalled. Which ready task is polled next is drawn from the seed. It never depends on the
-//! order in which they were woken: some of tokio's channels wake their waiters in random order.
+//! A *lane* simulates a thread: its tasks run one at a time, and none runs while it is stalled. The
+//! seed decides which ready task is polled next. The order of wake-ups has no influence, because
+//! some of tokio's channels wake their waiters in random order.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -28,10 +28,10 @@ struct TaskId(u64);
 pub(super) const DRIVER: &str = "hustings";
 /// The thread of its storage.
 pub(super) const WRITER: &str = "hustings-writer";
-/// The thread that watches over work.
+/// The thread of the work's watchdog.
 pub(super) const WATCH: &str = "hustings-watch";
 
-/// The executor. Clones are the same one.
+/// A shared handle to the executor.
 #[derive(Clone)]
 pub(super) struct Executor(Arc<Inner>);
 
@@ -54,7 +54,7 @@ fn wake(woken: &Woken, id: TaskId) {
 
 struct Core {
     now: Time,
-    /// Kept for its memory.
+    /// A buffer, reused to avoid allocations.
     due: Vec<Waker>,
     order: Rng,
     tasks: BTreeMap<TaskId, Task>,
@@ -67,7 +67,7 @@ struct Core {
 
 struct Task {
     lane: LaneId,
-    /// The body of its thread: the other tasks there end with it.
+    /// Whether this is the thread's main task. The lane's other tasks end with it.
     is_body: bool,
     /// `None` while it runs.
     future: Option<Errand>,
@@ -78,27 +78,26 @@ struct Task {
 struct Lane {
     name: &'static str,
     stalled_until: Time,
-    /// How long each poll takes.
+    /// The virtual time that each poll takes.
     poll_time: Duration,
-    /// When a task was last polled there, and until when that poll takes.
+    /// The start of the lane's last poll, which ends at `busy_until`.
     polled_at: Time,
     busy_until: Time,
     ended: bool,
 }
 
 impl Lane {
-    /// When a task can be polled there again.
+    /// The earliest time of the lane's next poll.
     fn free_at(&self) -> Time {
         self.stalled_until.max(self.busy_until)
     }
 }
 
-/// What a step came to.
+/// The result of [`Executor::step`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
-    /// A task was polled.
     Polled,
-    /// No task is ready before then.
+    /// No task is ready before this time.
     Idle(Time),
 }
 
@@ -133,7 +132,6 @@ impl Executor {
         Time(self.0.now.load(Ordering::Relaxed))
     }
 
-    /// How many times a task was polled.
     pub(super) fn polls(&self) -> u64 {
         self.core().polls
     }
@@ -157,12 +155,12 @@ impl Executor {
         self.core().running
     }
 
-    /// A task on a lane. On one that has ended it is dropped.
+    /// Spawns a task on a lane, or drops it if the lane has ended.
     pub(super) fn spawn(&self, lane: LaneId, future: Errand) {
         self.begin(lane, false, future);
     }
 
-    /// The body of a thread.
+    /// Spawns the lane's main task. The lane ends when it completes.
     pub(super) fn spawn_body(&self, lane: LaneId, future: Errand) {
         self.begin(lane, true, future);
     }
@@ -179,7 +177,7 @@ impl Executor {
         wake(&self.0.woken, id);
     }
 
-    /// Stalls the lane for at least so long.
+    /// Stalls the lane for at least `wait` from now.
     pub(super) fn stall(&self, lane: LaneId, wait: Duration) {
         let mut core = self.core();
         let until = core.now + wait;
@@ -187,13 +185,12 @@ impl Executor {
         *is_stalled = until.max(*is_stalled);
     }
 
-    /// The lane goes on.
+    /// Ends the lane's stall.
     pub(super) fn resume(&self, lane: LaneId) {
         let mut core = self.core();
         core.lanes[lane.0].stalled_until = core.now;
     }
 
-    /// Each poll on that lane takes so long from now on.
     pub(super) fn set_poll_time(&self, lane: LaneId, poll_time: Duration) {
         self.core().lanes[lane.0].poll_time = poll_time;
     }
@@ -203,16 +200,16 @@ impl Executor {
         core.lanes[lane.0].stalled_until > core.now
     }
 
-    /// Whether the tasks there can act. After a stall they first have to be polled: until then they do
-    /// not know what has ended.
+    /// Whether the lane's tasks can act. After a stall the lane must be polled first, because its
+    /// tasks cannot have seen a cancellation yet.
     pub(super) fn is_running(&self, lane: LaneId) -> bool {
         let core = self.core();
         let lane = &core.lanes[lane.0];
         lane.stalled_until <= core.now && lane.polled_at > lane.stalled_until
     }
 
-    /// Whether driver, writer and user's runtime all go on, and for how long the driver stands
-    /// still.
+    /// Returns whether the driver, the writer and the user's runtime are all running, and for how
+    /// long the driver has been stalled.
     pub(super) fn stall_status(&self, threads: &[LaneId], user: LaneId) -> (bool, Duration) {
         let core = self.core();
         let is_stalled = |lane: &LaneId| core.lanes[lane.0].stalled_until > core.now;
@@ -227,7 +224,6 @@ impl Executor {
         )
     }
 
-    /// How many tasks a lane has.
     pub(super) fn tasks(&self, lane: LaneId) -> usize {
         self.core().tasks.values().filter(|task| task.lane == lane).count()
     }
@@ -236,7 +232,7 @@ impl Executor {
         self.core().lanes[lane.0].name
     }
 
-    /// The thread ends where it is: everything on it is dropped.
+    /// Ends the lane, and drops all its tasks.
     pub(super) fn end(&self, lane: LaneId) {
         let doomed: Vec<Task> = {
             let mut core = self.core();
@@ -249,7 +245,7 @@ impl Executor {
                 .collect();
             ids.into_iter().filter_map(|id| core.tasks.remove(&id)).collect()
         };
-        // What is dropped may wake others, and start things: the world must not be locked.
+        // Destructors may wake or spawn tasks, so the core must not be locked here.
         for task in doomed {
             let _ = catch_unwind(AssertUnwindSafe(|| drop(task)));
         }
@@ -305,7 +301,7 @@ impl Executor {
         let mut core = self.core();
         match core.tasks.get_mut(&id) {
             Some(task) => task.future = Some(future),
-            // Its thread ended under it.
+            // Its lane ended during the poll.
             None => {
                 drop(core);
                 let _ = catch_unwind(AssertUnwindSafe(|| drop(future)));
@@ -320,7 +316,7 @@ impl Executor {
         lock(&self.0.woken).iter().filter_map(waits).fold(timer, Time::min)
     }
 
-    /// Lets time pass to `at`, and wakes the timers that are due.
+    /// Advances true time to `at`, and wakes the timers that are due.
     pub(super) fn advance(&self, at: Time) {
         let mut core = self.core();
         core.now = core.now.max(at);
@@ -371,7 +367,7 @@ impl Wake for TaskWaker {
     }
 }
 
-/// The end of a blocking call.
+/// A future that completes when a lane's stall is over, like the return of a blocking call.
 #[derive(Debug)]
 pub(super) struct CaughtUp {
     executor: Executor,
@@ -391,7 +387,7 @@ impl Future for CaughtUp {
     }
 }
 
-/// A point of true time to wait for.
+/// A future that completes at a given true time.
 #[derive(Debug)]
 pub(super) struct Until {
     executor: Executor,
@@ -435,7 +431,7 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Panics without a word on the terminal: what a user's code may do at any time.
+/// Panics without running the panic hook, so that nothing is printed.
 pub(super) fn panic_quietly() -> ! {
     std::panic::resume_unwind(Box::new("on purpose"))
 }

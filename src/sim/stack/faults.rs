@@ -1,4 +1,4 @@
-//! The faults of a run. They are drawn before it begins, so that a shrinker can drop some.
+//! The faults of a run. They are generated in advance, so that the shrinker can drop some.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,53 +7,48 @@ use super::options::Options;
 use crate::config::Timing;
 use crate::sim::rng::Rng;
 
-/// What happens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FaultKind {
     /// The driver's thread is stalled.
     Driver,
-    /// The writer's.
+    /// The storage writer's thread is stalled.
     Writer,
-    /// The user's runtime.
+    /// The user's runtime is stalled.
     User,
-    /// The library's other threads, except the one that watches work.
+    /// The library's other threads are stalled, except the watchdog.
     Others,
-    /// The whole process.
+    /// The whole process is stalled.
     Process,
-    /// The process dies.
     Killed,
-    /// It dies, and its disk is lost, unless another one is not ready.
+    /// The process is killed and loses its disk, but only if all members are ready.
     LosesDisk,
-    /// It shuts down.
+    /// The member shuts down gracefully.
     Leaves,
-    /// Its messages to that member are lost.
+    /// The node's messages to this member are lost.
     Cut(usize),
-    /// All its links are cut.
     Isolated,
-    /// So many messages arrive at once: copies of old ones, or those of strangers.
+    /// `count` messages arrive at once: forged ones if `strangers`, otherwise replayed ones.
     Flood {
         strangers: bool,
         count: u32,
     },
-    /// The leader is told to add the node that is no member, or to remove it.
+    /// The leader adds the spare node. With `Departs` it removes that node.
     Joins,
     Departs,
 }
 
-/// A fault of one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Fault {
-    /// How long after the first elections.
+    /// The start, relative to the beginning of the phase with faults.
     pub(super) at: Duration,
     pub(super) kind: FaultKind,
     pub(super) node: usize,
     /// Whether it hits the leader instead, if there is one.
     pub(super) leader: bool,
-    /// For how long.
     pub(super) span: Duration,
 }
 
-/// How probable a kind is in one round. Each has its own random stream.
+/// The generator of one kind of fault: a random stream, and a probability per round.
 struct Source {
     rng: Rng,
     probability: f64,
@@ -83,7 +78,7 @@ impl Source {
     }
 }
 
-/// All faults of a run, and how long it takes.
+/// Returns all faults of a run, and the length of the phase with faults.
 pub(super) fn draw(seed: u64, options: &Options, timing: &Timing) -> (Vec<Fault>, Duration) {
     let timeout = timing.election_timeout_min;
     let mut pace = Rng::stream(seed, "whims");
@@ -117,7 +112,7 @@ pub(super) fn draw(seed: u64, options: &Options, timing: &Timing) -> (Vec<Fault>
     (faults, length)
 }
 
-/// Draws what only some kinds have.
+/// Picks the parameters that are specific to the fault's kind, and appends it to `faults`.
 fn add_details(
     mut fault: Fault,
     rng: &mut Rng,
@@ -138,7 +133,7 @@ fn add_details(
         FaultKind::Cut(other) => {
             *other = rng.index(members);
             if rng.chance(0.5) {
-                // The way back, too, where it is known whose it is.
+                // Cut the reverse direction, too. That needs a fixed node, not the leader.
                 fault.leader = false;
                 faults.push(Fault {
                     kind: FaultKind::Cut(fault.node),

@@ -1,4 +1,4 @@
-//! Messages whose answers nobody awaits: copies of old ones, and those that strangers make up.
+//! Generates the requests of a flood: replayed or forged ones, whose replies are ignored.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::message::{Identity, Request};
 use crate::sim::rng::Rng;
 use crate::types::{ClusterHash, ClusterId, NodeId, Term};
 
-/// A message for that node, and who is known to have sent it.
+/// Returns a request for `to`, with its authenticated sender if it has one.
 pub(super) fn message(
     traffic: &Traffic,
     to: &NodeId,
@@ -22,15 +22,15 @@ pub(super) fn message(
     (copy.to == *to).then_some((copy, Some(sender)))
 }
 
-/// What somebody sends who has read a message and is no member: not in the name of one, which only
-/// TLS would tell apart, unless it is refused for another reason.
+/// Forges a request from a captured one, as a non-member could. It keeps a member's name only if it
+/// is invalid for another reason, because only TLS could detect impersonation.
 fn forge(copy: Request, to: &NodeId, rng: &mut Rng) -> Request {
     let mut from: Identity = (*copy.from).clone();
     let mut term = copy.term;
     match rng.below(4) {
         0 => from.cluster = ClusterId::new("other").unwrap_or(from.cluster),
         1 => term = Term(term.0.saturating_add(1 << 40)),
-        // A member with other timing is heard: that is how it changes by rolling restart.
+        // A member with another timing is accepted, for rolling restarts, so change the name too.
         2 => {
             let drawn = 1 + u32::try_from(rng.below(8)).unwrap_or(0);
             from.timing ^= drawn;

@@ -1,5 +1,4 @@
-//! What users did, as they recorded it themselves: the checker goes by that, and not by what the
-//! library reports.
+//! The actions of users, as they record them. The checker trusts these, not the library's reports.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -12,7 +11,7 @@ use crate::sim::check::Violation;
 use crate::sim::log::{Detail, Log};
 use crate::types::{NodeId, Term, Time};
 
-/// The history. Clones are the same one.
+/// A shared handle to the history.
 #[derive(Debug, Clone)]
 pub(super) struct History {
     executor: Executor,
@@ -23,15 +22,15 @@ pub(super) struct History {
 pub(super) struct Entries {
     pub(super) works: BTreeMap<u64, Work>,
     pub(super) calls: BTreeMap<u64, Call>,
-    /// How many users of each member wait for leadership, or have it.
+    /// For each member, the number of user tasks that wait for leadership or hold it.
     pub(super) contenders: Vec<usize>,
-    /// Which members said that they are not fit.
+    /// For each member, whether its user has declared it unfit.
     pub(super) unfit: Vec<bool>,
     /// The members whose work has failed in their current process.
     pub(super) has_failed: Vec<bool>,
-    /// The leaderships that each process was given.
+    /// For each process, the fence and the cancellation token of each leadership that it got.
     leaderships: Vec<Vec<(u64, CancelToken)>>,
-    /// The highest fence of an exclusive act.
+    /// The highest fence of any exclusive action.
     highest_fence: u64,
     /// The fence of the last work that outlived its process, and when it ends.
     orphan: (u64, Time),
@@ -42,17 +41,16 @@ pub(super) struct Entries {
     next: u64,
 }
 
-/// Work that runs.
 #[derive(Debug)]
 pub(super) struct Work {
     pub(super) at: usize,
     pub(super) lane: LaneId,
     pub(super) fence: u64,
-    /// It relies on an exclusive leadership.
+    /// Whether the work relies on exclusive leadership.
     pub(super) exclusive: bool,
-    /// It acts by itself, and does not just wait.
+    /// Whether the work can act, rather than only waiting for the library.
     pub(super) acts: bool,
-    /// Tells it to end.
+    /// Cancelled when the work must end.
     pub(super) token: CancelToken,
 }
 
@@ -61,11 +59,11 @@ pub(super) struct Work {
 pub(super) struct Call {
     pub(super) at: usize,
     pub(super) what: &'static str,
-    /// What is left of its bound. The time in which its process was stalled does not count.
+    /// The time left of its bound. Time in which its process is stalled does not count.
     pub(super) left: Duration,
 }
 
-/// Something that goes on until this is dropped.
+/// Keeps work, a call or a contender in the history until it is dropped.
 #[derive(Debug)]
 pub(super) struct Entry {
     history: History,
@@ -99,7 +97,7 @@ impl History {
         History { executor: executor.clone(), entries: Arc::new(Mutex::new(entries)) }
     }
 
-    /// An empty one, for another group of the same members.
+    /// An empty history for another group of the same members.
     pub(super) fn of_another_group(&self) -> History {
         History::new(&self.executor, lock(&self.entries).leaderships.len(), Detail::Hash)
     }
@@ -113,7 +111,7 @@ impl History {
         lock(&self.entries).violation.clone()
     }
 
-    /// The first one is kept.
+    /// Records a violation. Only the first is kept.
     pub(super) fn report(&self, property: &'static str, text: String) {
         let time = self.executor.now();
         lock(&self.entries).report(time, property, text);
@@ -140,7 +138,7 @@ impl History {
         lock(&self.entries).elected.keys().next_back().map_or(0, |term| term.0)
     }
 
-    /// Whether work runs at that member, and has not been told to end.
+    /// Whether work that has not been cancelled runs on the member.
     pub(super) fn works_at(&self, at: usize) -> bool {
         lock(&self.entries).works.values().any(|work| work.at == at && !work.token.is_cancelled())
     }
@@ -152,7 +150,7 @@ impl History {
         log.event(now, event);
     }
 
-    /// An event of a node. S1: one leader per term.
+    /// Records an event of a node, and checks S1: one leader per term.
     pub(super) fn event(&self, event: &Event) {
         let now = self.executor.now();
         let entries = &mut *lock(&self.entries);
@@ -169,14 +167,14 @@ impl History {
         }
     }
 
-    /// A new process at `at` has been given no leadership yet, and is fit.
+    /// Resets the member's state for a new process.
     pub(super) fn forget(&self, at: usize) {
         let mut entries = lock(&self.entries);
         entries.leaderships[at].clear();
         (entries.unfit[at], entries.has_failed[at]) = (false, false);
     }
 
-    /// The work with that fence goes on without its process.
+    /// Records that the work with this fence outlives its process until `until`.
     pub(super) fn orphan(&self, fence: u64, until: Time) {
         lock(&self.entries).orphan = (fence, until);
     }
@@ -189,8 +187,8 @@ impl History {
         lock(&self.entries).unfit[at] = !fit;
     }
 
-    /// Work begins. F2: the former leadership of this process is lost by now. F1: its fence is above
-    /// all former ones.
+    /// Records the start of work. F2: the process's former leadership has ended. F1: no higher
+    /// fence has acted. E1: no work of a killed process still runs.
     pub(super) fn begin(&self, at: usize, lane: LaneId, lead: &Leadership) -> Entry {
         let (fence, exclusive) = (lead.fence().get(), lead.started_when() == StartWhen::Exclusive);
         let now = self.executor.now();
@@ -237,8 +235,8 @@ impl History {
         Entry { history: self.clone(), what: Kind::Work(number) }
     }
 
-    /// An act, if the guard permits it. E1: no other exclusive work runs at this moment. F1: no act
-    /// with a higher fence came before.
+    /// Records an action of the work if its guard is valid, and returns whether it is. E1: no other
+    /// exclusive work is running. F1: no action with a higher fence came before.
     pub(super) fn act(&self, at: usize, lead: &Leadership) -> bool {
         if !lead.is_valid() {
             return false;
@@ -277,7 +275,7 @@ impl History {
         Entry { history: self.clone(), what: Kind::Contender(at) }
     }
 
-    /// A call begins that must have returned before so much time has passed.
+    /// Records the start of a library call that must return within `bound`.
     pub(super) fn call(&self, at: usize, what: &'static str, bound: Duration) -> Entry {
         let now = self.executor.now();
         let entries = &mut *lock(&self.entries);
@@ -296,7 +294,7 @@ impl Entries {
 }
 
 impl Entry {
-    /// The work does nothing until further notice but wait for the library, or acts again.
+    /// Sets whether the work can act, or only waits for the library.
     pub(super) fn acts(&self, acts: bool) {
         if let Kind::Work(number) = self.what
             && let Some(work) = lock(&self.history.entries).works.get_mut(&number)

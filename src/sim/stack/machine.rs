@@ -1,5 +1,4 @@
-//! The environment of a process: its clock, random numbers and threads, behind the library's own
-//! trait.
+//! The simulated clock, random numbers and threads of a process, as implementations of `Simulated`.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -10,7 +9,6 @@ use crate::sim::clock::Clock;
 use crate::sim::rng::Rng;
 use crate::types::Time;
 
-/// The environment of one process.
 #[derive(Debug)]
 pub(super) struct Machine {
     executor: Executor,
@@ -57,8 +55,7 @@ impl Machine {
             .collect()
     }
 
-    /// Whether driver, writer and user's runtime all run, and for how long the driver has been
-    /// stalled.
+    /// See [`Executor::stall_status`].
     pub(super) fn stall_status(&self) -> (bool, Duration) {
         self.executor.stall_status(&lock(&self.threads), self.user)
     }
@@ -99,7 +96,7 @@ impl Simulated for Machine {
     }
 }
 
-/// The environment of the network, which goes by true time.
+/// The environment of the network, whose clock shows true time.
 #[derive(Debug)]
 pub(super) struct NetworkClock {
     executor: Executor,

@@ -1,4 +1,4 @@
-//! Observers and propagators of users that panic, or block the thread that calls them.
+//! Faulty observers and propagators, which panic or block the calling thread.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,7 +11,7 @@ use crate::observer::{Notice, Observer, Propagator};
 use crate::sim::rng::Rng;
 use crate::types::{GroupId, TraceContext};
 
-/// Panics at the call of that number.
+/// Panics after the given number of calls.
 #[derive(Debug)]
 pub(super) struct PanickingObserver(pub(super) u64);
 
@@ -46,12 +46,12 @@ impl Propagator for PanickingObserver {
 pub(super) struct BlockingObserver {
     pub(super) executor: Executor,
     pub(super) rng: Rng,
-    /// How long everything takes.
+    /// The time for which every event blocks.
     pub(super) takes: Duration,
     pub(super) share: f64,
-    /// The longest time.
+    /// The maximum of an extra block, which occurs with probability `share`.
     pub(super) most: Duration,
-    /// Whether it does at this time.
+    /// Whether blocking is enabled.
     pub(super) blocks: Arc<AtomicBool>,
 }
 

@@ -1,18 +1,16 @@
-//! What a seed draws for the whole run: how users behave, and the network, disks, clocks and
-//! observers.
+//! The random options of a run: the behavior of users, network, disks, clocks and observers.
 
 use std::time::Duration;
 
 use crate::sim::rng::Rng;
 
-/// What a user's work does.
+/// The behavior of a user's work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum WorkKind {
-    /// Watches its token, tidies up, and returns.
+    /// Watches its cancellation token, cleans up, and returns.
     Watches,
-    /// Like that, and asks its guard all the time.
+    /// As `Watches`, and checks its guard at a high rate.
     Asks,
-    /// Ignores its cancellation, until it is dropped.
     Ignores,
     /// Waits for tasks of its own, each with a clone of the leadership.
     Children,
@@ -20,9 +18,7 @@ pub(super) enum WorkKind {
     Blocks,
     /// Returns `Ok` after a while.
     Returns,
-    /// Fails after a while.
     Fails,
-    /// Panics after a while.
     Panics,
     /// Fails, and the application keeps a clone of its leadership.
     Keeps,
@@ -30,11 +26,11 @@ pub(super) enum WorkKind {
     Resigns,
     /// Transfers the leadership from inside.
     Transfers,
-    /// Asks a quorum before each act.
+    /// Calls `verify` before each action.
     Verifies,
     /// Shuts its member down from inside.
     Leaves,
-    /// Shows no more progress after a while, and ignores its cancellation.
+    /// Stops making progress after a while, and ignores its cancellation.
     Hangs,
 }
 
@@ -54,12 +50,12 @@ impl WorkKind {
         WorkKind::Verifies,
     ];
 
-    /// Whether it does its job: it neither fails nor hangs.
+    /// Whether the work succeeds: it runs indefinitely or returns `Ok`.
     pub(super) fn succeeds(self) -> bool {
         self.lasts() || self == WorkKind::Returns
     }
 
-    /// Whether it works without end, and never costs its member the leadership.
+    /// Whether the work runs until it is cancelled, and never gives up the leadership.
     fn lasts(self) -> bool {
         matches!(
             self,
@@ -72,10 +68,10 @@ impl WorkKind {
     }
 }
 
-/// How a member of the cluster is used.
+/// The behavior of the application on one member.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Usage {
-    /// What runs under `while_leader`, if anything.
+    /// The work under `while_leader`, if any.
     pub(super) work: Option<WorkKind>,
     /// Calls `while_leader` again when its work has ended.
     pub(super) again: bool,
@@ -83,7 +79,7 @@ pub(super) struct Usage {
     pub(super) campaigns: bool,
     /// The probability that it transfers the leadership that `campaign` returned.
     pub(super) hands_over: f64,
-    /// Gives commands of every kind.
+    /// Sends random commands of every kind.
     pub(super) sends_commands: bool,
     /// Reports now and then that it is unfit, and that it is fit again.
     pub(super) changes_fitness: bool,
@@ -110,7 +106,7 @@ impl Usage {
         }
     }
 
-    /// In words, behind the member's name.
+    /// A description to append to the member's name.
     fn describe(&self) -> String {
         let mut text = match self.work {
             Some(kind) => format!(" has work that {}", format!("{kind:?}").to_lowercase()),
@@ -131,7 +127,7 @@ impl Usage {
         text
     }
 
-    /// Whether nothing that it does ends a leadership.
+    /// Whether this user never causes a leadership to end.
     fn is_quiet(&self) -> bool {
         self.work.is_some_and(WorkKind::lasts)
             && !self.campaigns
@@ -148,7 +144,7 @@ pub(super) struct Options {
     pub(super) usage: Vec<Usage>,
     /// Whether there is another node, which may be added and removed.
     pub(super) spare: bool,
-    /// Whether that node joins by itself, and is removed when it is silent.
+    /// Whether the spare node is admitted automatically, and removed when it is silent.
     pub(super) admits: bool,
     pub(super) drain_limit: Duration,
     pub(super) elected: bool,
@@ -159,24 +155,24 @@ pub(super) struct Options {
     /// The probability that a future of the library is dropped at some poll.
     pub(super) cancellation: f64,
     pub(super) observer_panics: bool,
-    /// How long an observer takes over each event.
+    /// The time for which an observer blocks at each event.
     pub(super) observer_takes: Duration,
     /// The probability that an observer blocks its thread at an event.
     pub(super) observer_blocks: f64,
     pub(super) propagator_panics: bool,
-    /// Whether telemetry observes, as users have it.
+    /// Whether the span recorder is attached.
     pub(super) telemetry: bool,
     /// The probability that a call of the transport panics.
     pub(super) transport_panics: f64,
     pub(super) disk_hangs: f64,
     pub(super) disk_fails: f64,
     pub(super) disk_panics: f64,
-    /// How long a poll of the driver takes.
+    /// The virtual time that a poll of the driver takes.
     pub(super) poll_time: Duration,
     pub(super) clocks: bool,
     /// The driver is a task of the user's runtime.
     pub(super) on_current_runtime: bool,
-    /// How much later the first fault comes. Leaders learn meanwhile how quick heartbeats can be.
+    /// An extra delay before the first fault, in which the leader shortens its heartbeat interval.
     pub(super) warm_up: Duration,
     /// Set in the seeds in which work fails, finishes or hangs, and users do nothing else. A member
     /// without work is a witness there.
@@ -285,8 +281,8 @@ impl Options {
         }
     }
 
-    /// For a run with an operator, on so many hosts. Work lasts and every fault ends, so that the
-    /// operator can wait for work to resume.
+    /// Options for a run with an operator on `hosts` hosts. Work runs indefinitely and every fault
+    /// ends, so that the operator can wait for work to resume.
     pub(super) fn operated(seed: u64, members: usize, hosts: usize) -> Options {
         let drawn = Options::draw(seed);
         let mut rng = Rng::stream(seed, "operated work");
@@ -304,14 +300,14 @@ impl Options {
         }
     }
 
-    /// Whether nobody but faults changes who leads.
+    /// Whether only injected faults can change the leader.
     pub(super) fn is_quiet(&self) -> bool {
         !self.spare
             && self.cancellation == 0.0
             && self.usage.iter().take(self.members).all(Usage::is_quiet)
     }
 
-    /// What a shrinker can drop, one by one.
+    /// Simplifications of the options, which the shrinker tries one by one.
     pub(super) const WITHOUT: &[fn(&mut Options)] = &[
         |options| options.spare = false,
         |options| options.admits = false,
@@ -335,7 +331,7 @@ impl Options {
         |options| options.delay = (Duration::from_micros(100), Duration::from_micros(101)),
     ];
 
-    /// How a user can become simpler, from the simplest.
+    /// Simplifications of a user, the most drastic first.
     pub(super) const SIMPLER: &[fn(&mut Usage)] = &[
         |usage| *usage = Usage { work: None, again: true, ..Usage::SIMPLE },
         |usage| *usage = Usage::SIMPLE,
@@ -349,7 +345,7 @@ impl Options {
         |usage| usage.again = true,
     ];
 
-    /// The options in sentences.
+    /// Describes the options, one sentence per entry.
     pub(super) fn describe(&self) -> Vec<String> {
         let share = |share: f64, what: &str| {
             (share > 0.0).then(|| format!("{:.2} % of {what}", share * 100.0))

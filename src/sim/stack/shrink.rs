@@ -1,4 +1,4 @@
-//! Drops from a failing seed what does not matter.
+//! Minimizes a failing seed of the full-stack simulator.
 
 use std::fmt::Write as _;
 
@@ -8,18 +8,20 @@ use crate::config::Timing;
 use crate::sim::check::Violation;
 use crate::sim::log::Detail;
 
-/// So many lines of the log, up to the end, are told.
+/// The number of lines at the end of the log that a report includes.
 const LINES_MAX: usize = 400;
 
-/// Describes a seed that violates a property: its members, its faults, and what happened. Whatever
-/// can be dropped while the same property fails is dropped, in at most `runs` runs. `None` if all
-/// properties hold.
+/// Minimizes a failing seed of [`run`](super::run), and returns a report of its members, faults and
+/// last events.
+///
+/// Faults and options are dropped as long as the same rule is violated, in at most `runs` runs.
+/// Returns `None` if the seed violates no rule.
 #[must_use]
 pub fn shrink(seed: u64, runs: usize) -> Option<String> {
     shrink_plan(seed, Plan::draw(seed), runs)
 }
 
-/// The same for a seed of [`operate`](super::operate). The operator's actions are dropped, too.
+/// Like [`shrink`], for a seed of [`operate`](super::operate). Also drops operator actions.
 #[must_use]
 pub fn shrink_operated(seed: u64, runs: usize) -> Option<String> {
     shrink_plan(seed, Plan::operated(seed), runs)
@@ -52,14 +54,14 @@ fn fails(seed: u64, plan: &Plan) -> Option<Violation> {
 
 struct Search {
     seed: u64,
-    /// The shortest that fails.
+    /// The smallest failing plan so far.
     plan: Plan,
     violation: Violation,
     left: usize,
 }
 
 impl Search {
-    /// Whether the same property still fails; then this is the best.
+    /// Keeps the plan if it violates the same rule, and returns whether it does.
     fn accept(&mut self, plan: Plan) -> bool {
         if plan == self.plan || self.left == 0 {
             return false;
@@ -74,7 +76,7 @@ impl Search {
         true
     }
 
-    /// By halves, quarters and so on, down to single ones.
+    /// Drops faults by halves, quarters and so on, down to single ones.
     fn drop_faults(&mut self) {
         let mut size = self.plan.faults.len();
         while size > 0 {
@@ -89,7 +91,7 @@ impl Search {
             }
             size /= 2;
         }
-        // Nothing goes wrong after the last fault.
+        // End the phase with faults when the last one ends.
         let last = self.plan.faults.last().map(|fault| fault.at + fault.span).unwrap_or_default();
         self.accept(Plan { length: self.plan.length.min(last), ..self.plan.clone() });
     }
@@ -113,7 +115,7 @@ impl Search {
             for simpler in Options::SIMPLER {
                 let mut plan = self.plan.clone();
                 simpler(&mut plan.options.usage[at]);
-                // An operator waits for work, and would wait in vain for another reason.
+                // The operator waits for work, so removing it would cause an unrelated failure.
                 if plan.schedule.is_none() || plan.options.usage[at].work.is_some() {
                     self.accept(plan);
                 }

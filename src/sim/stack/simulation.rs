@@ -33,17 +33,17 @@ use crate::sim::rng::Rng;
 use crate::transport::memory::MemoryNetwork;
 use crate::types::{GroupId, NodeId, Time};
 
-/// A run takes no more polls than this: a loop without end is a failure.
+/// The limit on polls in a run, which turns an endless loop into a failure.
 const POLLS_MAX: u64 = 3_000_000;
 
-/// What a run is drawn from, beside its seed.
+/// The inputs of a run besides its seed.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Plan {
     pub(super) options: Options,
     pub(super) faults: Vec<Fault>,
-    /// For how long there are faults.
+    /// The length of the phase with faults.
     pub(super) length: Duration,
-    /// What an operator does meanwhile, if there is one.
+    /// The operator's actions, if the run has an operator.
     pub(super) schedule: Option<Schedule>,
 }
 
@@ -54,12 +54,12 @@ impl Plan {
         Plan { options, faults, length, schedule: None }
     }
 
-    /// With an operator, who alone decides when a disk is lost.
+    /// A plan with an operator. It has no floods, and only the operator wipes disks.
     pub(super) fn operated(seed: u64) -> Plan {
         let (schedule, members) = Schedule::draw(seed);
         let hosts = Operator::names(&schedule, members).len();
         let options = Options::operated(seed, members, hosts);
-        // Faults are drawn for every host: they hit those that are members by then.
+        // Generate faults for all hosts. Each is mapped to a current member when it is due.
         let everybody = Options { members: hosts, ..options.clone() };
         let (mut faults, length) = faults::draw(seed, &everybody, &Timing::default());
         faults
@@ -96,11 +96,11 @@ pub(super) struct Simulation {
     timing: Timing,
     network: MemoryNetwork,
     traffic: Arc<Mutex<Traffic>>,
-    /// Whether observers that may block do.
+    /// Whether blocking observers are enabled.
     blocks: Arc<AtomicBool>,
     /// The first members, and then the nodes that may join them.
     names: Arc<Vec<NodeId>>,
-    /// Which of them are expected to take part. Only an operator changes that.
+    /// The indices of the expected members. Only an operator changes them.
     members: Vec<usize>,
     operator: Option<Operator>,
     disks: Vec<Disk>,
@@ -109,10 +109,9 @@ pub(super) struct Simulation {
     restart_at: Vec<Option<Time>>,
     cuts: Vec<(Time, usize, usize)>,
     checker: Checker,
-    /// Faults are over.
     faults_over: bool,
     polls_max: u64,
-    /// `None` for what an elector does by default.
+    /// `None` for the elector's default.
     pub(super) fastest_heartbeat: Option<Duration>,
 }
 
@@ -213,8 +212,7 @@ impl Simulation {
         }
     }
 
-    /// V5: without faults a leader keeps its lease, though its loop is late by up to
-    /// [`LATENESS_MAX`].
+    /// V5: without faults a leader keeps its lease, even if its loop is [`LATENESS_MAX`] late.
     pub(super) fn simulate_without_faults(&mut self) {
         for at in 0..self.names.len() {
             self.start(at);
@@ -309,7 +307,7 @@ impl Simulation {
         self.processes[at] = Some(process);
     }
 
-    /// Adds who the members are, and who may join them.
+    /// Configures the members, and the automatic admission of the spare node.
     fn with_members(&self, builder: ElectorBuilder, at: usize) -> ElectorBuilder {
         if let Some(operator) = &self.operator {
             return operator.configure(builder, at, &self.names);
@@ -386,7 +384,6 @@ impl Simulation {
         self.disks[at].kill(self.executor.now());
     }
 
-    /// Ends all faults.
     fn end_faults(&mut self) {
         self.cuts.clear();
         self.network.heal_all();
@@ -414,7 +411,7 @@ impl Simulation {
         self.start(at);
     }
 
-    /// All members shut down, and leave nothing behind.
+    /// Shuts all members down, and checks that they leave no task or listener behind.
     fn shut_down_all(&mut self) {
         for at in 0..self.names.len() {
             self.shut_down(at);
@@ -447,14 +444,14 @@ impl Simulation {
         }
     }
 
-    /// How long a shutdown may take.
+    /// The time limit of a shutdown.
     fn shutdown_bound(&self) -> Duration {
         self.plan.options.drain_limit
             + self.timing.election_timeout_max * 2
             + Duration::from_secs(5)
     }
 
-    /// A member shuts down, and leaves nothing behind but what hangs.
+    /// Starts a member's shutdown. It must release its listener, and its disk unless that hangs.
     fn shut_down(&self, at: usize) {
         let Some(process) = self.processes[at].clone() else { return };
         let (disk, network, name, executor) = (
@@ -475,7 +472,7 @@ impl Simulation {
         self.executor.spawn(user, Box::pin(process.shut_down(self.shutdown_bound(), leftovers)));
     }
 
-    /// Runs for so long, or until a property does not hold.
+    /// Runs for `length` of virtual time, or until a violation.
     fn run(&mut self, length: Duration) {
         let end = self.executor.now() + length;
         loop {
@@ -523,7 +520,7 @@ impl Simulation {
         }
     }
 
-    /// Nothing of a run outlives it.
+    /// Kills all processes, so that no task outlives the run.
     pub(super) fn end(&mut self) {
         for at in 0..self.names.len() {
             self.kill(at);
@@ -531,7 +528,7 @@ impl Simulation {
     }
 }
 
-/// What users attach, without anybody who collects it.
+/// A span recorder with a fixed wall clock, whose spans are not collected.
 #[cfg(feature = "telemetry")]
 fn spans() -> crate::telemetry::Spans {
     use crate::clock::Anchor;

@@ -1,4 +1,4 @@
-//! A member's transport: it records what passes, and panics now and then.
+//! A member's transport, which records traffic and can inject panics.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::Future;
@@ -13,17 +13,16 @@ use crate::transport::memory::MemoryTransport;
 use crate::transport::{Inbox, PendingHeartbeat, Transport, TransportError};
 use crate::types::{NodeId, TraceContext};
 
-/// How many requests are kept.
+/// The number of recent requests that are kept for floods.
 const COPIES_MAX: usize = 64;
 
 /// The nodes that have answered a process since its start.
 pub(super) type Responders = Arc<Mutex<BTreeSet<NodeId>>>;
 
-/// Where each node listens.
+/// The current address of each node.
 pub(super) type Directory = Arc<Mutex<BTreeMap<NodeId, String>>>;
 
-/// Where one process takes its peers to be: at the addresses of its list, unless its elector has
-/// given it others.
+/// One process's view of its peers' addresses. Those from the elector override the listed ones.
 #[derive(Debug)]
 pub(super) struct AddressBook {
     listed: BTreeMap<NodeId, String>,
@@ -41,16 +40,16 @@ impl AddressBook {
     }
 }
 
-/// What has passed between the members.
+/// A summary of the traffic between all members.
 #[derive(Debug, Default)]
 pub(super) struct Traffic {
     /// The nodes that have received a heartbeat since their start, or have sent one.
     pub(super) contacted: BTreeSet<NodeId>,
-    /// Every record that somebody has sent, each once in a row.
+    /// Every record that was sent, without consecutive duplicates.
     pub(super) records: Vec<Arc<Record>>,
     /// Copies of the newest requests.
     pub(super) copies: VecDeque<Request>,
-    /// How many heartbeats were sent, records among them.
+    /// The number of `AppendEntries` requests sent, with or without a record.
     pub(super) heartbeats: u64,
 }
 
@@ -130,7 +129,7 @@ impl Transport for RecordingTransport {
 
     fn send_heartbeat(&self, heartbeat: PendingHeartbeat, deadline: Duration) {
         self.may_panic();
-        // The first answer is noted, and so the first heartbeat is a call.
+        // Only `call` records responders, so leave heartbeats to it until the peer has replied.
         let to = &heartbeat.request().to;
         if lock(&self.responders).contains(to) && self.finds(to) {
             lock(&self.traffic).note_request(heartbeat.request());

@@ -1,4 +1,4 @@
-//! The users of the library: one process each, with what they do with it.
+//! The simulated applications (*users*): one process each, with the tasks that call its elector.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -23,7 +23,7 @@ use crate::node::MembershipRefused;
 use crate::sim::rng::Rng;
 use crate::types::{GroupId, NodeId};
 
-/// A process with an elector. Clones are the same one.
+/// A shared handle to a process with an elector.
 #[derive(Debug, Clone)]
 pub(super) struct Process {
     pub(super) at: usize,
@@ -40,10 +40,10 @@ pub(super) struct Process {
     pub(super) drain_limit: Duration,
     /// The probability that a future is dropped before it completes.
     pub(super) cancellation: f64,
-    /// Its start was cancelled.
+    /// Whether its start was cancelled.
     pub(super) abandoned: Arc<AtomicBool>,
     pub(super) members: Arc<Vec<NodeId>>,
-    /// Which start of any process it was.
+    /// The number of this start, counted over all hosts.
     pub(super) start_id: usize,
     pub(super) responders: Responders,
     /// The group of `elector` and `history`.
@@ -57,7 +57,7 @@ impl Process {
         lock(&self.elector).clone()
     }
 
-    /// Gives a process that has not started these groups beside its own.
+    /// Adds these groups to a process that has not started yet.
     pub(super) fn with_groups(self, groups: Vec<(GroupId, History)>) -> Process {
         let other = |(group, history): (GroupId, History)| {
             history.forget(self.at);
@@ -77,7 +77,7 @@ impl Process {
         self.groups().for_each(|process| *lock(&process.elector) = None);
     }
 
-    /// A call of the library that has to return within `bound`, unless it is cancelled.
+    /// Makes a library call that must return within `bound`. `None` if it was cancelled at random.
     async fn call<T>(
         &self,
         what: &'static str,
@@ -110,7 +110,7 @@ impl Process {
         lock(&self.rng).index(len)
     }
 
-    /// Starts its elector, and what uses it.
+    /// Starts the elector and the user's tasks.
     pub(super) async fn start(self, builder: ElectorBuilder, poll_time: Duration) {
         let start = async {
             if self.others.is_empty() {
@@ -149,7 +149,7 @@ impl Process {
         }
     }
 
-    /// Streams that end with the member.
+    /// Reads the elector's streams, which must end when the member stops.
     fn follow_streams(&self) {
         let Some(elector) = self.elector() else { return };
         let (mut views, mut events, mut health) =
@@ -247,7 +247,7 @@ impl Process {
         Ok(())
     }
 
-    /// Acts for a while, whatever its token says.
+    /// Acts for up to `most` election timeouts, ignoring cancellation.
     async fn act_for(&self, lead: &Leadership, most: u32) {
         let end = self.machine.now() + self.random_duration(most);
         while self.machine.now() < end {
@@ -277,8 +277,8 @@ impl Process {
 
     async fn give_up_inside(&self, kind: WorkKind, lead: &Leadership) {
         let Some(elector) = self.elector() else { return };
-        // The call waits for the very work that waits for it, and must say so at once. A transfer
-        // may first be called off, if the successor does not catch up.
+        // The call would wait for the work that awaits it, so it must return at once instead. A
+        // transfer may first be cancelled, if the successor does not catch up.
         let bound = self.timeout * 4;
         match kind {
             WorkKind::Resigns => drop(self.call("resign inside", bound, elector.resign()).await),
@@ -290,7 +290,7 @@ impl Process {
         }
     }
 
-    /// Waits by `campaign`, and keeps the leadership until it is lost or has had its time.
+    /// Calls `campaign` in a loop, and keeps each leadership until it is lost or for a random time.
     async fn campaign(self) {
         loop {
             let Some(elector) = self.elector() else { return };
@@ -303,7 +303,7 @@ impl Process {
                     let runs = self.history.begin(self.at, self.machine.user, &lead);
                     let until = self.machine.now() + self.random_duration(20);
                     if self.chance(self.usage.hands_over) {
-                        // Nothing ends this wait when the leadership is lost: no act meanwhile.
+                        // Losing the leadership does not end this wait, so it counts as not acting.
                         runs.acts(false);
                         self.sleep(self.random_duration(4)).await;
                         let bound = self.drain_limit + self.timeout * 8;
@@ -324,7 +324,7 @@ impl Process {
         }
     }
 
-    /// Gives a random command, again and again.
+    /// Sends random commands in a loop.
     async fn send_commands(self) {
         loop {
             self.sleep(self.random_duration(8)).await;
@@ -369,14 +369,14 @@ impl Process {
         }
     }
 
-    /// Is unfit now and then.
+    /// Toggles the member's fitness at random intervals.
     async fn change_fitness(self) {
         let mut fit = true;
         loop {
             self.sleep(self.random_duration(12)).await;
             let Some(elector) = self.elector() else { return };
             fit = !fit;
-            // Recorded before it can have an effect, and taken back after it had.
+            // Record "unfit" before it takes effect, and "fit" only afterwards.
             if !fit {
                 self.history.set_fit(self.at, false);
             }
@@ -454,8 +454,8 @@ impl Process {
         receiver
     }
 
-    /// Polls a future until it completes, or drops it: after some poll, or before it, when an answer
-    /// may be on its way.
+    /// Runs a future, or with probability `cancellation` drops it at a random poll: either after
+    /// that poll, or just before it, when its result may already be waiting.
     async fn or_cancel<T>(&self, future: impl Future<Output = T>) -> Option<T> {
         let most = if self.chance(0.3) { 200 } else { 4 };
         let mut polls =

@@ -11,11 +11,11 @@ use crate::sim::Death;
 use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
 use crate::types::{NodeId, Term, Time};
 
-/// What is set before a story begins.
+/// The configuration of the cluster, which precedes a story's commands.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Setting {
     pub(crate) nodes: Vec<String>,
-    /// How many of them, from the first, are members from the beginning; all, if it is not said.
+    /// The number of bootstrap members, which are the first of `nodes`. `None` means all.
     pub(crate) founders: Option<usize>,
     pub(crate) seed: u64,
     pub(crate) timing: Timing,
@@ -26,18 +26,17 @@ pub(crate) struct Setting {
     pub(crate) misconfigured: Vec<Misconfigured>,
 }
 
-/// A machine that is configured wrongly.
+/// A host whose configuration differs from the cluster's.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Misconfigured {
     pub(crate) node: usize,
-    /// The cluster it believes to belong to, if it is wrong about that.
+    /// Its cluster name, if that differs.
     pub(crate) cluster: Option<String>,
-    /// Its times, if they are not those of the others.
+    /// Its timing, if that differs.
     pub(crate) timing: Option<Timing>,
 }
 
 impl Setting {
-    /// A setting without nodes.
     pub(crate) fn new() -> Setting {
         Setting {
             nodes: Vec::new(),
@@ -55,16 +54,16 @@ impl Setting {
         self.nodes.iter().map(String::as_str).collect()
     }
 
-    /// How many machines are members from the beginning.
+    /// The number of bootstrap members.
     pub(crate) fn founders(&self) -> usize {
         self.founders.unwrap_or(self.nodes.len()).min(self.nodes.len())
     }
 }
 
-/// One direction of a link.
+/// One direction of a link: the indices of the sender and the receiver.
 pub(crate) type Edge = (usize, usize);
 
-/// Both ways of all links.
+/// All edges between `machines` hosts.
 pub(crate) fn all_edges(machines: usize) -> Vec<Edge> {
     let all = 0..machines;
     all.clone().flat_map(|a| all.clone().map(move |b| (a, b))).filter(|(a, b)| a != b).collect()
@@ -75,33 +74,33 @@ pub(crate) fn micros(duration: Duration) -> Duration {
     Duration::from_micros(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
 }
 
-/// One command.
+/// One command of a story. A `usize` is the index of a host.
 #[derive(Debug, Clone)]
 pub(crate) enum Command {
-    /// Belongs to the setting.
+    /// A line that only changes the [`Setting`].
     Set,
     Start(Vec<usize>),
     Kill(Vec<usize>, Death),
     Wipe(usize),
-    /// The disk is lost, unless too many are lost already for the others to replace it (D2, D4).
+    /// Wipes the disk, unless too few admitted disks would remain to admit a new one (D2, D4).
     Lose(usize),
-    /// An older image of the disk is put back.
+    /// Restores a backup of the disk.
     Restore(usize),
     Retime(Timing),
     Pause(usize, Duration),
     Input(usize, Input),
     Links(Vec<Edge>, LinkChange),
     Reset(Vec<Edge>),
-    /// A firewall refuses the reconnect: evidence that a node is dead, which may live.
+    /// Closes the connection and refuses the reconnect: evidence of a crash, which may be false.
     Refuse(Vec<Edge>),
     Disk(Vec<usize>, DiskChange),
     Clock(usize, i32),
-    /// A machine that is down boots: its clock starts again, from that reading, with that rate.
+    /// Sets the clock reading and the drift (ppm) of a host that is down.
     Boot(usize, Time, i32),
     Work(Vec<usize>, UserOptions),
     Faults(FaultOptions),
     Version(usize, u16),
-    /// Nothing new goes wrong from now on.
+    /// Ends all faults except cut and stalled links.
     Calm,
     Require(Require),
     Inject(Inject),
@@ -112,24 +111,22 @@ pub(crate) enum Command {
     Expect(Expectation),
 }
 
-/// What a link does from now on.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum LinkChange {
     Cut,
-    /// As it was at the beginning of a story.
+    /// Resets the link to its initial options.
     Heal,
-    /// Messages pass again; how they do is left as it is.
+    /// Ends a cut or a stall, and keeps the other options.
     Open,
-    /// Connections stand, and nothing passes.
+    /// Drops messages, but keeps connections open.
     Stall,
-    /// Everything but whether messages pass.
+    /// Replaces all options except `cut` and `stalled`.
     Options(LinkOptions),
     Delay(Duration),
     Loss(f64),
     Duplicate(f64),
 }
 
-/// What a disk does from now on.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum DiskChange {
     Options(DiskOptions),
@@ -138,35 +135,34 @@ pub(crate) enum DiskChange {
     Heal,
 }
 
-/// A liveness property that must hold now, or for a while. Where its premises are not met nothing is
-/// required.
+/// A check of a liveness rule. It passes if the rule's premises are not met.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Require {
-    /// V1 and V11: an exclusive leader comes within this time.
+    /// V1 and V11: an exclusive leader emerges within this time.
     LeaderElected(&'static str, Duration),
-    /// V2, V3 and V8: whoever leads is not replaced, nor does its lease lapse, for this time.
+    /// V2, V3 and V8: the leader is not replaced, and its lease does not lapse, for this time.
     LeaderKept(&'static str, Duration),
-    /// V3: the leader is who it was at the mark.
+    /// V3: the leader is the same as at the mark.
     SameLeader,
     /// V4: terms do not grow for this time.
     NoTermGrowth(Duration),
-    /// V5: nobody leads.
+    /// V5: without a quorum, no node leads.
     NoLeader,
-    /// V6: whoever can reach somebody that knows the leader knows it.
+    /// V6: a node knows the leader if it can reach a node that does.
     LeaderKnown,
-    /// V7: a transfer has been completed or called off within this time.
+    /// V7: a transfer completes or is cancelled within this time.
     HandedOver(Duration),
-    /// V9: a leader whose disk fails leads no more within this time.
+    /// V9: a leader whose disk fails resigns within this time.
     Resigned(Duration),
-    /// V10: what a node keeps is bounded.
+    /// V10: the size of each node's state is bounded.
     MemoryBounded,
-    /// V12: at most one change within this time.
+    /// V12: the leader changes at most once per 1,000 election timeouts of this time.
     FewChanges(Duration),
-    /// D2: every disk is named within this time.
+    /// D2: every voter's disk is admitted within this time.
     DisksAdmitted(Duration),
 }
 
-/// How much of the events is shown.
+/// The level of detail of the output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Show {
     All,
@@ -176,7 +172,7 @@ pub(crate) enum Show {
     Nodes,
 }
 
-/// A message made by hand, that one node seems to send.
+/// A forged request, which appears to come from a node.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Inject {
     pub(crate) edge: Edge,
@@ -185,7 +181,8 @@ pub(crate) struct Inject {
     pub(crate) from: Option<String>,
     pub(crate) cluster: Option<String>,
     pub(crate) incarnation: Option<u64>,
-    /// The newest record: held, committed, or brought with the heartbeat if it has `members`.
+    /// The record id: `last` of a vote request, or `committed` of a heartbeat. With `members`, the
+    /// heartbeat also carries a record with this id.
     pub(crate) last: Option<RecordId>,
     /// The members of the record that a heartbeat brings.
     pub(crate) members: Vec<NodeId>,
@@ -205,11 +202,11 @@ pub(crate) struct Expectation {
     pub(crate) not: bool,
     pub(crate) fact: Fact,
     pub(crate) since_mark: bool,
-    /// As it was written.
+    /// The source text.
     pub(crate) text: String,
 }
 
-/// What can be expected.
+/// A condition on the state of the cluster or on its events.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Fact {
     Leader(Option<usize>),
@@ -239,14 +236,12 @@ pub(crate) struct EventText {
     pub(crate) text: String,
 }
 
-/// A comparison with a number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Compare {
     pub(crate) comparison: Comparison,
     pub(crate) number: u64,
 }
 
-/// How to compare.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Comparison {
     Equal,

@@ -1,15 +1,17 @@
-//! The differences between the output of a story and its file.
+//! A line diff between the output of a story and its stored file.
 
 use super::Told;
 
-/// How many lines that differ are shown.
 const LINES_MAX: usize = 40;
-/// Beyond this many pairs of lines the best alignment is not looked for.
+/// Above this number of line pairs, the quadratic alignment is skipped.
 const PAIRS_MAX: usize = 4_000_000;
 
 impl Told {
-    /// The lines that differ from that text, with the line of it at which they do: `-` stands
-    /// there, `+` was told now. At most forty; none if the texts are equal.
+    /// Returns a line diff from `text` to this output, of at most 40 lines; empty if they are
+    /// equal.
+    ///
+    /// Each entry starts with a line number of `text`. `-` marks a line of `text`, and `+` a line
+    /// of the output.
     #[must_use]
     pub fn difference(&self, text: &str) -> Vec<String> {
         diff(text, &self.text)
@@ -27,8 +29,8 @@ fn diff(old: &str, new: &str) -> Vec<String> {
     lines
 }
 
-/// Removed and added lines in order, by the longest common subsequence of what begins at each pair
-/// of lines.
+/// The removed and added lines in order, by the longest common subsequence. `first` is the line
+/// number of `old[0]`.
 fn aligned(old: &[&str], new: &[&str], first: usize) -> Vec<String> {
     let width = if old.len().saturating_mul(new.len()) > PAIRS_MAX { 0 } else { new.len() + 1 };
     let mut common = vec![0_u32; width * (old.len() + 1)];

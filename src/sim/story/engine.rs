@@ -14,43 +14,40 @@ use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions};
 use crate::sim::{Cluster, Death, Detail, Figures};
 use crate::types::{ClusterId, DiskId, Incarnation, NameError, NodeId, Term, Time};
 
-/// The rules that need a stored vote or record. `docs/guarantees.md` excludes them for volatile
-/// storage.
+/// The rules that need a stored vote or record, which volatile storage does not guarantee.
 const VOLATILE_EXEMPT: [&str; 10] = ["S1", "S2", "S4", "L1", "L2", "L3", "L5", "D2", "F1", "A1"];
 
-/// A cluster, and what must be remembered between two commands.
+/// A cluster, and the state that is kept between commands.
 #[derive(Debug)]
 pub(crate) struct Engine {
     pub(crate) cluster: Cluster,
-    /// The smallest election timeout: the unit of everything.
+    /// The minimum election timeout, the unit of all limits.
     pub(crate) et: Duration,
-    /// How many machines are members of the first record; the others are spares.
+    /// The number of bootstrap members. The other hosts are spares.
     pub(crate) founders: usize,
     pub(crate) figures: Figures,
-    /// Disks that were lost.
+    /// The number of disks that were lost.
     pub(crate) losses: usize,
-    /// Machines on which an older image was put back, and the disk that it is of.
+    /// The hosts on which a backup was restored, with its disk id.
     pub(super) restored: BTreeMap<usize, DiskId>,
     injected: u64,
-    /// The nodes that were told to shut down.
     leaving: BTreeSet<usize>,
-    /// Whether a committed record has listed the disks of all founders.
+    /// Whether the disks of all bootstrap members have been admitted.
     bootstrapped: bool,
-    /// Since when there have been no new faults.
+    /// The time of the last `calm`.
     pub(super) calm_since: Option<Time>,
-    /// When a link was last changed.
     pub(super) links_changed: Time,
-    /// Whether a leader has come since the last disturbance.
+    /// Whether a leader was confirmed since the last command that could disturb it.
     pub(super) settled: bool,
-    /// Who led at the mark, if a leader had come by then.
+    /// The leaders and their terms at the mark, if the cluster was `settled` then.
     pub(super) marked: Option<Vec<(usize, Term)>>,
 }
 
 impl Engine {
-    /// An empty stage: nothing runs yet.
+    /// Creates the cluster, with no process running.
     ///
     /// # Errors
-    /// [`NameError`]: a name cannot be used.
+    /// [`NameError`] if the name of a node or a cluster is invalid.
     pub(crate) fn new(setting: &Setting, detail: Detail) -> Result<Engine, NameError> {
         let founders = setting.founders();
         let mut cluster = Cluster::with_founders(
@@ -96,7 +93,7 @@ impl Engine {
         })
     }
 
-    /// Executes one command. Conditions and expectations are for the teller.
+    /// Executes one command. `run until`, `expect` and `show` are left to the runner.
     // tidy: a table, one arm for each command
     pub(crate) fn execute(&mut self, command: &Command) {
         let disturbs = !matches!(command, Command::Run(_) | Command::Require(_) | Command::Mark);
@@ -151,7 +148,6 @@ impl Engine {
         }
     }
 
-    /// Whether a property did not hold.
     pub(crate) fn has_violation(&self) -> bool {
         self.cluster.violation().is_some()
     }
@@ -161,18 +157,17 @@ impl Engine {
         self.cluster.node(at).filter(|node| node.role() == Role::Leader).map(Node::term)
     }
 
-    /// Who leads, in which term.
+    /// All leaders, with their terms.
     pub(crate) fn leaders(&self) -> Vec<(usize, Term)> {
         (0..self.cluster.len()).filter_map(|at| self.leads(at).map(|term| (at, term))).collect()
     }
 
-    /// Who was told to leave, and has not started since.
+    /// Whether the node was told to shut down since the last `calm`.
     pub(crate) fn is_leaving(&self, at: usize) -> bool {
         self.leaving.contains(&at)
     }
 
-    /// D2 and D4: a disk may be lost once the cluster is founded, and while the others still
-    /// suffice to name it.
+    /// D2 and D4: wipes the disk only after bootstrap, and if a quorum remains to admit a new one.
     fn lose(&mut self, at: usize) {
         let cluster = &self.cluster;
         let admitted = |at: usize| cluster.is_admitted(at);
@@ -198,7 +193,7 @@ impl Engine {
         }
     }
 
-    /// Ends all faults but cut links: links and disks are quick, and every founder runs.
+    /// Ends all faults except cut and stalled links, and starts every member that is down.
     fn calm(&mut self) {
         let needed: Vec<usize> = (0..self.cluster.len()).filter(|at| self.is_needed(*at)).collect();
         let cluster = &mut self.cluster;
@@ -235,7 +230,7 @@ impl Engine {
         self.leaving.clear();
     }
 
-    /// Delivers a message made by hand, as if the transport had authenticated its sender.
+    /// Delivers a forged request, as if the transport had authenticated its sender.
     fn inject(&mut self, inject: &Inject) {
         let (from, to) = inject.edge;
         self.injected += 1;
@@ -252,8 +247,7 @@ impl Engine {
             .map(|record| record.id);
         let mut body = inject.body.clone();
         set_record(&mut body, inject, newest);
-        // Far above the numbers of the node's own requests, so that no reply is taken for an answer
-        // to one of them.
+        // Far above the node's own request ids, so that the reply matches none of them.
         let id = RequestId(1 << 40 | self.injected);
         let to_name = self.cluster.name(to).clone();
         let peer = identity.node.clone();

@@ -1,26 +1,26 @@
-//! Whether an expectation is met, and what was seen if not.
+//! Evaluates the expectations of a story.
 
 use super::command::{Compare, EventText, Expectation, Fact};
 use crate::event::{Event, EventKind, Role};
 use crate::message::Verdict;
 use crate::sim::Cluster;
 
-/// The events of a run with their texts, which are made once.
+/// The formatted events of a run, cached so that each is formatted once.
 #[derive(Debug, Default)]
 pub(super) struct Texts(Vec<String>);
 
 impl Texts {
-    /// Takes note of what has happened since.
+    /// Formats the events that are new since the last call.
     pub(super) fn catch_up(&mut self, events: &[Event]) {
         let new = events.iter().skip(self.0.len()).map(|event| event.to_string());
         self.0.extend(new);
     }
 }
 
-/// Judges `expectation` by the state of the cluster and the events from number `from` on.
+/// Evaluates `expectation` on the state of the cluster and on the events from index `from` on.
 ///
 /// # Errors
-/// It is not met: what was seen.
+/// A description of the actual state, if the expectation is not met.
 pub(super) fn evaluate(
     expectation: &Expectation,
     cluster: &Cluster,
@@ -166,7 +166,7 @@ impl Evaluator<'_> {
         }
     }
 
-    /// The first event with this in its text.
+    /// The index of the first matching event.
     fn find(&self, event_text: &EventText) -> Option<usize> {
         let node = event_text.node.map(|node| self.cluster.name(node));
         let mut events = self.events.iter().zip(self.texts);
@@ -175,7 +175,7 @@ impl Evaluator<'_> {
         })
     }
 
-    /// Who leads in the highest term, among those that are not paused.
+    /// The leader with the highest term, among the nodes that are not paused.
     fn leader(&self) -> Option<usize> {
         let leads = |at: &usize| {
             !self.cluster.is_paused(*at)

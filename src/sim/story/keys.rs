@@ -10,11 +10,11 @@ use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions};
 pub(crate) struct Key<T: 'static> {
     pub(crate) name: &'static str,
     pub(crate) field: Field<T>,
-    /// The probability without which the option means nothing.
+    /// The probability that enables this option. The option has no effect while that is 0.
     pub(crate) only_with: Option<fn(&T) -> f64>,
 }
 
-/// Where an option is kept, by its type.
+/// An accessor for an option's field, by its type.
 #[derive(Debug)]
 pub(crate) enum Field<T: 'static> {
     Probability(fn(&mut T) -> &mut f64),
@@ -81,7 +81,7 @@ impl Keyed for FaultOptions {
     ];
 }
 
-/// The same options with one fault less, or with a fixed time in place of a range.
+/// Variants of `options` with one fault removed, or with one range replaced by its maximum.
 pub(crate) fn simpler<T: Keyed>(options: &T) -> Vec<T> {
     let without = |key: &Key<T>| {
         let mut changed = options.clone();

@@ -1,5 +1,4 @@
-//! From text to commands. A story that does not parse is refused with the place and what was
-//! expected there.
+//! Parses the text of a story into commands.
 
 use std::time::Duration;
 
@@ -25,7 +24,7 @@ mod tokens;
 
 use tokens::Tokens;
 
-/// A story that cannot be read. Nothing was run.
+/// A syntax error in a story.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{file}:{line}:{column}: expected {expected}, found {found}")]
 pub struct ParseError {
@@ -35,18 +34,18 @@ pub struct ParseError {
     pub line: usize,
     /// The column in characters, from 1.
     pub column: usize,
-    /// What could have stood there.
+    /// A description of the valid input at that position.
     pub expected: String,
-    /// What stood there.
+    /// The token that was found instead.
     pub found: String,
 }
 
 type Parsed<T> = Result<T, ParseError>;
 
-/// How long a story waits for a condition if it does not say.
+/// The default limit of `run until`.
 const RUN_UNTIL_LIMIT: Duration = Duration::from_secs(10);
 
-/// How long a message and a write take if a story does not say.
+/// The default duration of a message and of a write.
 const DEFAULT_DELAY: Duration = Duration::from_millis(1);
 
 const SETTINGS: [&str; 8] =
@@ -71,7 +70,7 @@ pub(super) fn story(file: &str, text: &str) -> Parsed<Story> {
 #[derive(Debug)]
 struct Parser {
     setting: Setting,
-    /// Whether a command was read that is no setting.
+    /// Whether a command other than a setting has been parsed.
     begun: bool,
     marked: bool,
 }
@@ -150,7 +149,7 @@ impl Parser {
         Ok(name.to_owned())
     }
 
-    /// A machine that belongs to another cluster, or has other times.
+    /// Parses the arguments of `stray`: a host with another cluster name or timing.
     fn misconfigured(&self, tokens: &mut Tokens<'_>) -> Parsed<Misconfigured> {
         let mut machine = Misconfigured { node: self.node(tokens)?, cluster: None, timing: None };
         if tokens.next_begins("cluster=") {
@@ -384,7 +383,7 @@ impl Parser {
         self.setting.names().iter().position(|name| tokens.take(name))
     }
 
-    /// Each is named once: `cut` would make a link of each pair.
+    /// Parses one or more nodes. Duplicates are refused, since `cut` makes an edge of each pair.
     fn nodes(&self, tokens: &mut Tokens<'_>) -> Parsed<Vec<usize>> {
         let mut nodes = vec![self.node(tokens)?];
         while let Some(node) = self.maybe_node(tokens) {
@@ -396,7 +395,7 @@ impl Parser {
         Ok(nodes)
     }
 
-    /// `a -> b`, `a b - c d`, `a`: all links of one node, or `all`.
+    /// Parses `a -> b`, `a b - c d`, `a` (all links of one node) or `all`.
     fn edges(&self, tokens: &mut Tokens<'_>) -> Parsed<Vec<Edge>> {
         if tokens.take("all") {
             return Ok(self.all_edges());

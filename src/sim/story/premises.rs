@@ -11,7 +11,7 @@ use crate::sim::check::arithmetic::majority;
 use crate::sim::cluster::options::FaultOptions;
 use crate::types::NodeId;
 
-/// How long messages from before the calm may still arrive, in election timeouts.
+/// The time for which delayed messages may still arrive after `calm`, in election timeouts.
 const STALE_MESSAGE_TIMEOUTS: u32 = 12;
 impl Engine {
     /// Whether there are no faults but cut links: delays and writes take less than a tenth of an
@@ -37,14 +37,14 @@ impl Engine {
             })
     }
 
-    /// Whether every founder and every member runs, and can reach every other.
+    /// Whether all bootstrap members and all voters are running, and can reach each other.
     pub(super) fn is_fully_connected(&self) -> bool {
         let needed: Vec<usize> = (0..self.cluster.len()).filter(|at| self.is_needed(*at)).collect();
         let reaches_all = |a: usize| needed.iter().all(|b| a == *b || self.cluster.is_open(a, *b));
         needed.iter().all(|at| self.cluster.node(*at).is_some() && reaches_all(*at))
     }
 
-    /// Whether a machine is a founder, or a member by some record.
+    /// Whether the host is a bootstrap member, or a voter in any record.
     pub(super) fn is_needed(&self, at: usize) -> bool {
         at < self.founders
             || self.memberships().iter().any(|voters| voters.contains(self.cluster.name(at)))
@@ -79,7 +79,7 @@ impl Engine {
         self.cluster.is_admitted(at) && self.cluster.node(at).is_some() && !self.is_leaving(at)
     }
 
-    /// The voters by every record that a process or a disk holds.
+    /// The voter set of every record that a process or a disk holds.
     pub(super) fn memberships(&self) -> BTreeSet<BTreeSet<NodeId>> {
         let machines = 0..self.cluster.len();
         let kept = machines.clone().filter_map(|at| self.cluster.durable(at)?.record.as_ref());
@@ -90,8 +90,7 @@ impl Engine {
         kept.chain(decided).map(voters).collect()
     }
 
-    /// V4 and V5: whether nobody has reached a majority for so long that everybody must have
-    /// noticed.
+    /// V4 and V5: whether no node has reached a majority for so long that all must have noticed.
     pub(super) fn lacks_quorum(&mut self) -> bool {
         let reached = |voters: &BTreeSet<NodeId>, at: usize| {
             let voting = |to: &usize| voters.contains(self.cluster.name(*to));
@@ -114,7 +113,8 @@ impl Engine {
         long_calm && now.since(self.links_changed) >= noticed
     }
 
-    /// V5: a term has the timing of its leader, which may be the slowest that anybody has.
+    /// V5: the time within which any leader notices the loss of its quorum, plus `margin` election
+    /// timeouts. A term uses its leader's timing, so the slowest configured timing counts.
     pub(crate) fn notices_within(&mut self, margin: f64) -> Duration {
         let within =
             |timing: &Timing| timing.election_timeout_min.mul_f64(1.5 + margin) + timing.heartbeat;

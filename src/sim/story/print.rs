@@ -1,4 +1,4 @@
-//! From commands to text: the reverse of parsing.
+//! Formats commands as the text of a story: the inverse of parsing.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -61,7 +61,7 @@ fn misconfigured(name: &str, machine: &Misconfigured) -> String {
     format!("stray {name}{cluster}{timing}")
 }
 
-/// The heartbeat, and what does not follow from it.
+/// The heartbeat interval, and each value that differs from its default for that interval.
 fn timing(timing: &Timing) -> String {
     let plain = Timing::of(timing.heartbeat);
     let mut text = format!("heartbeat={}", duration(timing.heartbeat));
@@ -154,7 +154,7 @@ impl Printer<'_> {
         nodes.iter().map(|at| self.names[*at]).collect::<Vec<_>>().join(" ")
     }
 
-    /// In the shortest form there is; one way a line where there is none.
+    /// Formats edges in a short form if one fits, and otherwise as one entry for each edge.
     fn edges(&self, edges: &[Edge]) -> Vec<String> {
         let Some((a, b)) = edges.first().copied() else { return Vec::new() };
         if edges.len() == self.names.len() * (self.names.len() - 1) {
@@ -212,7 +212,7 @@ impl Printer<'_> {
     }
 }
 
-/// `None` for what no story can order.
+/// `None` for an input that stories have no command for.
 fn input_command(name: &str, input: &Input) -> Option<String> {
     Some(match input {
         Input::Shutdown => format!("shutdown {name}"),
@@ -242,7 +242,7 @@ fn link(change: &LinkChange) -> (&'static str, String) {
     }
 }
 
-/// ` key=value` for each option that means something.
+/// ` key=value` for each option that has an effect.
 fn keyed<T: Keyed>(options: &T) -> String {
     let mut copy = options.clone();
     let mut text = String::new();
@@ -308,7 +308,7 @@ fn range((low, high): (Duration, Duration)) -> String {
     if low == high { duration(low) } else { format!("{}..{}", duration(low), duration(high)) }
 }
 
-/// Whole microseconds: a story knows nothing finer.
+/// Formats a duration in whole microseconds, the resolution of a script.
 fn duration(duration: Duration) -> String {
     let micros = duration.as_micros();
     if micros > 0 && micros.is_multiple_of(1_000_000) {

@@ -1,7 +1,7 @@
-//! The liveness properties, each where its premises are met.
+//! The checks of `require`: each tests a liveness rule if its premises are met.
 //!
-//! A premise is judged by the state of the cluster, and not by what a script did before: a script
-//! that is cut down keeps its meaning.
+//! Premises depend on the state of the cluster, not on earlier commands, so that a shrunk script
+//! keeps its meaning.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use crate::record::Record;
 use crate::sim::Cluster;
 use crate::types::{NodeId, Term};
 
-/// V10: the largest state that a process may have, in characters of its debug form: many times that
-/// of a quiet one of seven members.
+/// V10: the limit of a process's state, in characters of its `Debug` text. It is many times the
+/// size in an idle cluster of seven.
 const STATE_SIZE_MAX: usize = 256 * 1024;
-/// How many times as long it takes where a node remembers a slow write.
+/// The extra time for an election after a slow write, as a multiple of the limit.
 const SLOW_DISK_FACTOR: u32 = 4;
 
 impl Engine {
@@ -44,10 +44,10 @@ impl Engine {
         duration.as_secs_f64() / self.et.as_secs_f64()
     }
 
-    /// Whether there can be a leader that stays.
+    /// Whether a lasting leader is possible.
     fn can_elect(&self) -> bool {
-        // A first start needs everybody; a lost disk may be one too many for the members that were
-        // chosen since.
+        // Bootstrap needs all members. After a lost disk, full connectivity is not enough: the
+        // membership may have changed so that too few admitted disks remain.
         let starting = self.is_fully_connected() && self.losses == 0;
         starting || self.quorum_connected(&|a, b| self.cluster.is_open(a, b)).is_some()
     }
@@ -69,7 +69,7 @@ impl Engine {
         if !applies || self.has_violation() {
             return;
         }
-        // A change of the members that was on its way may have ended what was possible before.
+        // A membership change that was in flight may have removed the quorum meanwhile.
         if !self.can_elect() {
             self.settled = false;
             return;
@@ -87,8 +87,8 @@ impl Engine {
         }
     }
 
-    /// Whether its newest write took longer than the premises permit. It has patience with the disks of
-    /// others then, also where they are quick by now.
+    /// Whether the node's last write was slower than the premises allow. Such a node waits longer
+    /// for its peers' disks, even if they are fast by now.
     fn had_slow_disk(&self, at: usize) -> bool {
         self.cluster.node(at).is_some_and(|node| node.newest_write_took() > self.et / 10)
     }
@@ -141,7 +141,7 @@ impl Engine {
         }
     }
 
-    /// V5: silence needs no check of its own, since only leaders send heartbeats.
+    /// V5. Heartbeats need no separate check, since only leaders send them.
     fn require_no_leader(&mut self) {
         if self.lacks_quorum() && !self.leaders().is_empty() {
             let text = format!("leads without a quorum: {}", self.roles());
@@ -149,9 +149,9 @@ impl Engine {
         }
     }
 
-    /// V6. A node that is amnesiac, or does not vote by the record it holds, asks nobody before a
-    /// leader has reached it, so that nobody can tell it of one; and nobody asks those who do not
-    /// vote by the record that it holds.
+    /// V6. A node is exempt if its disk is not admitted or it is no voter in its own record,
+    /// because it then sends no pre-votes and gets no leader hints. A node also asks only the
+    /// voters of its own record.
     fn require_leader_known(&mut self) {
         let [(leader, term)] = self.leaders()[..] else { return };
         if !self.settled {
@@ -283,8 +283,7 @@ impl Engine {
         }
     }
 
-    /// D2: every disk that was lost, or is an older image of itself, is named again, if its node is
-    /// still a member.
+    /// D2: every voter whose disk was lost or restored from a backup is admitted again.
     fn require_admitted(&mut self, limit: Duration) {
         let applies = self.settled && self.is_fully_connected();
         let restored = self.restored.clone();

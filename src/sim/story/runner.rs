@@ -13,8 +13,7 @@ use crate::event::{Event, EventKind};
 use crate::sim::{Cluster, Detail};
 use crate::types::{NameError, NodeId, Time};
 
-/// How many lines of output a command may have before its middle is left out, and how many stay
-/// before and after.
+/// A command's output of more lines than this is cut to its first `HEAD` and last `TAIL` lines.
 const LINES_MAX: usize = 50;
 const HEAD: usize = 34;
 const TAIL: usize = 12;
@@ -43,7 +42,7 @@ pub(super) fn run_with_output(story: &Story, prepare: impl FnOnce(&mut Cluster))
     Told { text, failures }
 }
 
-/// Runs a story. Only conditions and expectations need its events.
+/// Runs a story without output. Events are kept only if an expectation needs them.
 pub(super) fn run(story: &Story) -> Outcome {
     let commands = || story.lines.iter().filter_map(|line| line.command.as_ref());
     let evaluated =
@@ -68,11 +67,11 @@ struct Runner {
     show: Show,
     texts: Texts,
     mark: usize,
-    /// How many events are written.
+    /// The number of events already written to the output.
     written: usize,
     /// Lines for the current command, after its events.
     extra: Vec<String>,
-    /// Whether the story cannot go on: a condition was not reached, or a property was violated.
+    /// Whether the story has ended early, because `run until` timed out or a rule was violated.
     stopped: bool,
 }
 
@@ -93,7 +92,7 @@ impl Runner {
         })
     }
 
-    /// Executes one command. Returns what was not as expected.
+    /// Executes one command, and returns its failures.
     fn execute(&mut self, command: &Command) -> Vec<String> {
         let mut failures = Vec::new();
         match command {
@@ -161,7 +160,7 @@ impl Runner {
         }
     }
 
-    /// Writes what has happened since the last time, in the one notation.
+    /// Appends the events since the last call to `text`.
     fn write(&mut self, text: &mut String) {
         let events = &self.engine.cluster.events()[self.written..];
         self.written += events.len();
@@ -187,7 +186,7 @@ impl Runner {
     }
 }
 
-/// In brief, calls to somebody who is away are told once for each command.
+/// Whether the same call failure was already shown for this command. `show brief` omits those.
 fn is_repeated(event: &Event, failed: &mut BTreeSet<(NodeId, NodeId, String)>) -> bool {
     let EventKind::CallFailed { to, kind, error, .. } = &event.kind else { return false };
     !failed.insert((event.who.node.clone(), to.clone(), format!("{kind} {error}")))

@@ -53,8 +53,7 @@ fn a_parse_error_gives_the_position() {
     }
 }
 
-/// Found by fuzzing: `heal` makes two links of each pair, and a line of a few kilobytes made a
-/// million.
+/// Found by fuzzing: `heal` makes two edges of each pair, so a short line made a million.
 #[test]
 fn a_story_has_no_more_nodes_than_a_cluster_has_members() {
     let nodes = |count: usize| (0..count).map(|at| format!(" n{at}")).collect::<String>();

@@ -1,4 +1,4 @@
-//! The phase with all faults of the seed's mix.
+//! The chaos phase, which injects the faults of the seed's mix at random times.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::sim::story::command::{
 };
 use crate::types::{NodeId, Term, Time};
 
-/// A disturbance.
+/// A kind of fault or command that the chaos phase injects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
     Crash,
@@ -87,7 +87,7 @@ pub(super) const ACTIONS: [Action; 30] = [
 ];
 
 impl Action {
-    /// Whether a mix with that bias may hold it.
+    /// Whether a mix with this bias may include the action.
     pub(super) fn suits(self, bias: Bias) -> bool {
         match bias {
             Bias::None => true,
@@ -103,21 +103,21 @@ impl Action {
                 use Action::{Campaign, Crash, Cut, Lose, Open, Proclaim, Reset, SlowDisk, Start};
                 [Crash, Start, Lose, Cut, Open, SlowDisk, Campaign, Proclaim, Reset].contains(&self)
             }
-            // A store that forgets has no disk to lose, and a machine that leaves is a restart.
+            // Volatile storage has no disk to lose. Forged requests are left out, too.
             Bias::Volatile => !matches!(self, Action::Lose | Action::Forge),
             Bias::Losses => false,
         }
     }
 }
 
-/// Which disturbances there are, how often, and what they have scheduled.
+/// The weights and the rate of actions, and the commands that they have scheduled.
 #[derive(Debug)]
 pub(super) struct Chaos {
     pub(super) bias: Bias,
     /// The options of an undisturbed disk.
     pub(super) disk: DiskOptions,
     pub(super) weights: Vec<(Action, u64)>,
-    /// The mean time between two acts.
+    /// The mean time between two actions.
     pub(super) interval: Duration,
     pub(super) length: Duration,
     pub(super) rng: Rng,
@@ -162,7 +162,7 @@ impl Chaos {
 impl Swarm {
     /// Disturbs the cluster at random moments.
     pub(super) fn run_chaos(&mut self) -> Result<(), Violated> {
-        // Most seeds begin with a healthy cluster: a first start needs every member at once.
+        // Most seeds first let the cluster settle, because bootstrap needs all members at once.
         let settles = if self.chaos.rng.chance(0.9) { 6 } else { 0 };
         self.run_for(self.engine.et * settles)?;
         let end = self.engine.cluster.now() + self.chaos.length;
@@ -187,7 +187,7 @@ impl Swarm {
         self.execute(Command::Run(duration))
     }
 
-    /// Half of all disturbances hit the leader: most rules are about it.
+    /// Picks a target: the leader half of the time, since most rules concern it.
     fn any_or_leader(&mut self) -> usize {
         let nodes = self.engine.cluster.len();
         let leader = (0..nodes).find(|at| self.engine.leads(*at).is_some());
@@ -272,7 +272,7 @@ impl Swarm {
                 vec![Command::Disk(vec![at], DiskChange::Options(disk))]
             }
             _ => {
-                // One that is ahead, and one that is too old to be understood.
+                // Version 2 is newer than the current one, and 0 is too old to be accepted.
                 let version = [2, 2, 0][rng.index(3)];
                 let upgraded = self.engine.cluster.now() + self.chaos.duration(et * 5);
                 self.chaos.schedule(upgraded, Command::Version(at, 1));
@@ -325,7 +325,7 @@ impl Swarm {
         let to_all: Vec<Edge> = (0..nodes).filter(|one| *one != at).map(|one| (one, at)).collect();
         match action {
             Action::Reset => vec![Command::Reset(vec![(other, at)])],
-            // The leader is isolated and alive, and everybody holds evidence that it is dead.
+            // The node is isolated but alive, and all its peers see evidence of a crash.
             Action::ResetAndCut => {
                 vec![Command::Links(edges_of(at, nodes), LinkChange::Cut), Command::Reset(to_all)]
             }
@@ -380,7 +380,7 @@ impl Swarm {
         }
     }
 
-    /// The leader adds or removes a member: often one that returns.
+    /// Makes the leader add or remove a member. The added node is often a spare host.
     fn change_members(&mut self, action: Action) -> Vec<Command> {
         let nodes = self.engine.cluster.len();
         let Some((leader, _)) = self.engine.leaders().last().copied() else { return Vec::new() };
@@ -397,7 +397,7 @@ impl Swarm {
         }
     }
 
-    /// A request that only a stranger, or a faulty member, would send (S11, S13).
+    /// Forges a request that only a non-member or a faulty member would send (S11, S13).
     fn forge_request(&mut self, at: usize) -> Vec<Command> {
         let from = self.other(at);
         let rng = &mut self.chaos.rng;
@@ -426,7 +426,7 @@ impl Swarm {
             1 => inject.from = Some(stranger.to_owned()),
             2 => inject.term = Term(u64::MAX - rng.below(2)),
             kind => {
-                // A record of its own making, under its own name or under that of a member.
+                // A forged record, sent under an unknown name or under that of a member.
                 let ahead = [1, 1000][rng.index(2)];
                 inject.term = Term(node.term().0 + ahead);
                 inject.last = newer(ahead);

@@ -1,4 +1,4 @@
-//! Draws that are made both before a run and during it.
+//! Random values that both the setup and the chaos phase need.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::sim::rng::Rng;
 use crate::sim::story::command::{Edge, micros};
 use crate::types::{Time, nanos};
 
-/// A user: it may start early or late, go on when it must stop, end by itself, or never work.
+/// A random user: it may start early or late, outlast its cancellation, finish, or never work.
 pub(super) fn user(et: Duration, bias: Bias, rng: &mut Rng) -> UserOptions {
     let linger = micros(et.mul_f64([0.0, 0.1, 1.0, 5.0][rng.index(4)]));
     let starts = if bias.is_about_promises() { 2 } else { 4 };
@@ -27,18 +27,18 @@ pub(super) fn user(et: Duration, bias: Bias, rng: &mut Rng) -> UserOptions {
     }
 }
 
-/// A clock's rate, within the bound.
+/// A random clock drift within the bound, in parts per million.
 pub(super) fn rate(drift_ppm: u32, rng: &mut Rng) -> i32 {
     let drift = i32::try_from(drift_ppm).unwrap_or(0);
     [-drift, -drift * 9 / 10, 0, drift * 9 / 10, drift][rng.index(5)]
 }
 
-/// What a clock shows when its machine boots.
+/// A random clock reading for a host that boots.
 pub(super) fn reading(rng: &mut Rng) -> Time {
     Time(nanos(Duration::from_micros(1 + rng.below(10_000_000))))
 }
 
-/// All links of one machine, both ways.
+/// All edges from and to one host.
 pub(super) fn edges_of(at: usize, machines: usize) -> Vec<Edge> {
     (0..machines)
         .filter(|other| *other != at)

@@ -1,5 +1,5 @@
-//! What a seed draws before it begins: its setting, the options of links, disks and users, and how
-//! chaos acts.
+//! Generates a seed's fault mix: the setting, the options of links, disks and users, and the
+//! weights of the chaos phase.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,13 +15,12 @@ use crate::sim::story::command::{
 };
 
 const NAMES: [&str; 7] = ["a", "b", "c", "d", "e", "f", "g"];
-/// Machines that are no members at first.
+/// Hosts that are not bootstrap members.
 const SPARES: [&str; 2] = ["x", "y"];
 
-/// What a seed has drawn.
 pub(super) struct Mix {
     pub(super) setting: Setting,
-    /// What is done before anything starts.
+    /// The commands to execute before any process starts.
     pub(super) setup: Vec<Command>,
     pub(super) chaos: Chaos,
 }
@@ -83,7 +82,7 @@ fn setting(seed: u64, bias: Bias, rng: &mut Rng) -> Setting {
         match rng.below(6) {
             0 => machine.cluster = Some("elsewhere".to_owned()),
             1 => {
-                // The clocks are as they are, whoever is configured wrongly.
+                // Keep the drift bound: a misconfiguration does not change the clocks.
                 let drift_ppm = setting.timing.drift_ppm;
                 let slower = Timing::of(setting.timing.heartbeat * 2);
                 machine.timing = Some(Timing { drift_ppm, ..slower });
@@ -132,7 +131,7 @@ fn faults(et: Duration, bias: Bias, rng: &mut Rng) -> FaultOptions {
     }
 }
 
-/// A probability up to `max`, in thousandths; more often than not zero.
+/// With `probability`, a random value of up to `max` in thousandths; otherwise zero.
 fn sometimes(rng: &mut Rng, probability: f64, max: f64) -> f64 {
     if rng.chance(probability) { (rng.fraction() * max * 1000.0).ceil() / 1000.0 } else { 0.0 }
 }

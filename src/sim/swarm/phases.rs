@@ -1,4 +1,4 @@
-//! The phases after chaos, and the liveness properties that each requires.
+//! The phases of a run, and the liveness rules that each checks.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ impl Swarm {
         self.disturb_lightly()
     }
 
-    /// The first of them, and the healing.
+    /// Runs only the chaos phase and the healing.
     pub(super) fn chaos_and_heal(&mut self, setup: Vec<Command>) -> Result<(), Violated> {
         self.start_founders(setup)?;
         self.run_chaos()?;
@@ -44,12 +44,12 @@ impl Swarm {
         self.execute(Command::Start((0..self.engine.founders).collect()))
     }
 
-    /// V1, V2 and V6.
+    /// Applies a fixed random partition with a quorum-connected node: V1, V2 and V6.
     fn freeze(&mut self) -> Result<(), Violated> {
         let et = self.engine.et;
         let everything = all_edges(self.engine.cluster.len());
         self.execute(Command::Links(everything, LinkChange::Open))?;
-        // A graph without a quorum-connected node is for the darkness.
+        // Retry until a node is quorum-connected; `isolate_all` covers the other case.
         for _ in 0..20 {
             let cuts = self.graph();
             let open = |a: usize, b: usize| {
@@ -67,7 +67,7 @@ impl Swarm {
         self.execute(Command::Require(Require::LeaderKept("V2", et * 5)))
     }
 
-    /// V4, V5 and V10.
+    /// Cuts all links: V4, V5 and V10.
     fn isolate_all(&mut self) -> Result<(), Violated> {
         let et = self.engine.et;
         let everything = all_edges(self.engine.cluster.len());
@@ -79,7 +79,7 @@ impl Swarm {
         self.execute(Command::Require(Require::MemoryBounded))
     }
 
-    /// V11, V8 and V6, and every lost disk is replaced (D2).
+    /// Heals all links: V11, V8, V6 and V10. Every replaced disk must be admitted (D2).
     fn heal(&mut self) -> Result<(), Violated> {
         let et = self.engine.et;
         let everything = all_edges(self.engine.cluster.len());
@@ -100,7 +100,7 @@ impl Swarm {
             };
             let nodes = self.engine.founders;
             let other = (leader + 1 + self.chaos.rng.index(nodes - 1)) % nodes;
-            // Whether the leader keeps its quorum without that one.
+            // Whether the leader keeps its quorum without `other`.
             let keeps_quorum =
                 self.engine.is_quorum_connected(leader, &|a, b| a != other && b != other);
             self.execute(Command::Mark)?;
@@ -145,8 +145,8 @@ impl Swarm {
         self.restore_image()
     }
 
-    /// D1: an older image of a disk is restored, while the others know better. The leader stays, and
-    /// the disk gets a new id.
+    /// D1: restores a backup of a disk while the others know of a later start. The leader must
+    /// stay, and the disk must get a new id.
     fn restore_image(&mut self) -> Result<(), Violated> {
         let mut rng = Rng::stream(self.setting.seed, "images");
         let Some((leader, _)) = self.engine.leaders().first().copied() else { return Ok(()) };
@@ -172,7 +172,7 @@ impl Swarm {
         self.execute(Command::Require(Require::SameLeader))
     }
 
-    /// What a peer may have sent in an earlier term.
+    /// A request that a peer could have sent in an earlier term.
     fn stale_request(&mut self, from: usize, to: usize, term: Term) -> Command {
         let rng = &mut self.chaos.rng;
         let heartbeat = RequestBody::heartbeat(self.setting.timing.promise);
@@ -195,7 +195,7 @@ impl Swarm {
         self.execute(Command::Require(Require::HandedOver(self.engine.et)))
     }
 
-    /// V9, and a disk that was mended.
+    /// V9: a leader with a full disk resigns. V11: a leader emerges after the repair.
     fn fail_disk(&mut self, leader: usize) -> Result<(), Violated> {
         let et = self.engine.et;
         let full = DiskOptions { full: 1.0, ..DiskOptions::steady(micros(et / 50)) };

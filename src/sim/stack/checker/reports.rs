@@ -1,4 +1,4 @@
-//! Whether what members report is true: readiness, conditions, and who leads.
+//! Checks that members report the truth about their readiness, their conditions and the leader.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::sim::stack::executor::lock;
 use crate::transport::{Health, Unready};
 use crate::types::{NodeId, Term};
 
-/// Conditions that end with the faults. The others are about strangers, or about users.
+/// Conditions that must clear when the faults end. The others concern unknown senders or users.
 const TRANSIENT: &[ConditionKind] = &[
     ConditionKind::WaitsForMembers,
     ConditionKind::DiskNotAdmitted,
@@ -21,26 +21,26 @@ const TRANSIENT: &[ConditionKind] = &[
     ConditionKind::DiskAdmissionImpossible,
 ];
 
-/// What is remembered of one process of a member.
+/// The checker's state for the current process of a member.
 #[derive(Debug, Clone, Default)]
 struct Member {
     start_id: usize,
-    /// The record that its disk held then.
+    /// The record on its disk when the process started.
     started_with: Option<RecordId>,
-    /// It reported that it is ready, and that was checked.
+    /// Whether it has reported ready, which is verified only once.
     ready: bool,
-    /// For how long it has not followed the leader that is there.
+    /// The time for which it has not followed an existing leader.
     not_following: Duration,
-    /// For how long it has known a leader.
+    /// The time for which it has known a leader.
     led: Duration,
-    /// For how long it has known none.
+    /// The time for which it has known no leader.
     leaderless: Duration,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct ReportChecker {
     members: Vec<Member>,
-    /// Who leads without faults, and for how long.
+    /// The leader since the faults ended, its term, and the time for which it has led.
     steady: Option<(usize, Term, Duration)>,
 }
 
@@ -75,7 +75,7 @@ impl ReportChecker {
                 false => (Duration::ZERO, member.leaderless + interval),
             };
             member.check_reports_condition(snapshot, at, interval);
-            // V6: whoever can reach the leader follows it.
+            // V6: a member that can reach the leader follows it.
             let misses = leader.is_some_and(|(leader, term)| {
                 let follows =
                     view.leader.as_ref() == Some(&snapshot.names[leader]) && view.term == term;
@@ -99,7 +99,7 @@ impl ReportChecker {
         self.check_stable_leader(snapshot, statuses, leader, interval);
     }
 
-    /// V2: a leader is not replaced for no reason.
+    /// V2: a leader is not replaced without cause.
     fn check_stable_leader(
         &mut self,
         snapshot: &Snapshot<'_>,
@@ -130,15 +130,15 @@ impl ReportChecker {
                 snapshot.history.report("V2", text);
                 None
             }
-            // A leader whose guard was revoked before the faults ended (its disk hung, say) gives
-            // way when its work has had its time.
+            // Skip a leader whose guard was revoked before the faults ended, by a hung disk for
+            // example: it steps down once its work has drained.
             (_, now) => now
                 .filter(|(at, _)| !snapshot.drains(*at))
                 .map(|(at, term)| (at, term, Duration::ZERO)),
         };
     }
 
-    /// After a long time in which nothing was wrong.
+    /// After a long time without faults, every member is ready and has no transient condition.
     pub(super) fn check_settled(&self, snapshot: &Snapshot<'_>) {
         let processes = snapshot.members.iter().filter_map(|at| snapshot.processes[*at].as_ref());
         let electors: Vec<_> = processes.filter_map(Process::elector).collect();
@@ -152,7 +152,7 @@ impl ReportChecker {
                 continue;
             }
             let readiness = elector.readiness();
-            // The last of all reasons, so that it hides no other.
+            // `WorkPanicked` has the lowest precedence, so ignoring it hides no other reason.
             if readiness.reason.is_some_and(|reason| reason != Unready::WorkPanicked) {
                 let reason = readiness.message.unwrap_or_default();
                 snapshot
@@ -172,7 +172,7 @@ impl ReportChecker {
 }
 
 impl Member {
-    /// A member that reports that it is ready is.
+    /// Verifies the member's first report that it is ready.
     fn check_readiness(&mut self, snapshot: &Snapshot<'_>, at: usize) {
         if self.ready {
             return;
@@ -208,7 +208,7 @@ impl Member {
     }
 }
 
-/// What a member lacks to be ready, if anything.
+/// The reason why the member must not report ready, if there is one.
 fn why_unready(
     snapshot: &Snapshot<'_>,
     at: usize,
@@ -223,7 +223,7 @@ fn why_unready(
     let Some((disk, _)) = snapshot.disks[at].record() else {
         return Some("its disk holds no record".into());
     };
-    // A quorum of the others may hold it before its own disk does.
+    // A quorum of the others may store the admitting record before this member does.
     let records = snapshot.disks.iter().filter_map(|disk| Some(disk.record()?.1));
     let Some(record) =
         records.filter(|record| record.has_voter(me, disk)).max_by_key(|record| record.id)
@@ -247,7 +247,7 @@ fn why_unready(
             "only {known} disks have ever listed it as a voter; a quorum is {needed}"
         ));
     }
-    // Voters join and leave while it starts: it can only count by the records that it has known.
+    // Voters may change during its start, so accept a quorum of any record that it may have seen.
     let mut known = snapshot.disks[at].records();
     known.extend(lock(snapshot.traffic).records.iter().cloned());
     known.retain(|record| Some(record.id) >= started_with);
@@ -262,7 +262,7 @@ fn voters_that(record: &Record, hold: impl Fn(&NodeId) -> bool) -> usize {
     record.members.iter().filter(|member| member.voter && hold(&member.node)).count()
 }
 
-/// The newest leader, if it is well.
+/// The serving, unstalled leader with the highest term.
 fn leader(statuses: &[Option<Status>]) -> Option<(usize, Term)> {
     let leads = |(at, status): (usize, &Option<Status>)| {
         let status = status.as_ref()?;

@@ -1,4 +1,4 @@
-//! The seeds in which work fails, finishes or hangs.
+//! Setup and checks for the seeds in which work fails, finishes or hangs.
 
 use super::Simulation;
 use crate::elector::{ElectorBuilder, OnStall, RETRY_MAX};
@@ -12,7 +12,7 @@ impl Simulation {
         if options.usage[at].work.is_none() { builder.witness() } else { builder }
     }
 
-    /// V13: if some member's work would succeed, it runs once each other member has had one turn.
+    /// V13: work that would succeed runs after at most one attempt by each other member.
     pub(super) fn check_good_work_runs(&mut self) {
         let options = &self.plan.options;
         let Some(work_timeout) = options.work_timeout else { return };

@@ -1,4 +1,4 @@
-//! Hours without a death.
+//! The main loop of an endurance run: varies network delay and CPU throttling, without crashes.
 
 use std::time::Duration;
 
@@ -7,13 +7,13 @@ use crate::sim::rng::Rng;
 use crate::sim::stack::endurance::Surroundings;
 use crate::sim::stack::executor::lock;
 
-/// The period in which a machine counts how long a process has run.
+/// The period of CPU throttling, as in a cgroup's quota.
 const PERIOD: Duration = Duration::from_millis(100);
-/// How long a spike of the network lasts, and what it adds to each way.
+/// The duration of a latency spike, and the delay that it adds in each direction.
 const SPIKE: (Duration, Duration) = (Duration::from_millis(300), Duration::from_millis(75));
 
 impl Simulation {
-    /// Runs without faults of its own for `length`. Returns how many heartbeats were sent.
+    /// Runs for `length` without injected faults. Returns the number of heartbeats sent.
     pub(in super::super) fn endure(&mut self, surroundings: Surroundings, length: Duration) -> u64 {
         self.polls_max = u64::MAX;
         self.shape(surroundings.after(Duration::ZERO), false);
@@ -54,7 +54,7 @@ impl Simulation {
         });
     }
 
-    /// Each process stands still once in this period, or not at all.
+    /// Stalls each process once in this period, with probability 0.8.
     fn throttle(&self, rng: &mut Rng) {
         for process in self.processes.iter().flatten() {
             if rng.chance(0.8) {

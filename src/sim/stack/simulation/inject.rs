@@ -1,4 +1,4 @@
-//! How faults begin and end.
+//! Injects the faults of a plan, and ends them when they are due.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -15,7 +15,7 @@ use crate::sim::stack::user::Process;
 use crate::types::{Time, TraceContext};
 
 impl Simulation {
-    /// Runs until then, and ends the faults that are due.
+    /// Runs until `until`, and ends faults as they become due.
     pub(super) fn run_until(&mut self, until: Time) {
         while self.executor.now() < until && self.history.violation().is_none() {
             let due = self
@@ -105,7 +105,7 @@ impl Simulation {
         }
     }
 
-    /// A disk may be lost where all the others are ready, and so many that they can name another
+    /// Wipes the disk only if all members are ready, and the others are a quorum to admit a new
     /// one.
     fn lose_disk(&mut self, at: usize, span: Duration) {
         let ready = |process: &Option<Process>| {
@@ -129,7 +129,7 @@ impl Simulation {
         };
         self.history.note(&self.names[at], "is flooded");
         if !strangers {
-            // Among the copies are heartbeats.
+            // The replayed requests include heartbeats.
             lock(&self.traffic).contacted.insert(self.names[at].clone());
         }
         let (traffic, name) = (self.traffic.clone(), self.names[at].clone());
@@ -150,7 +150,7 @@ impl Simulation {
         self.executor.spawn(process.machine.user, Box::pin(body));
     }
 
-    /// Whoever leads is told to add the node that is no member, or to remove it.
+    /// Asks the leader to add the spare node if `joins`, and otherwise to remove it.
     fn change(&self, joins: bool) {
         let leader = self.leader().and_then(|at| self.processes[at].as_ref());
         if let (Some(leader), Some(spare)) = (leader, self.names.get(self.plan.options.members)) {

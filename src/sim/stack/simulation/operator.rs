@@ -1,4 +1,4 @@
-//! A run with an operator: how hosts are configured, and the commands that actions are made of.
+//! A run with an operator: the configuration of hosts, and the steps that its actions consist of.
 
 mod procedures;
 
@@ -21,11 +21,11 @@ use crate::sim::stack::transport::{AddressBook, Directory};
 use crate::sim::stack::user::Process;
 use crate::types::{GroupId, NodeId, Time};
 
-/// How often the operator looks at the cluster.
+/// The interval at which the operator polls the cluster.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
-/// How long the operator waits for anything after the last fault has ended.
+/// The limit of any wait of the operator, counted from the end of the last fault.
 const WAIT_MAX: Duration = Duration::from_secs(20);
-/// The `StatefulSet` and its service.
+/// The name of the `StatefulSet` and of its service.
 const SET: &str = "pod";
 
 /// A violation was reported, and the run is over.
@@ -36,33 +36,33 @@ type Outcome<T = ()> = Result<T, Failed>;
 /// The configuration with which a host starts its member.
 #[derive(Debug, Clone, Default)]
 struct Host {
-    /// Its list of peers: hosts, and where they were when the list was written.
+    /// Its list of peers: each host's index, and its address when the list was written.
     peers: Vec<(usize, String)>,
     joins: bool,
     /// Its groups beside `main`.
     groups: Vec<GroupId>,
 }
 
-/// What the operator knows and has configured.
+/// The operator's state and configuration.
 #[derive(Debug)]
 pub(super) struct Operator {
     deployment: Deployment,
-    /// How many members bootstrapped the cluster at its first start.
+    /// The number of bootstrap members.
     first_members: usize,
     hosts: Vec<Host>,
-    /// How many hosts have been used.
+    /// The number of hosts used so far.
     used: usize,
     directory: Directory,
     /// The groups beside `main` that every member is to run.
     groups: Vec<GroupId>,
-    /// Of every group that has existed beside `main`.
+    /// The history of every group that has existed besides `main`.
     histories: Vec<(GroupId, History)>,
     fence_floor: u64,
-    /// The faults to come. Their time passes only while `disturbed`.
+    /// The pending faults. Their clock, `fault_time`, advances only while `disturbed`.
     faults: VecDeque<Fault>,
     fault_time: Duration,
     disturbed: bool,
-    /// When the faults so far are over.
+    /// The end of the faults injected so far.
     faults_end: Time,
     /// The action under way.
     pub(super) busy: Option<Action>,
@@ -136,7 +136,7 @@ impl Operator {
     }
 }
 
-/// The simulation, as the operator works on it.
+/// The operator's access to a running simulation.
 struct Session<'a> {
     simulation: &'a mut Simulation,
     rng: Rng,
@@ -258,7 +258,7 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Lets one look's time pass, with the faults that are due.
+    /// Runs for one poll interval, and injects the faults that are due.
     fn tick(&mut self) -> Outcome {
         if self.operator().disturbed {
             self.operator().fault_time += POLL_INTERVAL;
@@ -276,7 +276,7 @@ impl Session<'_> {
         history.violation().map_or(Ok(()), |_| Err(Failed))
     }
 
-    /// Faults hit the members of the moment, and only those that run.
+    /// Maps each due fault to a current member, and skips it if that member is down.
     fn inject_due_faults(&mut self) {
         let (members, now) = (self.members(), self.simulation.executor.now());
         let due = self.operator().fault_time;
@@ -294,7 +294,7 @@ impl Session<'_> {
         }
     }
 
-    /// No more faults until the next action. Returns when the cluster is sound.
+    /// Suspends faults until the next action, and waits until the cluster has recovered.
     fn end_faults(&mut self) -> Outcome {
         self.operator().disturbed = false;
         while self.simulation.executor.now() <= self.operator().faults_end {
@@ -308,7 +308,7 @@ impl Session<'_> {
         self.wait("a pause", |session| session.simulation.executor.now() >= end)
     }
 
-    /// V1: what the operator waits for comes about once the faults are over.
+    /// V1: waits until `holds`, which must happen within [`WAIT_MAX`] after the faults end.
     fn wait(&mut self, what: &str, mut holds: impl FnMut(&mut Self) -> bool) -> Outcome {
         let begin = self.simulation.executor.now();
         while !holds(self) {
@@ -324,7 +324,7 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// What each process reports of each of its groups.
+    /// Describes the state of each process in each of its groups.
     fn describe(&self) -> String {
         let processes = self.simulation.processes.iter().flatten();
         let electors = processes.flat_map(Process::groups).filter_map(|group| group.elector());

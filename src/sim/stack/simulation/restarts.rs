@@ -12,8 +12,9 @@ use crate::types::Time;
 const LONG: u32 = 6;
 
 impl Simulation {
-    /// The work of a process that is killed goes on until its lease ends, as a command or a client of
-    /// `hustings run` may. A single member's lease has no end, and `hustings run` waits for a lock.
+    /// Treats the work of a killed process as running until its lease ends, as a command or a
+    /// client of `hustings run` may be. A single member is exempt: its lease has no end, and
+    /// `hustings run` waits for a lock instead.
     pub(super) fn leave_orphans(&self, process: &Process) {
         for group in process.groups() {
             let lead = group.elector().and_then(|elector| elector.leadership());
@@ -29,7 +30,7 @@ impl Simulation {
         if is_short { Timing::default() } else { self.timing.clone() }
     }
 
-    /// Members are killed and started in any order.
+    /// Kills and starts members in random order, each start with the short or the long timing.
     pub(super) fn simulate_restarts(&mut self) {
         let (mut rng, short) = (Rng::stream(self.seed, "restarts"), self.timeouts(1));
         // The checker's bounds are those of the long timing.

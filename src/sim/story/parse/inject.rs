@@ -1,4 +1,4 @@
-//! A message made by hand: `inject FROM -> TO KIND`, and what it claims.
+//! Parses `inject FROM -> TO KIND key=value ...`, the command for a forged request.
 
 use super::tokens::Tokens;
 use super::{Parsed, Parser};
@@ -32,7 +32,7 @@ impl Parser {
     }
 }
 
-/// What a message made by hand claims to be.
+/// Applies one `key=value`. Returns `None` for an unknown key or an unparsable value.
 fn set_field(inject: &mut Inject, key: &str, value: &str) -> Option<()> {
     let number = |text: &str| text.parse::<u64>().ok();
     match key {

@@ -1,5 +1,4 @@
-//! How links, disks, users and processes behave, and what must come right: the parts of a command
-//! with `key=value`.
+//! Parses the arguments of `link`, `disk`, `faults`, `work` and `require`.
 
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use crate::sim::cluster::options::UserOptions;
 use crate::sim::story::command::Require;
 use crate::sim::story::keys::{Field, Key, Keyed};
 
-/// `key=value`, as often as there are any.
+/// Parses the rest of the line as `key=value` pairs, and applies them to `options`.
 pub(super) fn keyed<T: Keyed>(tokens: &mut Tokens<'_>, mut options: T) -> Parsed<T> {
     let keys: Vec<String> = T::KEYS.iter().map(|key| format!("{}=", key.name)).collect();
     let expected = format!("one of {}", keys.join(", "));
@@ -88,7 +87,7 @@ fn lasting(tokens: &mut Tokens<'_>) -> Parsed<Duration> {
     tokens.duration()
 }
 
-/// A word that is a duration or two.
+/// Parses a duration, or a range such as `0ms..50ms`.
 fn duration_range(tokens: &mut Tokens<'_>) -> Parsed<(Duration, Duration)> {
     const EXPECTED: &str = "a duration such as 50ms, or two: 0ms..50ms";
     let word = tokens.word(EXPECTED)?;

@@ -1,15 +1,15 @@
-//! A line as words, each of which knows its column.
+//! Splits a line of a story into tokens, and reports errors with their column.
 
 use std::time::Duration;
 
 use super::{ParseError, Parsed};
 
-/// The words of a line, and which are read.
+/// The tokens of a line, with a cursor.
 #[derive(Debug)]
 pub(super) struct Tokens<'a> {
     file: &'a str,
     line: usize,
-    /// Where the line ends.
+    /// The column after the end of the line.
     end: usize,
     tokens: Vec<Token<'a>>,
     at: usize,
@@ -23,7 +23,7 @@ struct Token<'a> {
 }
 
 impl<'a> Tokens<'a> {
-    /// Splits a line at its spaces; what is between two `"` is one word, and `#` ends the line.
+    /// Splits a line at whitespace. Quoted text is one token, and `#` starts a comment.
     pub(super) fn of(file: &'a str, line: usize, text: &'a str) -> Parsed<Tokens<'a>> {
         let mut tokens = Tokens {
             file,
@@ -66,12 +66,12 @@ impl<'a> Tokens<'a> {
         self.at >= self.tokens.len()
     }
 
-    /// How many words are read.
+    /// The number of tokens consumed.
     pub(super) fn position(&self) -> usize {
         self.at
     }
 
-    /// What was read since then, as one text.
+    /// The text of the tokens consumed since `position`.
     pub(super) fn text_from(&self, position: usize) -> String {
         let tokens = &self.tokens[position..self.at];
         let shown = tokens
@@ -80,22 +80,20 @@ impl<'a> Tokens<'a> {
         shown.collect::<Vec<_>>().join(" ")
     }
 
-    /// Whether the next word is this one.
+    /// Whether the next token is `word`, unquoted.
     pub(super) fn is(&self, word: &str) -> bool {
         self.tokens.get(self.at).is_some_and(|next| next.text == word && !next.quoted)
     }
 
-    /// Whether the next word begins like this.
     pub(super) fn next_begins(&self, text: &str) -> bool {
         self.tokens.get(self.at).is_some_and(|next| next.text.starts_with(text) && !next.quoted)
     }
 
-    /// Whether the next word contains this.
     pub(super) fn next_contains(&self, text: &str) -> bool {
         self.tokens.get(self.at).is_some_and(|next| next.text.contains(text) && !next.quoted)
     }
 
-    /// Reads the next word if it is this one.
+    /// Consumes the next token if it is `word`, and returns whether it was.
     pub(super) fn take(&mut self, word: &str) -> bool {
         let found = self.is(word);
         self.at += usize::from(found);
@@ -156,12 +154,12 @@ impl<'a> Tokens<'a> {
     }
 
     /// # Errors
-    /// There is more on the line.
+    /// If tokens remain on the line.
     pub(super) fn end(&self) -> Parsed<()> {
         if self.is_at_end() { Ok(()) } else { Err(self.expected("the end of the line")) }
     }
 
-    /// The next word is not what was expected.
+    /// An error at the next token.
     pub(super) fn expected(&self, expected: &str) -> ParseError {
         match self.tokens.get(self.at) {
             Some(word) if word.quoted => {
@@ -172,7 +170,7 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// The word that was just read is not what was expected.
+    /// An error at the token that was just consumed.
     pub(super) fn reject_last(&mut self, expected: &str) -> ParseError {
         self.at = self.at.saturating_sub(1);
         self.expected(expected)
@@ -188,13 +186,13 @@ pub(super) fn probability(text: &str) -> Option<f64> {
     text.parse().ok().filter(|number| (0.0..=1.0).contains(number))
 }
 
-/// A rate: parts per million, less than a half.
+/// Parses a clock drift such as `-9000ppm`, of less than 50 %.
 pub(super) fn ppm(text: &str) -> Option<i32> {
     let number = text.strip_suffix("ppm").and_then(|number| number.parse().ok());
     number.filter(|number: &i32| number.abs() < 500_000)
 }
 
-/// A number with a unit. At most a year, so that sums of virtual time stay far from their end.
+/// Parses a number with a unit. The limit is a year, so that virtual time cannot overflow.
 pub(super) fn duration(text: &str) -> Option<Duration> {
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
     let number: f64 = text[..digits].parse().ok()?;

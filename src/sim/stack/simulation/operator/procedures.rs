@@ -8,11 +8,11 @@ use crate::quorum::quorum;
 use crate::sim::stack::actions::{Action, Deployment};
 use crate::types::{ClusterHash, GroupId};
 
-/// Lists do not grow beyond this, except during a replacement.
+/// The maximum size of a cluster that is configured by lists, except during a replacement.
 const MEMBERS_MAX: usize = 5;
 /// Long enough for wiped members to bootstrap a second cluster and work, if they could.
 const WIPED_FOR: Duration = Duration::from_millis(800);
-/// The same for pods, which first listen for later ones for two seconds.
+/// As `WIPED_FOR`, for pods, which first wait two seconds for contact from later pods.
 const PODS_WIPED_FOR: Duration = Duration::from_millis(2800);
 
 impl Session<'_> {
@@ -43,7 +43,7 @@ impl Session<'_> {
         }
     }
 
-    /// An action that is listed twice is drawn twice as often.
+    /// The actions that are possible now. One that is listed twice is picked twice as often.
     fn possible(&mut self) -> Vec<Action> {
         let (size, grows, shrinks) = (self.members().len(), self.room() > 0, self.surplus() > 0);
         let operator = self.operator();
@@ -68,7 +68,7 @@ impl Session<'_> {
         actions.into_iter().filter_map(|(action, possible)| possible.then_some(action)).collect()
     }
 
-    /// How many members can be added at once.
+    /// The number of members that can be added at once.
     fn room(&mut self) -> usize {
         let size = self.members().len();
         match self.operator().deployment {
@@ -77,8 +77,8 @@ impl Session<'_> {
         }
     }
 
-    /// How many members can be taken away at once. A leader removes a pod only if a quorum with one
-    /// to spare remains, which takes three.
+    /// The number of members that can be removed at once. A leader removes a pod only if a quorum
+    /// plus one remains, which takes three members.
     fn surplus(&mut self) -> usize {
         let size = self.members().len();
         let least = match self.operator().deployment {
@@ -168,8 +168,8 @@ impl Session<'_> {
         self.change(Change::Add, at)
     }
 
-    /// A mistake: a follower has just crashed, and the operator removes a healthy one. Whether that
-    /// is refused or carried out, work goes on without the crashed one.
+    /// An operator's mistake: removes a healthy follower right after another has crashed. Whether
+    /// the removal is refused or not, work must continue without the crashed one.
     fn remove_after_crash(&mut self) -> Outcome {
         self.end_faults()?;
         let main = GroupId::default();
@@ -194,9 +194,9 @@ impl Session<'_> {
         self.simulation.disks[at].replace();
     }
 
-    /// Kills these members, and starts them with empty disks. A member keeps its configuration
-    /// if it is a pod, or if its list has the address of a member that keeps a record. Otherwise it
-    /// gets the current list and `join_existing`: it believes nobody who is not on its list.
+    /// Kills these members, and starts them with empty disks. A member keeps its configuration if
+    /// it is a pod, or if its list has the address of a member that keeps a record. Otherwise it
+    /// gets the current list and `join_existing`, because it trusts only the peers on its list.
     fn restart_wiped(&mut self, wiped: &[usize]) {
         let kept: Vec<usize> =
             self.members().into_iter().filter(|at| !wiped.contains(at)).collect();
@@ -219,8 +219,8 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Wipes so many disks that nobody can be elected, and recovers. There are no other faults until
-    /// the recovery: wiped bootstrap members are safe only while they reach a pod that has a record.
+    /// Wipes enough disks to lose the quorum, and recovers. There are no other faults until the
+    /// recovery: wiped bootstrap members are safe only while they reach a pod that has a record.
     fn wipe_majority(&mut self) -> Outcome {
         self.end_faults()?;
         let mut members = self.shuffled();
