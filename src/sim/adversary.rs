@@ -203,7 +203,7 @@ impl Adversary {
                 return self
                     .cluster
                     .checker()
-                    .report_err(now, Err(("V10", format!("takes {STEPS_MAX} inputs"))));
+                    .report_err(now, Err(("V10", format!("livelock: {STEPS_MAX} inputs"))));
             }
             self.react_to_triggers();
             if self.cluster.now() >= due {

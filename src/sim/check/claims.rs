@@ -267,7 +267,7 @@ fn check_guard_stays_invalid(step: &Step<'_>, leadership: &mut Leadership) -> He
         hold!(
             !(lapsed && stays),
             "E6",
-            "leads {term} at {now}, and its lease lapsed at {}",
+            "still leads {term} at {now}, but its lease lapsed at {}",
             before.end
         );
         leadership.was_revoked |= before.revoked;
@@ -293,7 +293,7 @@ fn check_lease_is_granted(step: &Step<'_>, leadership: &Leadership) -> Held {
     hold!(
         lease.end <= end,
         "E1",
-        "its lease of {} ends at {}, but a quorum granted it only until {end}",
+        "its lease in {} ends at {}, but a quorum granted it only until {end}",
         leadership.term,
         lease.end
     );
@@ -316,7 +316,7 @@ fn check_established(step: &Step<'_>, leadership: &Leadership) -> Held {
     hold!(
         committed || !late || !stays || !ticked,
         "E8",
-        "leads {} since {}, unestablished",
+        "has led {} since {} without committing its no-op",
         leadership.term,
         leadership.elected_at
     );

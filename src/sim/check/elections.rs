@@ -125,7 +125,7 @@ impl Elections {
             return Ok(());
         }
         let Some(record) = &step.before.state.record else {
-            return Err(("S10", format!("a candidate in {term} without any record")));
+            return Err(("S10", format!("campaigns in {term} without a membership record")));
         };
         let own = &step.node.config().node;
         let pre_votes = record
@@ -136,7 +136,7 @@ impl Elections {
         hold!(
             (campaign.round == term || needed == 1) && pre_votes >= needed,
             "S10",
-            "a candidate in {term} after {pre_votes} of {needed} pre-votes for {}",
+            "campaigns in {term} with {pre_votes} of the required {needed} pre-votes for {}",
             campaign.round
         );
         Ok(())
@@ -154,9 +154,9 @@ impl Elections {
                 && state.voted_for.as_ref() == Some(&own.node)
                 && state.disk == own.disk
         });
-        hold!(durable, "S3", "leads in {term}, and its own vote is not durable");
+        hold!(durable, "S3", "leads in {term}, but its own vote is not durable");
         let Some(record) = &step.before.state.record else {
-            return Err(("S7", format!("leads in {term} without any record")));
+            return Err(("S7", format!("leads in {term} without a membership record")));
         };
         let campaign = &self.campaigns[step.host];
         let granted = |node: &NodeId, disk: DiskId| campaign.granted.get(&(node.clone(), disk));
@@ -168,7 +168,7 @@ impl Elections {
         hold!(
             campaign.term == term && ends.len() >= others,
             "S7",
-            "leads in {term} with the votes of {} others, and needs {others}",
+            "leads in {term} with the votes of {} others, but needs {others}",
             ends.len()
         );
         ends.sort_unstable();
@@ -222,7 +222,7 @@ impl Elections {
         hold!(
             first == candidate,
             "S2",
-            "{node} votes for {candidate} in {term}, and had voted for {first}"
+            "{node} votes for {candidate} in {term}, but had voted for {first}"
         );
         Ok(())
     }
@@ -230,7 +230,7 @@ impl Elections {
     pub(crate) fn request_leaves(&mut self, at: usize, request: &Request) -> Held {
         let last = &mut self.campaigns[at].last_request;
         let name = &request.from.node;
-        hold!(request.id > *last, "S3", "{name} numbers a request {} after {last}", request.id);
+        hold!(request.id > *last, "S3", "{name} sends request id {} after {last}", request.id);
         *last = request.id;
         Ok(())
     }
@@ -271,7 +271,7 @@ fn check_terms_and_votes(step: &Step<'_>) -> Held {
     hold!(
         super::term_of(after.last()) <= after.term,
         "S8",
-        "holds a record of {:?} in {}",
+        "its record {:?} has a higher term than its own, {}",
         after.last(),
         after.term
     );
@@ -301,7 +301,7 @@ fn check_terms_and_votes(step: &Step<'_>) -> Held {
     hold!(
         request.from.node == *candidate && request.term == after.term,
         "S6",
-        "votes for {candidate} in {}, asked by {} for {}",
+        "votes for {candidate} in {}, but the request is from {} for {}",
         after.term,
         request.from.node,
         request.term
@@ -309,7 +309,7 @@ fn check_terms_and_votes(step: &Step<'_>) -> Held {
     hold!(
         last >= before.last(),
         "S6",
-        "votes for {candidate} with {last:?}, and holds {:?}",
+        "votes for {candidate}, whose record {last:?} is older than its own, {:?}",
         before.last()
     );
     Ok(())
@@ -359,7 +359,7 @@ fn check_pre_vote_is_pure(step: &Step<'_>) -> Held {
             hold!(
                 !(waits.contains(&reply.verdict) && raised),
                 "S9",
-                "{:?} raises the term",
+                "the pre-vote reply {:?} raises the term",
                 reply.verdict
             );
         }
@@ -379,6 +379,10 @@ fn check_unchanged(step: &Step<'_>, property: &'static str) -> Held {
     let after = (node.role(), node.leader(), node.deadline(), node.hard_state());
     Err((
         property,
-        format!("{:?} changes {:?} into {after:?}", step.input, (role, leader, deadline, state)),
+        format!(
+            "{:?} wrongly changes {:?} to {after:?}",
+            step.input,
+            (role, leader, deadline, state)
+        ),
     ))
 }

@@ -48,7 +48,7 @@ impl Records {
         let disk = (name.clone(), state.disk);
         self.held.entry(disk.clone()).or_default().insert((id, state.votes_above.is_some()));
         let newest = self.newest_held.entry(disk).or_insert(id);
-        hold!(id >= *newest, "L2", "the disk of {name} holds {id} after {newest}");
+        hold!(id >= *newest, "L2", "{name}'s stored record drops from {newest} to {id}");
         *newest = id;
         Ok(())
     }
@@ -68,7 +68,7 @@ impl Records {
             self.record_non_voter(step, reply);
         }
         let (last, next) = (before.state.last(), after.last());
-        hold!(next >= last, "L2", "the record falls from {last:?} to {next:?}");
+        hold!(next >= last, "L2", "its record goes back from {last:?} to {next:?}");
         self.check_admission(step, disk)?;
         for event in &step.out.events {
             match &event.kind {
@@ -113,7 +113,7 @@ impl Records {
         if Arc::ptr_eq(known, record) {
             return Ok(());
         }
-        hold!(known == record, "L1", "{} is {known:?}, and {record:?}", record.id);
+        hold!(known == record, "L1", "{} is both {known:?} and {record:?}", record.id);
         Ok(())
     }
 
@@ -138,7 +138,7 @@ impl Records {
         hold!(
             earlier.is_none_or(|id| self.contains(with, *id)),
             "L3",
-            "leads in {term} with {with}, which does not contain {earlier:?}"
+            "leads in {term} with record {with}, which does not descend from committed {earlier:?}"
         );
         Ok(())
     }
@@ -156,7 +156,7 @@ impl Records {
         hold!(
             newest.is_none_or(|other| self.contains(id.max(other), id.min(other))),
             "L3",
-            "commits {id} beside {newest:?}"
+            "commits {id}, which conflicts with committed {newest:?}"
         );
         if id != FIRST {
             self.check_durable_on_quorum(id)?;
@@ -168,7 +168,7 @@ impl Records {
         hold!(
             lost.is_none(),
             "L3",
-            "commits {id}, and a later leader was elected without it: {lost:?}"
+            "commits {id}, but a later leader was elected without it: {lost:?}"
         );
         self.committed.insert(id);
         Ok(())
@@ -177,7 +177,7 @@ impl Records {
     /// L5 and D2: a committed record is durable on a quorum, counting only admitted disks.
     fn check_durable_on_quorum(&self, id: RecordId) -> Held {
         let Some(record) = self.contents.get(&id) else {
-            return Err(("L1", format!("{id} is unknown")));
+            return Err(("L1", format!("commits the unknown record {id}")));
         };
         let holds = |node: &NodeId, disk: DiskId| {
             let held = self.held.get(&(node.clone(), disk));
@@ -208,7 +208,7 @@ impl Records {
         hold!(
             record.parent == parent && id.index == parent.index + 1,
             "L1",
-            "{id} does not follow {parent}"
+            "record {id} is not the successor of {parent}"
         );
         hold!(id.term == step.node.term(), "L4", "appends {id} in {}", step.node.term());
         let old = self.contents.get(&parent).map(|record| &record.members[..]);
@@ -226,11 +226,11 @@ impl Records {
         }
         let exclusive = step.node.lease().is_some_and(|lease| lease.is_exclusive(step.now));
         let committed = step.before.committed.max(step.node.committed().map(|record| record.id));
-        hold!(exclusive, "L6", "changes a member in {id}, and is not exclusive");
+        hold!(exclusive, "L6", "changes a member in {id}, but is not exclusive");
         hold!(
             term_of(committed) == id.term,
             "L6",
-            "changes a member in {id} with {committed:?} committed"
+            "changes a member in {id}, but its term has no commit: {committed:?}"
         );
         hold!(
             committed == Some(parent),
@@ -251,7 +251,7 @@ impl Records {
         hold!(
             self.non_voters.contains(&key),
             "L6",
-            "{} votes from {id} on, and answered nothing before",
+            "{} becomes a voter in {id}, but acknowledged no heartbeat as a non-voter",
             voter.node
         );
         let held = self.held.get(&(voter.node.clone(), voter.disk));
@@ -259,7 +259,7 @@ impl Records {
         let ready = held.is_some_and(|held| {
             held.iter().any(|(one, admitted)| *admitted && Some(*one) >= parent)
         });
-        hold!(ready, "L6", "{} votes from {id} on, and does not hold {parent:?}", voter.node);
+        hold!(ready, "L6", "{} becomes a voter in {id}, but does not hold {parent:?}", voter.node);
         Ok(())
     }
 
@@ -285,18 +285,18 @@ impl Records {
     fn adopt(&mut self, step: &Step<'_>, id: RecordId) -> Held {
         let before = &step.before;
         hold!(before.role != Role::Leader, "A1", "a leader adopts {id}");
-        hold!(before.leader.is_none(), "A1", "adopts {id}, and follows {:?}", before.leader);
+        hold!(before.leader.is_none(), "A1", "adopts {id} while it follows {:?}", before.leader);
         hold!(
             Some(id) > before.state.last(),
             "A1",
-            "adopts {id}, and holds {:?}",
+            "adopts {id}, which is not newer than its own record {:?}",
             before.state.last()
         );
         if let Input::Reply(reply) = step.input {
             hold!(
                 step.node.term() >= reply.term,
                 "A1",
-                "adopts {id} of {} in {}",
+                "adopts {id} from a reply of {}, but stays in {}",
                 reply.term,
                 step.node.term()
             );
@@ -330,7 +330,7 @@ impl Records {
         hold!(
             held >= Some(*adopted),
             "A1",
-            "{} asks with {adopted} before it is durable",
+            "{} campaigns with the adopted record {adopted} before it is durable",
             request.from.node
         );
         Ok(())
@@ -343,7 +343,7 @@ impl Records {
         hold!(
             *durable <= held,
             "S3",
-            "says that {durable:?} is durable, and the disk holds {held:?}"
+            "reports {durable:?} as durable, but its disk holds {held:?}"
         );
         Ok(())
     }
@@ -353,7 +353,7 @@ impl Records {
         let (before, after) = (&step.before.state, step.node.hard_state());
         let Some(floor) = after.votes_above else {
             let active = matches!(step.node.role(), Role::Candidate | Role::Leader);
-            hold!(!active, "D2", "is {:?} although it has lost its stored votes", step.node.role());
+            hold!(!active, "D2", "is {:?} although its disk is not admitted", step.node.role());
             return Ok(());
         };
         if before.votes_above == Some(floor) {
@@ -379,14 +379,14 @@ impl Records {
         hold!(
             held >= after.last(),
             "D2",
-            "is admitted by {:?}, and its disk holds {held:?}",
+            "is admitted by {:?}, but its disk holds only {held:?}",
             after.last()
         );
         let is_committed = self.committed.iter().any(|id| {
             let record = self.contents.get(id);
             record.is_some_and(lists)
         });
-        hold!(is_committed, "D2", "is admitted, and no record that names its disk was committed");
+        hold!(is_committed, "D2", "is admitted, but no committed record lists its disk");
         Ok(())
     }
 }

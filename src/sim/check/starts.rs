@@ -45,7 +45,7 @@ impl Starts {
         hold!(
             started.is_none_or(|before| before < state.incarnation),
             "D1",
-            "{name} starts as {} after {started:?}",
+            "{name} starts with incarnation {}, which is not above the earlier {started:?}",
             state.incarnation
         );
         hold!(
@@ -60,7 +60,7 @@ impl Starts {
     pub(crate) fn step(&mut self, step: &Step<'_>) -> Held {
         if step.entered(Role::Leader) {
             let term = step.node.term();
-            hold!(self.tokens.insert(term), "F1", "a second leadership has the token {term}");
+            hold!(self.tokens.insert(term), "F1", "two leaderships share the fence {term}");
         }
         match step.input {
             Input::Reply(reply) => {
@@ -105,7 +105,7 @@ impl Starts {
         hold!(
             claimed <= known,
             "V6",
-            "reports {} as seen at {claimed}, but knows of {known}",
+            "its leader hint dates contact with {} to {claimed}, but the last was at {known}",
             hint.leader
         );
         Ok(())

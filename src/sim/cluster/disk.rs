@@ -84,7 +84,7 @@ impl Disk {
                 self.rot();
                 let found = self.load()?;
                 if found != held {
-                    return Err(format!("the slots give back {found:?}, written was {held:?}"));
+                    return Err(format!("the disk returns {found:?}, but {held:?} was written"));
                 }
                 held
             }

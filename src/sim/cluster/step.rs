@@ -151,7 +151,7 @@ impl Cluster {
                 self.checker.report(
                     self.now,
                     "S12",
-                    format!("{} begins a second write", self.hosts[at].name),
+                    format!("{} begins a write while another is in progress", self.hosts[at].name),
                 );
             }
             let duration = self.hosts[at].disk.begin(persist);

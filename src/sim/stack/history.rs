@@ -199,7 +199,7 @@ impl History {
             .find(|(old, token)| *old != fence && !token.is_cancelled())
         {
             let text = format!(
-                "member {at} has work of term {fence}, and was not told that {old} is lost"
+                "member {at} starts work of term {fence} before that of {old} is cancelled"
             );
             entries.report(now, "F2", text);
         }
@@ -216,12 +216,13 @@ impl History {
         }
         let (old, until) = entries.orphan;
         if exclusive && now < until {
-            let text = format!("member {at} begins with fence {fence} beside the orphan of {old}");
+            let text =
+                format!("member {at} starts with fence {fence} while orphaned work of {old} runs");
             entries.report(now, "E1", text);
         }
         if exclusive && fence < entries.highest_fence {
             let text = format!(
-                "member {at} begins with fence {fence} after an act with {}",
+                "member {at} starts work with fence {fence} after an action with fence {}",
                 entries.highest_fence
             );
             entries.report(now, "F1", text);
@@ -261,7 +262,7 @@ impl History {
         }
         if fence < entries.highest_fence {
             let text = format!(
-                "member {at} acts exclusively with fence {fence} after an act with {}",
+                "member {at} acts exclusively with fence {fence} after an action with fence {}",
                 entries.highest_fence
             );
             entries.report(now, "E1", text);

@@ -234,10 +234,8 @@ impl Simulation {
             )
         });
         if given != 1 || !works {
-            self.history.report(
-                "V5",
-                format!("{given} leaderships although nothing was wrong; work runs: {works}"),
-            );
+            self.history
+                .report("V5", format!("{given} leaderships without any fault; work runs: {works}"));
         }
     }
 
@@ -429,7 +427,7 @@ impl Simulation {
             {
                 self.history.report(
                     "start",
-                    format!("member {} was given up in its start, and listens", process.at),
+                    format!("member {} still listens after its start was cancelled", process.at),
                 );
             }
             let threads = process.machine.lanes();
@@ -478,7 +476,7 @@ impl Simulation {
         loop {
             match self.executor.step() {
                 Step::Polled if self.executor.polls() > self.polls_max => {
-                    return self.history.report("V10", format!("takes {POLLS_MAX} polls"));
+                    return self.history.report("V10", format!("livelock: {POLLS_MAX} polls"));
                 }
                 Step::Polled => {}
                 Step::Idle(next) => {

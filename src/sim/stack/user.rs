@@ -403,12 +403,13 @@ impl Process {
             elector.shutdown().await;
         }
         for what in leftovers() {
-            self.history.report("shutdown", format!("member {} has left, but for {what}", self.at));
+            self.history
+                .report("shutdown", format!("member {} shut down but kept {what}", self.at));
         }
         if elector.health() != Health::Stopped {
             self.history.report(
                 "shutdown",
-                format!("member {} has left, and is {}", self.at, elector.health()),
+                format!("member {} has shut down, but its health is {}", self.at, elector.health()),
             );
         }
     }

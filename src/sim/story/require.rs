@@ -105,7 +105,8 @@ impl Engine {
             return;
         }
         if applies && (before.len() != 1 || lapsed || self.leaders() != before) {
-            let text = format!("{before:?} led, and then: {}", self.roles());
+            let text =
+                format!("the leadership of {before:?} (host, term) did not last: {}", self.roles());
             return self.report(property, text);
         }
         let left = end.since(self.cluster.now());
@@ -124,7 +125,8 @@ impl Engine {
             return;
         }
         if marked != self.leaders() {
-            let text = format!("{marked:?} led, and then: {}", self.roles());
+            let text =
+                format!("the leadership of {marked:?} (host, term) did not last: {}", self.roles());
             return self.report("V3", text);
         }
         self.settled = true;
@@ -222,7 +224,7 @@ impl Engine {
         };
         if applies && !self.has_violation() && !(0..self.cluster.len()).any(leads) {
             let text = format!(
-                "a transfer in {term} was neither completed nor called off: {}",
+                "a transfer in {term} was neither completed nor cancelled: {}",
                 self.roles()
             );
             return self.report("V7", text);
@@ -249,7 +251,7 @@ impl Engine {
             self.figures.resigned = self.figures.resigned.or(Some(self.in_timeouts(took)));
         } else if self.cluster.disk_failed(at) {
             let text = format!(
-                "{} still leads, and its disk failed: {}",
+                "{} still leads although its disk failed: {}",
                 self.cluster.name(at),
                 self.roles()
             );
@@ -264,7 +266,7 @@ impl Engine {
             let kept = format!("{:?}{:?}{:?}", process.node, process.calls, process.outbound).len();
             self.figures.kept_max = self.figures.kept_max.max(kept);
             if kept > STATE_SIZE_MAX {
-                let text = format!("{} keeps {kept} characters", self.cluster.name(at));
+                let text = format!("the state of {} has {kept} bytes", self.cluster.name(at));
                 self.report("V10", text);
             }
         }
@@ -305,7 +307,7 @@ impl Engine {
             return;
         }
         if let Some(at) = missing(&self.cluster) {
-            let text = format!("{} is still amnesiac", self.cluster.name(at));
+            let text = format!("the disk of {} is still not admitted", self.cluster.name(at));
             self.report("D2", text);
         }
     }

@@ -90,7 +90,7 @@ impl ReportChecker {
                 if misses { member.not_following + interval } else { Duration::ZERO };
             if member.not_following > snapshot.timing.election_timeout_min * 4 {
                 let text = format!(
-                    "member {at} does not follow the leader, in contact, for {:?}",
+                    "member {at} has not followed the reachable leader for {:?}",
                     member.not_following
                 );
                 snapshot.history.report("V6", text);
@@ -124,7 +124,7 @@ impl ReportChecker {
             }
             (Some((at, term, lasts)), _) if lasts > snapshot.timing.election_timeout_min * 6 => {
                 let text = format!(
-                    "member {at} led term {} for {lasts:?}, and is replaced for no reason",
+                    "member {at} led term {} for {lasts:?}, and is replaced without a fault",
                     term.0
                 );
                 snapshot.history.report("V2", text);
@@ -255,7 +255,8 @@ fn why_unready(
     let reached = |voter: &NodeId| voter == me || answered.contains(voter);
     let quorum_reached =
         known.iter().any(|record| voters_that(record, reached) >= quorum(record.voters()));
-    (!quorum_reached).then(|| format!("it has reached no quorum since its start, but {answered:?}"))
+    (!quorum_reached)
+        .then(|| format!("it has reached no quorum since its start: only {answered:?} replied"))
 }
 
 fn voters_that(record: &Record, hold: impl Fn(&NodeId) -> bool) -> usize {

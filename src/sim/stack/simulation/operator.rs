@@ -315,7 +315,8 @@ impl Session<'_> {
             if self.simulation.executor.now() > begin.max(self.operator().faults_end) + WAIT_MAX {
                 let during = self.operator().busy.map_or("first start", Action::name);
                 let members = self.describe();
-                let text = format!("{during}: waited {WAIT_MAX:?} in vain for {what}; {members}");
+                let text =
+                    format!("{during}: timed out after {WAIT_MAX:?} waiting for {what}; {members}");
                 self.simulation.history.report("V1", text);
                 return Err(Failed);
             }
