@@ -40,7 +40,7 @@
 //! - **Users**: commands of every kind at any time; work that ends at once, panics, or does not
 //!   stop when it should.
 //! - **Volatile storage** ([`swarm::Bias::Volatile`]): properties that rest on a stored vote or
-//!   record (S1, S2, S4, L1 to L3, L5, A1, D2, E1, F1) are not promised there, and not checked.
+//!   record (S1, S2, S4, L1 to L3, L5, A1, D2, F1) are not guaranteed there, and not checked.
 //!
 //! # Recovery
 //!
