@@ -1,12 +1,12 @@
-//! An adversary that attacks leases: it watches the cluster, and acts at the moments when a fault
-//! does most harm.
+//! A fault injector that targets leases: it watches the cluster, and injects each fault at the
+//! moment when it is most likely to break one.
 //!
-//! Random faults seldom bring three leaders within one promise, or a restart right after an answer.
-//! The adversary knows such plans. Each seed draws some of them, some random reactions, a bound
-//! for the drift of clocks, and the options of links, disks and users. When a node wins an election,
-//! promises, votes or steps down, the reactions to that trigger follow, at once or
-//! some time later. Runs are short, and nothing is healed in the end: the question is whether two
-//! nodes ever lead exclusively at the same time (E1), and whether every other rule of safety holds.
+//! Random faults seldom produce three leaders within one lease grant (`promise`), or a restart
+//! right after a reply. The adversary has plans for such sequences. Each seed picks some plans,
+//! some random reactions, a clock drift bound, and the options of links, disks and users. When a
+//! node wins an election, grants a lease, votes or steps down, the reactions to that trigger run,
+//! at once or after a delay. Runs are short and have no recovery phase: they check that no two
+//! nodes are ever exclusive leaders at once (E1), and every other safety rule.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -20,7 +20,7 @@ pub use self::triggers::Chains;
 
 use self::actions::{Action, Target};
 use self::plans::Reaction;
-use self::triggers::{Context, Memory, News};
+use self::triggers::{ChainCounter, Context, TriggerEvent};
 use super::rng::Rng;
 use super::swarm::Report;
 use super::{Cluster, Detail};
@@ -30,74 +30,72 @@ use crate::event::Role;
 use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions, UserOptions};
 use crate::types::Time;
 
-/// Runs a seed. With [`Detail::All`] the report holds the whole story.
+/// Runs a seed. With [`Detail::All`] the report holds the full log.
 #[must_use]
 pub fn run(seed: u64, detail: Detail) -> Report {
     run_counting(seed, detail).0
 }
 
-/// Runs a seed, and counts the rare chains of events that it has met.
+/// Runs a seed, and counts the rare event sequences that occurred.
 #[must_use]
 pub fn run_counting(seed: u64, detail: Detail) -> (Report, Chains) {
     let mut adversary = Adversary::draw(seed, detail);
-    adversary.play();
+    adversary.run();
     adversary.report(seed)
 }
 
-/// Runs a seed in which only E1 is checked: no two nodes lead exclusively at the same true time.
-/// Shows whether a fault of the machine does harm in the end, where [`run`] stops at the first
-/// broken rule.
+/// Runs a seed, and checks only that leaderships never overlap or reorder in true time (E1, F1).
+///
+/// This shows whether a bug leads to two leaders; [`run`] stops at any violation.
 #[must_use]
 pub fn run_for_overlaps(seed: u64, detail: Detail) -> Report {
     let mut adversary = Adversary::draw(seed, detail);
-    adversary.cluster.checker().judge_overlaps_only();
-    adversary.play();
+    adversary.cluster.checker().check_overlaps_only();
+    adversary.run();
     adversary.report(seed).0
 }
 
-/// How many reactions a run may have: each may trigger another, without end, at the same moment.
+/// The limit on reactions in a run. Without one, they could trigger each other endlessly.
 const REACTIONS_MAX: u32 = 120;
 
-/// How many inputs a run may have, a hundred times what is usual: a machine that ticks without
-/// letting time pass would never end.
+/// The limit on node inputs in a run, 100 times the usual number. It ends a run in which a node
+/// keeps ticking without time passing.
 const STEPS_MAX: u64 = 60_000;
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 
-/// What the adversary will do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Task {
     Act(Action, usize),
     Start(usize),
-    /// Some reaction, without its trigger.
+    /// Runs a random reaction without its trigger.
     Random,
 }
 
-/// A seed's run.
 struct Adversary {
     cluster: Cluster,
     rng: Rng,
     reactions: Vec<Reaction>,
     reacted: u32,
-    /// When each of the `tasks` is due, and its index.
+    /// The due time and the index of each pending entry of `tasks`.
     queue: BinaryHeap<Reverse<(Time, usize)>>,
     tasks: Vec<Task>,
-    news: Vec<News>,
-    /// Every link that was not tampered with.
+    events: Vec<TriggerEvent>,
+    /// The options of a link without injected faults.
     link: LinkOptions,
-    /// The promise that leaders ask for, the unit of all times here; and the longest and the
-    /// shortest one that they may ask for.
+    /// The default length of a lease grant, and the unit of all delays here. `longest` and
+    /// `shortest` are the limits of what a leader may request.
     promise: Duration,
     longest: Duration,
     shortest: Duration,
-    /// How far a clock may be off, in parts per million.
+    /// The clock drift bound, in parts per million.
     drift: i32,
-    trusts: bool,
-    /// Each start draws its timing anew: a rolling change that never ends.
+    trusts_refused: bool,
+    /// If set, picks a new timing at each start, like an endless rolling change of configuration.
     retimes: Option<Rng>,
-    founded: bool,
+    bootstrapped: bool,
     wipes: usize,
-    memory: Memory,
+    counter: ChainCounter,
 }
 
 impl Adversary {
@@ -109,7 +107,7 @@ impl Adversary {
         let Ok(mut cluster) = Cluster::new(seed, &NAMES[..nodes], &timing, detail) else {
             unreachable!("the names are valid");
         };
-        cluster.watch();
+        cluster.record_triggers();
         let high = timing.promise.mul_f64([0.002, 0.01, 0.05, 0.15][rng.index(4)]);
         let sometimes = |rng: &mut Rng, probability: f64, max: f64| {
             if rng.chance(probability) { rng.fraction() * max } else { 0.0 }
@@ -123,31 +121,31 @@ impl Adversary {
             tail: sometimes(&mut rng, 0.3, 0.2),
             tail_max: timing.election_timeout_min * 3,
         };
-        let lasts = timing.outlasting(timing.heartbeat + timing.round_trip_max);
+        let promise_min = timing.outlasting(timing.heartbeat + timing.round_trip_max);
         let mut adversary = Adversary {
             reactions: plans::draw(&mut rng),
             reacted: 0,
             cluster,
             queue: BinaryHeap::new(),
             tasks: Vec::new(),
-            news: Vec::new(),
+            events: Vec::new(),
             link,
             promise: timing.promise,
             longest: timing.promise_max,
-            shortest: (lasts + Duration::from_millis(1)).min(timing.promise),
+            shortest: (promise_min + Duration::from_millis(1)).min(timing.promise),
             drift: i32::try_from(drift).unwrap_or(0),
-            trusts: rng.chance(0.1),
+            trusts_refused: rng.chance(0.1),
             retimes: Some(Rng::stream(seed, "retiming")).filter(|_| seed % 4 == 3),
-            founded: false,
+            bootstrapped: false,
             wipes: 0,
-            memory: Memory::new(nodes, timing.promise),
+            counter: ChainCounter::new(nodes, timing.promise),
             rng,
         };
         adversary.set_up();
         adversary
     }
 
-    /// Draws disks, clocks and users.
+    /// Picks the options of disks, clocks, users and links.
     fn set_up(&mut self) {
         let promise = self.promise;
         let write = promise.mul_f64([0.002, 0.02, 0.1][self.rng.index(3)]);
@@ -156,7 +154,7 @@ impl Adversary {
         let late_replies = if self.rng.chance(0.4) { self.rng.fraction() } else { 0.0 };
         *self.cluster.faults() = FaultOptions {
             crash_in_step: dies,
-            absence: (Duration::ZERO, promise),
+            downtime: (Duration::ZERO, promise),
             late_reply: late_replies,
             ..FaultOptions::default()
         };
@@ -168,12 +166,12 @@ impl Adversary {
             let linger = promise.mul_f64([0.0, 0.1, 1.0, 5.0][self.rng.index(4)]);
             *self.cluster.user(at) = UserOptions {
                 start: (!self.rng.chance(0.2)).then_some(when),
-                hesitation: (Duration::ZERO, promise.mul_f64([0.0, 0.3][self.rng.index(2)])),
+                start_delay: (Duration::ZERO, promise.mul_f64([0.0, 0.3][self.rng.index(2)])),
                 linger: (linger / 2, linger),
                 length: None,
             };
-            let trusts = self.trusts;
-            self.cluster.config(at).trust_connection_refused = trusts;
+            let trusts_refused = self.trusts_refused;
+            self.cluster.config(at).trust_connection_refused = trusts_refused;
             let reading = Time(1 + self.rng.below(10_000_000_000));
             let ppm = self.extreme_rate();
             self.cluster.reset_clock(at, reading, ppm);
@@ -183,16 +181,16 @@ impl Adversary {
         }
     }
 
-    fn play(&mut self) {
+    fn run(&mut self) {
         for at in 0..self.cluster.len() {
             self.cluster.start(at);
         }
-        // Most seeds begin with a cluster that stands: a first start needs every member at once.
+        // Most seeds first wait for a leader, because bootstrap needs all members at once.
         if self.rng.chance(0.9) {
             let limit = self.promise * 8;
-            let stands = |cluster: &Cluster| (0..cluster.len()).any(|at| cluster.is_exclusive(at));
+            let is_led = |cluster: &Cluster| (0..cluster.len()).any(|at| cluster.is_exclusive(at));
             self.cluster
-                .run_until(limit, |cluster| stands(cluster) || cluster.steps() >= STEPS_MAX);
+                .run_until(limit, |cluster| is_led(cluster) || cluster.steps() >= STEPS_MAX);
         }
         let length = self.promise * (6 + u32::try_from(self.rng.below(14)).unwrap_or(0));
         let end = self.cluster.now() + length;
@@ -205,21 +203,21 @@ impl Adversary {
                 return self
                     .cluster
                     .checker()
-                    .judge(now, Err(("V10", format!("takes {STEPS_MAX} inputs"))));
+                    .report_err(now, Err(("V10", format!("livelock: {STEPS_MAX} inputs"))));
             }
-            self.react_to_news();
+            self.react_to_triggers();
             if self.cluster.now() >= due {
                 self.run_due_tasks();
             }
         }
     }
 
-    /// A reaction may be a trigger, too: that one is for the next time.
-    fn react_to_news(&mut self) {
-        let mut news = std::mem::take(&mut self.news);
-        self.cluster.seen(&mut news);
-        for one in news.drain(..) {
-            self.remember(one);
+    /// Triggers that a reaction causes are handled by the next call.
+    fn react_to_triggers(&mut self) {
+        let mut events = std::mem::take(&mut self.events);
+        self.cluster.take_triggers(&mut events);
+        for one in events.drain(..) {
+            self.count_chains(one);
             for at in 0..self.reactions.len() {
                 let reaction = self.reactions[at];
                 let may = reaction.trigger == one.trigger && self.reacted < REACTIONS_MAX;
@@ -228,7 +226,7 @@ impl Adversary {
                 }
             }
         }
-        self.news = news;
+        self.events = events;
     }
 
     fn react(&mut self, reaction: &Reaction, actor: usize) {
@@ -239,7 +237,7 @@ impl Adversary {
         };
         for at in targets {
             self.reacted += 1;
-            let when = now + self.span(reaction.wait);
+            let when = now + self.random_duration(reaction.wait);
             self.schedule(when, reaction.action, at);
         }
     }
@@ -262,13 +260,13 @@ impl Adversary {
         }
     }
 
-    fn remember(&mut self, news: News) {
+    fn count_chains(&mut self, event: TriggerEvent) {
         let now = self.cluster.now();
         let rival =
-            (0..self.cluster.len()).any(|at| at != news.at && self.cluster.is_exclusive(at));
-        let works_until = self.cluster.works_until(news.at);
-        let owed = self.cluster.must_wait(news.at);
-        self.memory.note(news, &Context { now, rival, works_until, owed });
+            (0..self.cluster.len()).any(|at| at != event.at && self.cluster.is_exclusive(at));
+        let works_until = self.cluster.works_until(event.at);
+        let must_wait = self.cluster.must_wait(event.at);
+        self.counter.record(event, &Context { now, rival, works_until, must_wait });
     }
 
     fn schedule(&mut self, when: Time, action: Action, at: usize) {
@@ -314,7 +312,7 @@ impl Adversary {
         self.cluster.start(at);
     }
 
-    /// Now and then the adversary acts without a trigger.
+    /// Runs a random reaction without its trigger, and schedules the next one.
     fn act_at_random(&mut self) {
         if !self.reactions.is_empty() {
             let reaction = self.reactions[self.rng.index(self.reactions.len())];
@@ -323,17 +321,17 @@ impl Adversary {
                 if self.rng.chance(0.6) { self.target(Target::Leader, actor) } else { actor };
             self.react(&Reaction { wait: 0.0, ..reaction }, actor);
         }
-        let next = self.cluster.now() + self.promise / 10 + self.span(4.0);
+        let next = self.cluster.now() + self.promise / 10 + self.random_duration(4.0);
         self.schedule_task(next, Task::Random);
     }
 
     fn report(mut self, seed: u64) -> (Report, Chains) {
         let report = Report { wipes: self.wipes, ..Report::of(seed, &mut self.cluster) };
-        (report, self.memory.chains)
+        (report, self.counter.chains)
     }
 }
 
-/// Promises of three or more heartbeats, and longer ones that may be asked for.
+/// Picks a timing with lease grants of 3 or 4 heartbeats, and a maximum of up to 4 times that.
 fn timing(rng: &mut Rng, drift: u32) -> Timing {
     let mut timing = Timing::of(Duration::from_millis(50));
     timing.promise = timing.heartbeat * [3, 3, 4][rng.index(3)];
@@ -344,7 +342,7 @@ fn timing(rng: &mut Rng, drift: u32) -> Timing {
     timing
 }
 
-/// The same timing with that promise, all other times in proportion.
+/// Scales all durations of `timing` so that a lease grant lasts `promise`.
 fn scaled(timing: &Timing, promise: Duration) -> Timing {
     let factor = promise.as_secs_f64() / timing.promise.as_secs_f64();
     Timing {

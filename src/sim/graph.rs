@@ -1,5 +1,5 @@
-//! Cuts a healthy cluster into every connectivity graph, and checks whether a leader emerges, how soon,
-//! and whether it stays (V1, V2, V4).
+//! Partitions a healthy cluster into every connectivity graph, and checks whether a leader emerges,
+//! how soon, and whether it stays (V1, V2, V4).
 //!
 //! A case is a graph, the leader before the cut, and the nodes that lack its newest record. All links
 //! change to those of the graph at one moment, and stay. A node is *quorum-connected* if it has two-way
@@ -23,7 +23,6 @@ use super::{Cluster, Detail};
 use crate::config::Timing;
 use crate::event::Role;
 use crate::node::{Input, Node};
-use crate::quorum::quorum;
 use crate::sim::cluster::options::{DiskOptions, LinkOptions};
 use crate::types::{Term, Time};
 
@@ -33,19 +32,19 @@ mod survey;
 pub use self::links::Graph;
 pub use self::survey::{Failure, Spread, Survey, cases, outcomes, survey};
 
-/// How long after the cut a leader must have emerged, in election timeouts.
+/// The time after the cut within which a leader must emerge, in election timeouts.
 pub const HORIZON: u32 = 10;
-/// How long it must then stay, in election timeouts.
+/// The time for which that leader must then stay, in election timeouts.
 pub const WINDOW: u32 = 5;
 
-/// One case.
+/// One partition scenario: the links that remain, the old leader, and the nodes that lag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Case {
     /// The links from the cut on.
     pub graph: Graph,
-    /// The leader before the cut.
+    /// The index of the leader before the cut.
     pub leader: usize,
-    /// The nodes that lack its newest record, a bit for each; the leader's is 0.
+    /// A bit mask of the nodes that lack the leader's newest record. The leader's own bit is 0.
     pub stale: u32,
     /// The seed of delays, timeouts and the moment of the cut.
     pub seed: u64,
@@ -60,24 +59,23 @@ impl fmt::Display for Case {
     }
 }
 
-/// What counts as a leader.
+/// The condition that a node must meet to count as the leader of a case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
     /// A node that leads exclusively.
     Exclusive,
-    /// A quorum-connected leader whose no-op is committed: the measure for protocols without
-    /// leases.
+    /// A quorum-connected leader whose no-op is committed, for protocols without leases.
     Established,
 }
 
-/// How a case is run.
+/// The success criteria of a case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rules {
-    /// What counts as a leader.
+    /// The condition that a leader must meet.
     pub wanted: Wanted,
-    /// How long after the cut it must have emerged, in election timeouts.
+    /// The time after the cut within which a leader must emerge, in election timeouts.
     pub horizon: u32,
-    /// How long it must stay, in election timeouts.
+    /// The time for which it must then stay, in election timeouts.
     pub window: u32,
     /// Whether every property is checked after every step.
     pub checked: bool,
@@ -89,35 +87,36 @@ impl Default for Rules {
     }
 }
 
-/// What came of a case.
+/// The result of running a [`Case`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Outcome {
-    /// When the leader that stayed emerged, in election timeouts after the cut; 0 for the old one.
+    /// The time from the cut to a lasting leader, in election timeouts. About 0 if the old leader
+    /// stayed, and `None` if none emerged within the horizon.
     pub settled: Option<f64>,
-    /// How many terms had a leader after the cut, for however short.
+    /// The number of leaders elected after the cut, however briefly they led.
     pub changes: usize,
-    /// How often a new leader was lost again.
+    /// The number of times that a new leader was lost again.
     pub replaced: usize,
-    /// By how much the highest term grew.
+    /// The increase of the highest term after the cut.
     pub growth: u64,
-    /// A property that did not hold, or a cluster that was never healthy.
+    /// A description of the violated rule, or of the failure to set the case up.
     pub broken: Option<String>,
 }
 
 impl Case {
-    /// Runs the case by the rules of this library.
+    /// Runs the case with the default [`Rules`].
     #[must_use]
     pub fn run(&self) -> Outcome {
         self.run_by(&Rules::default())
     }
 
-    /// Runs the case by these rules.
+    /// Runs the case with the given rules.
     #[must_use]
     pub fn run_by(&self, rules: &Rules) -> Outcome {
         Run::new(self, rules, Detail::Hash).outcome()
     }
 
-    /// Runs the case, and returns the log from the cut on, too.
+    /// Runs the case, and also returns its log from the cut on.
     #[must_use]
     pub fn tell(&self, rules: &Rules) -> (Outcome, Vec<String>) {
         let mut run = Run::new(self, rules, Detail::All);
@@ -132,7 +131,6 @@ fn name(at: usize) -> &'static str {
     NAMES.get(at).copied().unwrap_or("?")
 }
 
-/// A case under way.
 struct Run {
     case: Case,
     rules: Rules,
@@ -140,10 +138,10 @@ struct Run {
     et: Duration,
     rng: Rng,
     cut_at: Time,
-    /// Who led when, since the cut.
+    /// The node and the term of each leader elected since the cut.
     led: Vec<(usize, Term)>,
-    /// The current leader, and since when it leads.
-    held: Option<(usize, Term, Time)>,
+    /// The current leader, its term, and the time since which it has counted as leader.
+    current: Option<(usize, Term, Time)>,
     replaced: usize,
 }
 
@@ -157,19 +155,19 @@ impl Run {
             unreachable!("the names are valid");
         };
         let delay = et.mul_f64(0.03);
-        let rho = u64::from(timing.drift_ppm);
+        let drift = u64::from(timing.drift_ppm);
         for at in 0..nodes {
             for other in 0..nodes {
                 *cluster.link(at, other) =
                     LinkOptions { delay: (delay / 5, delay), ..LinkOptions::steady(delay) };
             }
             *cluster.disk(at) = DiskOptions::steady(et.mul_f64(0.02));
-            let ppm =
-                i32::try_from(rng.below(2 * rho)).unwrap_or(0) - i32::try_from(rho).unwrap_or(0);
+            let ppm = i32::try_from(rng.below(2 * drift)).unwrap_or(0)
+                - i32::try_from(drift).unwrap_or(0);
             cluster.set_rate(at, ppm);
         }
         if !rules.checked {
-            cluster.check_nothing();
+            cluster.disable_checks();
         }
         let cut_at = cluster.now();
         Run {
@@ -180,7 +178,7 @@ impl Run {
             rng,
             cut_at,
             led: Vec::new(),
-            held: None,
+            current: None,
             replaced: 0,
         }
     }
@@ -195,7 +193,7 @@ impl Run {
         self.watch();
         let growth = self.highest_term().0 - before.0;
         let broken = self.cluster.violation().map(ToString::to_string);
-        let settled = self.held.map(|(.., since)| since.since(self.cut_at));
+        let settled = self.current.map(|(.., since)| since.since(self.cut_at));
         let settled = settled.map(|took| took.as_secs_f64() / self.et.as_secs_f64());
         let in_time = |took: &f64| *took <= f64::from(self.rules.horizon);
         Outcome {
@@ -207,15 +205,15 @@ impl Run {
         }
     }
 
-    /// Brings about a healthy cluster with the leader and the records of the case.
+    /// Sets up a healthy cluster with the case's leader and records. Returns whether that worked.
     fn prepare(&mut self) -> bool {
         let (et, leader) = (self.et, self.case.leader);
         let nodes = self.cluster.len();
         (0..nodes).for_each(|at| self.cluster.start(at));
-        let founded = |cluster: &Cluster| {
+        let bootstrapped = |cluster: &Cluster| {
             (0..nodes).all(|at| cluster.node(at).is_some_and(|node| !node.is_amnesiac()))
         };
-        if !self.cluster.run_until(et * 10, founded) {
+        if !self.cluster.run_until(et * 10, bootstrapped) {
             return false;
         }
         self.cluster.input(leader, Input::Campaign);
@@ -226,15 +224,14 @@ impl Run {
             let to = self.cluster.name(leader).clone();
             (0..nodes).for_each(|at| self.cluster.input(at, Input::Transfer(Some(to.clone()))));
         }
-        // At any moment between two heartbeats.
+        // Cut at a random moment between two heartbeats.
         let sample = self.cluster.config(leader).timing.heartbeat;
         let pause = self.rng.between((sample, sample * 2));
         self.cluster.run_for(pause);
         is_healthy(&self.cluster, leader) && self.spread_record()
     }
 
-    /// A new record reaches the disks of those that are not stale. Without a quorum of them it
-    /// stays uncommitted.
+    /// Replicates a new record to the nodes that are not stale. It commits if they are a quorum.
     fn spread_record(&mut self) -> bool {
         let (leader, stale) = (self.case.leader, self.case.stale);
         let nodes = self.cluster.len();
@@ -263,9 +260,9 @@ impl Run {
         let _ = self.cluster.take_log();
     }
 
-    /// Runs until a leader has stayed long enough, or it is too late.
+    /// Runs until a leader has stayed for the window, or the horizon and the window have passed.
     fn watch(&mut self) {
-        let Run { case, rules, cluster, et, cut_at, led, held, replaced, .. } = self;
+        let Run { case, rules, cluster, et, cut_at, led, current, replaced, .. } = self;
         let (graph, wanted, window) = (case.graph, rules.wanted, *et * rules.window);
         let before = leaders(cluster);
         let limit = *et * rules.horizon + window;
@@ -277,17 +274,17 @@ impl Run {
             }
             let now = cluster.now();
             let found = wanted_leader(cluster, &graph, wanted);
-            let old = held.map(|(at, term, _)| (at, term));
+            let old = current.map(|(at, term, _)| (at, term));
             if old != found {
                 *replaced += usize::from(old.is_some_and(|old| !before.contains(&old)));
-                *held = found.map(|(at, term)| (at, term, now));
+                *current = found.map(|(at, term)| (at, term, now));
             }
-            held.is_some_and(|(.., since)| now.since(since) >= window)
+            current.is_some_and(|(.., since)| now.since(since) >= window)
                 && now.since(*cut_at) >= window
         });
         let now = cluster.now();
-        if held.is_some_and(|(.., since)| now.since(since) < window) {
-            *held = None;
+        if current.is_some_and(|(.., since)| now.since(since) < window) {
+            *current = None;
         }
     }
 
@@ -297,7 +294,7 @@ impl Run {
     }
 }
 
-/// Whether it is exclusive, everyone follows it, and everyone holds its newest record.
+/// Whether `leader` is exclusive, and all nodes follow it and hold its newest record.
 fn is_healthy(cluster: &Cluster, leader: usize) -> bool {
     let Some(node) = cluster.node(leader) else { return false };
     let newest = node.hard_state().last();
@@ -329,9 +326,4 @@ fn wanted_leader(cluster: &Cluster, graph: &Graph, wanted: Wanted) -> Option<(us
         fits.then(|| (at, node.term()))
     };
     (0..cluster.len()).filter_map(fits).max_by_key(|(_, term)| *term)
-}
-
-/// How many nodes make a majority.
-fn majority(nodes: usize) -> usize {
-    quorum(nodes)
 }

@@ -6,10 +6,10 @@ use crate::event::Event;
 use crate::node::Input;
 use crate::types::{NodeId, Time};
 
-/// How much of a run is kept as text.
+/// The level of detail of a run's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Detail {
-    /// Nothing but the hash.
+    /// Only a hash of the events and inputs.
     Hash,
     /// The events of the nodes, as [`Event`] prints them.
     Events,
@@ -17,18 +17,17 @@ pub enum Detail {
     All,
 }
 
-/// The log of a run.
 #[derive(Debug)]
 pub(crate) struct Log {
     detail: Detail,
-    hash: Words,
+    hash: WordHasher,
     lines: Vec<String>,
     events: Vec<Event>,
 }
 
 impl Log {
     pub(crate) fn new(detail: Detail) -> Log {
-        Log { detail, hash: Words::new(), lines: Vec::new(), events: Vec::new() }
+        Log { detail, hash: WordHasher::new(), lines: Vec::new(), events: Vec::new() }
     }
 
     pub(crate) fn fingerprint(&self) -> u64 {
@@ -39,51 +38,49 @@ impl Log {
         std::mem::take(&mut self.lines)
     }
 
-    /// The events themselves, from the first, unless only the hash is kept.
+    /// The recorded events; empty with [`Detail::Hash`].
     pub(crate) fn events(&self) -> &[Event] {
         &self.events
     }
 
-    /// The same, and forgets them with their text.
+    /// Takes the events, and clears the text lines.
     pub(crate) fn take_events(&mut self) -> Vec<Event> {
         self.lines.clear();
         std::mem::take(&mut self.events)
     }
 
-    /// Records an event.
-    pub(crate) fn event(&mut self, truth: Time, event: &Event) {
-        (truth, event.sequence, event.term, event.role, &event.kind).hash(&mut self.hash);
+    pub(crate) fn event(&mut self, true_time: Time, event: &Event) {
+        (true_time, event.sequence, event.term, event.role, &event.kind).hash(&mut self.hash);
         if self.detail != Detail::Hash {
             self.events.push(event.clone());
         }
         match self.detail {
             Detail::Hash => {}
             Detail::Events => self.lines.push(event.to_string()),
-            Detail::All => self.lines.push(format!("{truth} {event}")),
+            Detail::All => self.lines.push(format!("{true_time} {event}")),
         }
     }
 
-    /// Records an input of a node.
-    pub(crate) fn input(&mut self, truth: Time, name: &NodeId, input: &Input) {
-        (truth, name, std::mem::discriminant(input)).hash(&mut self.hash);
+    pub(crate) fn input(&mut self, true_time: Time, name: &NodeId, input: &Input) {
+        (true_time, name, std::mem::discriminant(input)).hash(&mut self.hash);
         if self.detail == Detail::All {
-            self.lines.push(format!("{truth}     > {name}  {input:?}"));
+            self.lines.push(format!("{true_time}     > {name}  {input:?}"));
         }
     }
 
-    /// Records what a user does under a fencing token.
-    pub(crate) fn user_action(&mut self, truth: Time, at: usize, fence: u64, what: &str) {
-        (truth, at, fence, what).hash(&mut self.hash);
+    /// Records an action of a user, with its fencing token.
+    pub(crate) fn user_action(&mut self, true_time: Time, at: usize, fence: u64, what: &str) {
+        (true_time, at, fence, what).hash(&mut self.hash);
         if self.detail == Detail::All {
-            self.lines.push(format!("{truth}     * member {at} {what} {fence}"));
+            self.lines.push(format!("{true_time}     * member {at} {what} {fence}"));
         }
     }
 
-    /// Records what happens to a machine.
-    pub(crate) fn note(&mut self, truth: Time, name: &NodeId, what: &str) {
-        (truth, name, what).hash(&mut self.hash);
+    /// Records a change of a host, such as a start or a crash.
+    pub(crate) fn note(&mut self, true_time: Time, name: &NodeId, what: &str) {
+        (true_time, name, what).hash(&mut self.hash);
         if self.detail == Detail::All {
-            self.lines.push(format!("{truth}     ! {name} {what}"));
+            self.lines.push(format!("{true_time}     ! {name} {what}"));
         }
     }
 }
@@ -91,16 +88,16 @@ impl Log {
 /// A hash that mixes in each word with one multiplication. Hashing formatted text would take longer
 /// than the run itself.
 #[derive(Debug)]
-struct Words(u64);
+struct WordHasher(u64);
 
-impl Words {
-    /// Not 0, which zeros would leave as it is.
-    fn new() -> Words {
-        Words(0xcbf2_9ce4_8422_2325)
+impl WordHasher {
+    /// Starts from a nonzero value, because a zero state would ignore leading zeros.
+    fn new() -> WordHasher {
+        WordHasher(0xcbf2_9ce4_8422_2325)
     }
 }
 
-impl Hasher for Words {
+impl Hasher for WordHasher {
     fn write_u64(&mut self, word: u64) {
         self.0 = (self.0.rotate_left(23) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     }
@@ -135,9 +132,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_hash_tells_contents_and_order_apart() {
+    fn hash_depends_on_content_and_order() {
         let hash = |words: &[u64]| {
-            let mut hash = Words::new();
+            let mut hash = WordHasher::new();
             words.iter().for_each(|word| word.hash(&mut hash));
             hash.finish()
         };

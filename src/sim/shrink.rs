@@ -1,42 +1,42 @@
-//! Turns a failing seed into a short story that violates the same property.
+//! Reduces a failing seed of [`swarm`] to a short script that violates the same rule.
 //!
 //! Commands are dropped in halves, quarters and so on down to single ones (delta debugging), then
-//! nodes, faults, drift and work. At last the times between commands become short and round. All of it
-//! is deterministic.
+//! nodes, faults, drift and work. Finally the waits between commands are shortened and rounded. The
+//! search is deterministic.
 
 use std::time::Duration;
 
 use super::Detail;
 use super::check::Violation;
-use super::story::command::{Change, Command, DiskChange, Setting};
-use super::story::stage::Stage;
+use super::story::command::{Command, DiskChange, LinkChange, Setting, micros};
+use super::story::engine::Engine;
 use super::story::{Story, keys, print};
 use super::swarm::{self, Bias};
 use crate::config::Timing;
 use crate::sim::cluster::options::{DiskOptions, LinkOptions, UserOptions};
 use crate::types::Time;
 
-mod cuts;
+mod remove_node;
 
-use cuts::without_node;
+use remove_node::without_node;
 
-/// A failing seed, made short.
+/// The result of [`shrink`]: a short script that reproduces a violation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shrunk {
-    /// The property that does not hold, in the seed and in the story.
+    /// The id of the rule that both the seed and the script violate.
     pub property: &'static str,
-    /// The story with its output, ready for `tests/stories`.
+    /// The script with its output, ready for `tests/stories`.
     pub story: String,
-    /// How many commands it has, its setting included.
+    /// The number of lines of the script, including its settings.
     pub commands: usize,
-    /// How many it had.
+    /// The number of commands before shrinking.
     pub commands_before: usize,
-    /// How many runs that took.
+    /// The number of simulator runs that the search used.
     pub runs: usize,
 }
 
-/// Makes a short story of a seed that violates a property, in at most `runs` runs: 2000 are plenty.
-/// `None` if it violates none.
+/// Reduces a failing [`swarm`] seed to a short script, in at most `runs` simulator runs; 2000 are
+/// plenty. Returns `None` if the seed violates no rule.
 #[must_use]
 pub fn shrink(seed: u64, bias: Bias, runs: usize) -> Option<Shrunk> {
     let (setting, commands, violation) = swarm::script(seed, bias);
@@ -49,17 +49,17 @@ pub fn shrink(seed: u64, bias: Bias, runs: usize) -> Option<Shrunk> {
     let script = print::script(&best.setting, &best.commands);
     let header = format!("# Seed {seed}, bias {}: {violation}.\n", bias.code());
     let property = violation.property;
-    let told = Story::parse("story", &(header.clone() + &script)).map(|story| story.tell().text);
+    let with_output =
+        Story::parse("story", &(header.clone() + &script)).map(|story| story.tell().text);
     Some(Shrunk {
         property,
-        story: told.unwrap_or(header + &script),
+        story: with_output.unwrap_or(header + &script),
         commands: script.lines().count(),
         commands_before,
         runs: runs - left,
     })
 }
 
-/// A script.
 #[derive(Debug, Clone)]
 struct Candidate {
     setting: Setting,
@@ -67,12 +67,12 @@ struct Candidate {
 }
 
 impl Candidate {
-    /// Runs it. What follows the violation is of no use.
+    /// Runs the script. Returns its violation, and the number of commands up to it.
     fn run(&self) -> Option<(Violation, usize)> {
-        let mut stage = Stage::new(&self.setting, Detail::Hash).ok()?;
+        let mut engine = Engine::new(&self.setting, Detail::Hash).ok()?;
         for (at, command) in self.commands.iter().enumerate() {
-            stage.execute(command);
-            if let Some(violation) = stage.cluster.violation() {
+            engine.execute(command);
+            if let Some(violation) = engine.cluster.violation() {
                 return Some((violation.clone(), at + 1));
             }
         }
@@ -80,7 +80,7 @@ impl Candidate {
     }
 }
 
-/// The shortest script so far, and how many runs may still be made.
+/// The shortest failing script so far, and the number of runs left.
 struct Search {
     property: &'static str,
     best: Candidate,
@@ -106,7 +106,7 @@ impl Search {
         }
     }
 
-    /// Whether the candidate violates the same property; then it is the best.
+    /// Keeps the candidate if it violates the same rule, and returns whether it does.
     fn accept(&mut self, mut candidate: Candidate) -> bool {
         if self.left == 0 {
             return false;
@@ -123,7 +123,7 @@ impl Search {
         }
     }
 
-    /// Delta debugging: parts of the script, from large to small.
+    /// Delta debugging: drops ever smaller parts of the script.
     fn leave_out_commands(&mut self) {
         let mut part = self.best.commands.len().div_ceil(2);
         while part > 0 && self.left > 0 {
@@ -150,7 +150,7 @@ impl Search {
     }
 
     fn simplify_setting(&mut self) {
-        // Required times are absolute: the interval of heartbeats, from which they follow, stays.
+        // Keep the heartbeat interval: the absolute limits of `require` were derived from it.
         let usual = Timing::of(self.best.setting.timing.heartbeat);
         let simpler: [fn(&mut Setting, &Timing); 5] = [
             |setting, _| setting.priorities.clear(),
@@ -184,7 +184,7 @@ impl Search {
         }
     }
 
-    /// Times become short, then round.
+    /// Shortens each `run`, and rounds it to milliseconds.
     fn shorten_times(&mut self) {
         for at in 0..self.best.commands.len() {
             while let Some(Command::Run(length)) = self.best.commands.get(at) {
@@ -215,7 +215,7 @@ impl Search {
     }
 }
 
-/// Two runs in a row are one.
+/// Merges consecutive `run` commands, and drops empty ones.
 fn merged(commands: Vec<Command>) -> Vec<Command> {
     let mut merged: Vec<Command> = Vec::with_capacity(commands.len());
     for command in commands {
@@ -228,17 +228,13 @@ fn merged(commands: Vec<Command>) -> Vec<Command> {
     merged
 }
 
-fn micros(length: Duration) -> Duration {
-    Duration::from_micros(u64::try_from(length.as_micros()).unwrap_or(u64::MAX))
-}
-
-/// The same with fewer faults, the simplest first.
+/// Variants of a command with fewer faults, the simplest first.
 fn simpler(command: &Command) -> Vec<Command> {
     match command {
-        Command::Links(ways, Change::Options(link)) => {
+        Command::Links(edges, LinkChange::Options(link)) => {
             let steady = LinkOptions::steady(micros(link.delay.0.max(Duration::from_millis(1))));
             let links = [steady].into_iter().chain(keys::simpler(link));
-            links.map(|link| Command::Links(ways.clone(), Change::Options(link))).collect()
+            links.map(|link| Command::Links(edges.clone(), LinkChange::Options(link))).collect()
         }
         Command::Disk(nodes, DiskChange::Options(disk)) => {
             let steady = DiskOptions::steady(Duration::from_millis(1));
@@ -250,7 +246,7 @@ fn simpler(command: &Command) -> Vec<Command> {
             let linger = options.linger.1;
             let fewer = [
                 UserOptions { length: None, ..options.clone() },
-                UserOptions { hesitation: (Duration::ZERO, Duration::ZERO), ..options.clone() },
+                UserOptions { start_delay: (Duration::ZERO, Duration::ZERO), ..options.clone() },
                 UserOptions { linger: (linger, linger), ..options.clone() },
             ];
             let fewer = fewer.into_iter().filter(|fewer| fewer != options);

@@ -1,4 +1,4 @@
-//! What an adversary does, and to whom.
+//! The faults and commands that the adversary applies to a node.
 
 use std::time::Duration;
 
@@ -11,58 +11,50 @@ use crate::sim::check::arithmetic::majority;
 use crate::sim::cluster::options::LinkOptions;
 use crate::types::Time;
 
-/// One thing that it does.
+/// A fault or a command, applied to one target node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
-    /// The process ends, peers are told, and another starts some time later.
+    /// Kills the process, which closes its connections, and restarts it later.
     Crash,
-    /// The machine falls silent, and starts some time later.
+    /// Powers the host off without closing connections, and restarts it later.
     Vanish,
-    /// The process ends and the next one starts at once.
+    /// Kills the process, and restarts it at once.
     Restart,
-    /// The process is paused.
     Pause,
-    /// All its links are cut and its connections reset. It lives.
+    /// Cuts all links of the node, and resets the connections to it.
     Isolate,
-    /// The same, after all other links were healed.
+    /// Heals all links, and then isolates the node.
     IsolateOnly,
-    /// The same to some of the others only.
+    /// Isolates the node from a random subset of its peers.
     IsolatePartly,
-    /// Nothing reaches it.
     CutInbound,
-    /// Nothing leaves it.
     CutOutbound,
-    /// Nothing passes between it and one other.
+    /// Cuts the link to one random peer, in both directions.
     CutOneLink,
-    /// All links are as they were.
+    /// Restores all links.
     Heal,
-    /// Every message to and from it takes long.
+    /// Delays every message to and from the node.
     Delay,
-    /// A firewall refuses connections to it: false evidence that it is dead.
+    /// Refuses connections to the node, as a firewall would: false evidence of a crash.
     RefuseFalsely,
-    /// Order it to campaign.
     Campaign,
-    /// Order it to resign.
     Resign,
-    /// Order it to transfer its leadership.
     Transfer,
-    /// Order it to shut down; a process starts again later.
+    /// Shuts the node down, and restarts it later.
     Shutdown,
-    /// Ask for the longest promise, at once.
+    /// Makes the node request the longest lease grant, with an immediate heartbeat.
     AskLong,
-    /// Ask for the shortest.
+    /// As `AskLong`, for the shortest lease grant.
     AskShort,
-    /// Send heartbeats now.
     Heartbeat,
-    /// Proclaim something.
     Proclaim,
-    /// The disk is replaced by an empty one.
+    /// Replaces the disk with an empty one.
     Wipe,
-    /// The disk is slow for a while.
+    /// Turns slow writes on or off.
     SlowDisk,
-    /// All clocks get new rates, each as far off as it may be.
+    /// Sets each clock to the fastest, the slowest or the exact rate, at random.
     SkewClocks,
-    /// Its clock runs as slowly as it may, and all others as fast.
+    /// Makes the node's clock as slow as the drift bound allows, and all others as fast.
     SkewAgainst,
 }
 
@@ -94,18 +86,18 @@ pub(super) const ACTIONS: [Action; 25] = [
     Action::SkewAgainst,
 ];
 
-/// To whom.
+/// The node to which an action is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Target {
-    /// The node that pulled the trigger.
+    /// The node that caused the trigger.
     Itself,
-    /// Any other.
+    /// A random other node.
     Other,
-    /// Another leader, or this one, or anybody.
+    /// A leader, preferably another node. A random other node if there is no leader.
     Leader,
-    /// Another that does not lead.
+    /// Another node that is not a leader.
     Follower,
-    /// Everybody else, one after the other.
+    /// All other nodes.
     Others,
 }
 
@@ -118,7 +110,7 @@ impl Adversary {
             | Action::Pause
             | Action::Wipe
             | Action::SlowDisk => {
-                self.harm_machine(action, at);
+                self.inject_host_fault(action, at);
             }
             Action::Isolate
             | Action::IsolateOnly
@@ -126,12 +118,12 @@ impl Adversary {
             | Action::CutInbound
             | Action::CutOutbound
             | Action::CutOneLink => {
-                self.harm_network(action, at);
-                self.memory.harmed(self.cluster.now());
+                self.inject_network_fault(action, at);
+                self.counter.record_fault(self.cluster.now());
                 let later = self.time_within(3.0);
                 self.schedule(later, Action::Heal, at);
             }
-            Action::Heal => self.join_all(),
+            Action::Heal => self.heal_all(),
             Action::Delay => self.delay_messages(at),
             Action::RefuseFalsely => self.refuse_falsely(at),
             Action::SkewClocks | Action::SkewAgainst => self.skew_clocks(action, at),
@@ -142,15 +134,15 @@ impl Adversary {
             | Action::AskLong
             | Action::AskShort
             | Action::Heartbeat
-            | Action::Proclaim => self.order(action, at),
+            | Action::Proclaim => self.send_command(action, at),
         }
     }
 
-    fn harm_machine(&mut self, action: Action, at: usize) {
+    fn inject_host_fault(&mut self, action: Action, at: usize) {
         match action {
             Action::Pause => {
                 let longest = [0.3, 1.0, 3.0][self.rng.index(3)];
-                let length = self.span(longest);
+                let length = self.random_duration(longest);
                 return self.cluster.pause(at, length);
             }
             Action::SlowDisk => {
@@ -164,45 +156,44 @@ impl Adversary {
             Action::Vanish => self.cluster.crash(at, Death::Vanished),
             _ => self.cluster.crash(at, Death::Killed),
         }
-        self.memory.harmed(self.cluster.now());
-        let absence = if action == Action::Restart { Duration::ZERO } else { self.span(1.5) };
-        let later = self.cluster.now() + absence;
+        self.counter.record_fault(self.cluster.now());
+        let downtime =
+            if action == Action::Restart { Duration::ZERO } else { self.random_duration(1.5) };
+        let later = self.cluster.now() + downtime;
         self.schedule_start(later, at);
     }
 
-    /// D2 and D4: a disk may be lost once the cluster is founded, and while the others still
-    /// suffice to name it.
+    /// D2 and D4: wipes the disk only after bootstrap, and if a quorum remains to admit a new one.
     fn wipe(&mut self, at: usize) {
         let nodes = self.cluster.len();
-        let named =
-            |at: usize| self.cluster.durable(at).is_some_and(|state| state.votes_above.is_some());
-        self.founded |= (0..nodes).all(named);
-        let lost = (0..nodes).filter(|other| *other != at && !named(*other)).count();
-        if self.founded && lost < nodes - majority(nodes) {
-            self.memory.wiped(self.cluster.now(), at);
+        let admitted = |at: usize| self.cluster.is_admitted(at);
+        self.bootstrapped |= (0..nodes).all(admitted);
+        let lost = (0..nodes).filter(|other| *other != at && !admitted(*other)).count();
+        if self.bootstrapped && lost < nodes - majority(nodes) {
+            self.counter.record_wipe(self.cluster.now(), at);
             self.cluster.wipe(at);
             self.wipes += 1;
         }
     }
 
-    fn harm_network(&mut self, action: Action, at: usize) {
+    fn inject_network_fault(&mut self, action: Action, at: usize) {
         let nodes = self.cluster.len();
         let others: Vec<usize> = (0..nodes).filter(|other| *other != at).collect();
         if action == Action::IsolateOnly {
-            self.join_all();
+            self.heal_all();
         }
         match action {
             Action::Isolate | Action::IsolateOnly => {
                 for other in others {
-                    self.cut(at, other);
+                    self.cluster.partition(at, other);
                     self.cluster.reset(other, at);
                 }
             }
             Action::IsolatePartly => {
-                // Who keeps its connection keeps its promise.
+                // A peer whose connection stays open keeps honoring its lease grant.
                 for other in others {
                     if self.rng.chance(0.6) {
-                        self.cut(at, other);
+                        self.cluster.partition(at, other);
                         self.cluster.reset(other, at);
                     }
                 }
@@ -215,17 +206,12 @@ impl Adversary {
             }
             _ => {
                 let other = others[self.rng.index(others.len())];
-                self.cut(at, other);
+                self.cluster.partition(at, other);
             }
         }
     }
 
-    fn cut(&mut self, a: usize, b: usize) {
-        self.cluster.link(a, b).cut = true;
-        self.cluster.link(b, a).cut = true;
-    }
-
-    fn join_all(&mut self) {
+    fn heal_all(&mut self) {
         for a in 0..self.cluster.len() {
             for b in 0..self.cluster.len() {
                 *self.cluster.link(a, b) = self.link.clone();
@@ -233,9 +219,9 @@ impl Adversary {
         }
     }
 
-    /// What was sent arrives, up to three timeouts later.
+    /// Delays the node's messages by up to three times `promise`, until the next heal.
     fn delay_messages(&mut self, at: usize) {
-        let longest = self.span(3.0);
+        let longest = self.random_duration(3.0);
         for other in 0..self.cluster.len() {
             for (from, to) in [(at, other), (other, at)] {
                 let LinkOptions { delay, .. } = self.cluster.link(from, to);
@@ -247,15 +233,13 @@ impl Adversary {
     }
 
     fn refuse_falsely(&mut self, at: usize) {
-        // Where a refusal proves a death, nobody may lie about it.
-        if self.trusts {
+        // With `trust_connection_refused` a refusal proves a crash, so a false one is not allowed.
+        if self.trusts_refused {
             return;
         }
         for one in (0..self.cluster.len()).filter(|one| *one != at) {
             if self.rng.chance(0.7) {
-                let peer = self.cluster.name(at).clone();
-                self.cluster.input(one, Input::PeerClosed(peer.clone()));
-                self.cluster.input(one, Input::PeerLost { peer, refused: true });
+                self.cluster.refuse(one, at);
             }
         }
     }
@@ -271,7 +255,7 @@ impl Adversary {
         }
     }
 
-    fn order(&mut self, action: Action, at: usize) {
+    fn send_command(&mut self, action: Action, at: usize) {
         let input = match action {
             Action::Campaign => Input::Campaign,
             Action::Resign => Input::Resign,
@@ -295,16 +279,16 @@ impl Adversary {
         self.cluster.input(at, input);
     }
 
-    /// Some time up to `promises` times the promise.
-    pub(super) fn span(&mut self, promises: f64) -> Duration {
+    /// A random duration of up to `promises` times the length of a lease grant.
+    pub(super) fn random_duration(&mut self, promises: f64) -> Duration {
         self.promise.mul_f64(promises * self.rng.fraction())
     }
 
     fn time_within(&mut self, promises: f64) -> Time {
-        self.cluster.now() + self.span(promises)
+        self.cluster.now() + self.random_duration(promises)
     }
 
-    /// A rate that is as far off as it may be, or none.
+    /// The fastest, the slowest or the exact clock rate, in parts per million.
     pub(super) fn extreme_rate(&mut self) -> i32 {
         [-self.drift, self.drift, 0][self.rng.index(3)]
     }

@@ -1,4 +1,4 @@
-//! Exclusive leaderships in true time: E1, E4, E6, E8, and the order of fencing tokens.
+//! Checks exclusive leadership in true time: E1, E4, E5, E6, E8, and the order of fences (F1).
 
 use std::collections::VecDeque;
 
@@ -11,42 +11,42 @@ use crate::node::Input;
 use crate::sim::cluster::host::Host;
 use crate::types::{NodeId, Term, Time};
 
-/// The exclusive leadership that a host may claim: under `term`, from `begin` until `end`.
+/// An interval of true time in which a host may act as the exclusive leader of `term`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Claim {
     term: Term,
     begin: Time,
     end: Time,
-    /// Whether it is work that still runs, and not the guard.
+    /// Whether the claim comes from running work, rather than from a valid guard.
     work: bool,
 }
 
-/// How many heartbeats of a leader are remembered: far more than any promise can refer to.
+/// The number of heartbeats kept per leader: far more than a lease grant can refer to.
 const SENT_MAX: usize = 4096;
 
-/// What one process may claim as leader, counted again from what it was told.
+/// A leader's lease, recomputed from the replies that it received.
 #[derive(Debug, Default)]
 struct Leadership {
     term: Term,
     elected_at: Time,
-    /// When the heartbeats of this term were sent, on the leader's clock.
+    /// The send time of each heartbeat of this term, on the leader's clock.
     sent: VecDeque<(RequestId, Time)>,
-    /// By node: a new disk owes what the old one promised (D2).
+    /// The end of each node's lease grant. Not by disk: a new disk honors the old one's (D2).
     promised: Vec<(NodeId, Time)>,
-    /// Whether the guard has said no after a yes, or has been revoked.
-    over: bool,
+    /// Whether the guard has been revoked in this term.
+    was_revoked: bool,
     was_exclusive: bool,
 }
 
 impl Leadership {
-    /// When a heartbeat of this term left. It may be answered twice, if it was duplicated on its
-    /// way, and the later answer may promise more: both count from here.
+    /// The send time of a heartbeat of this term. A duplicated heartbeat may be answered twice,
+    /// with a longer grant the second time; both grants count from this time.
     fn sent_at(&self, id: RequestId) -> Option<Time> {
         let at = self.sent.binary_search_by_key(&id, |(id, _)| *id).ok()?;
         Some(self.sent[at].1)
     }
 
-    fn take_promise(&mut self, node: &NodeId, end: Time) {
+    fn record_grant(&mut self, node: &NodeId, end: Time) {
         match self.promised.iter_mut().find(|(known, _)| known == node) {
             Some((_, known)) => *known = end.max(*known),
             None => self.promised.push((node.clone(), end)),
@@ -69,7 +69,7 @@ pub(crate) struct Claims {
     timing: Timing,
     claims: Vec<Vec<Claim>>,
     leaderships: Vec<Leadership>,
-    /// Who was exclusive in which term, in the order in which that began.
+    /// The term and the host of each exclusive leadership, in order of their start.
     exclusive_terms: Vec<(Term, usize)>,
 }
 
@@ -80,19 +80,19 @@ impl Claims {
         Claims { names, timing, claims, leaderships, exclusive_terms: Vec::new() }
     }
 
-    /// How many terms were exclusive.
-    pub(crate) fn seen(&self) -> usize {
+    /// The number of terms that had an exclusive leader.
+    pub(crate) fn total(&self) -> usize {
         self.exclusive_terms.len()
     }
 
-    /// A process ended, and what it claimed with it.
+    /// Drops the claims of a process that has ended.
     pub(crate) fn ended(&mut self, at: usize) {
         self.claims[at].clear();
         self.leaderships[at] = Leadership::default();
     }
 
-    /// What a host claims after a step, in true time.
-    pub(crate) fn published(&mut self, truth: Time, at: usize, host: &Host) -> Held {
+    /// Replaces the host's claims with those of its current lease and work.
+    pub(crate) fn published(&mut self, true_time: Time, at: usize, host: &Host) -> Held {
         self.claims[at].clear();
         let Some(process) = &host.process else { return Ok(()) };
         if let Some(lease) = process.node.lease().filter(|lease| !lease.revoked) {
@@ -103,7 +103,7 @@ impl Claims {
                 end: host.clock.when(lease.end),
                 work: false,
             };
-            self.claim(truth, at, claim);
+            self.claim(true_time, at, claim);
         }
         if let Some(work) = host.user.work.as_ref().filter(|work| work.exclusive) {
             let claim = Claim {
@@ -112,18 +112,18 @@ impl Claims {
                 end: host.clock.when(work.until),
                 work: true,
             };
-            self.claim(truth, at, claim);
+            self.claim(true_time, at, claim);
         }
         Ok(())
     }
 
-    fn claim(&mut self, truth: Time, at: usize, claim: Claim) {
-        if claim.begin.max(truth) < claim.end {
+    fn claim(&mut self, true_time: Time, at: usize, claim: Claim) {
+        if claim.begin.max(true_time) < claim.end {
             self.claims[at].push(claim);
         }
     }
 
-    /// The violations between two events: claims that overlap (E1), or begin out of order (F1).
+    /// Returns the violations in an interval: claims that overlap (E1), or begin out of order (F1).
     pub(crate) fn time_passes(
         &mut self,
         from: Time,
@@ -136,8 +136,8 @@ impl Claims {
                 if begin >= claim.end.min(to) {
                     continue;
                 }
-                found.extend(self.is_alone(at, claim, (begin, to)).err().map(|it| ("E1", it)));
-                found.extend(self.in_order(at, claim, begin).err().map(|it| ("F1", it)));
+                found.extend(self.check_overlap(at, claim, begin, to).err().map(|e| ("E1", e)));
+                found.extend(self.check_order(at, claim, begin).err().map(|e| ("F1", e)));
             }
         }
         let claims = self
@@ -155,7 +155,7 @@ impl Claims {
     }
 
     /// F1: fencing tokens grow in the order in which leaders become exclusive.
-    fn in_order(&self, at: usize, claim: &Claim, begin: Time) -> Result<(), (Time, String)> {
+    fn check_order(&self, at: usize, claim: &Claim, begin: Time) -> Result<(), (Time, String)> {
         match self.exclusive_terms.last() {
             Some((term, who)) if *term > claim.term && !claim.work => {
                 let (name, other) = (&self.names[at], &self.names[*who]);
@@ -168,11 +168,12 @@ impl Claims {
         }
     }
 
-    fn is_alone(
+    fn check_overlap(
         &self,
         at: usize,
         claim: &Claim,
-        (begin, to): (Time, Time),
+        begin: Time,
+        to: Time,
     ) -> Result<(), (Time, String)> {
         for (other, claims) in self.claims.iter().enumerate().skip(at + 1) {
             for rival in claims {
@@ -205,7 +206,7 @@ impl Claims {
             && let ReplyBody::Append { promised, .. } = reply.body
             && let Some(sent) = leadership.sent_at(reply.id)
         {
-            leadership.take_promise(&reply.from.node, lease_end(&self.timing, sent, promised));
+            leadership.record_grant(&reply.from.node, lease_end(&self.timing, sent, promised));
         }
         if step.node.role() == Role::Leader {
             for request in &step.out.requests {
@@ -216,12 +217,12 @@ impl Claims {
             let superfluous = leadership.sent.len().saturating_sub(SENT_MAX);
             leadership.sent.drain(..superfluous);
         }
-        latched(step, leadership)?;
-        lease_is_promised(step, leadership)?;
-        established(step, leadership)
+        check_guard_stays_invalid(step, leadership)?;
+        check_lease_is_granted(step, leadership)?;
+        check_established(step, leadership)
     }
 
-    /// E4 and E5: nothing is released before the guard is revoked and the work has ended.
+    /// E4 and E5: a leader releases its lease only after its guard is revoked and its work ended.
     pub(crate) fn request_leaves(&self, at: usize, request: &Request, host: &Host) -> Held {
         if !matches!(request.body, RequestBody::Resign | RequestBody::TimeoutNow) {
             return Ok(());
@@ -254,8 +255,8 @@ impl Claims {
     }
 }
 
-/// E4 and E6: a guard that has said no stays at no, and a lapsed lease ends the leadership.
-fn latched(step: &Step<'_>, leadership: &mut Leadership) -> Held {
+/// E4 and E6: an invalid guard stays invalid, and a lapsed lease ends the leadership.
+fn check_guard_stays_invalid(step: &Step<'_>, leadership: &mut Leadership) -> Held {
     let (term, now) = (step.node.term(), step.now);
     if leadership.term != term {
         return Ok(());
@@ -266,20 +267,19 @@ fn latched(step: &Step<'_>, leadership: &mut Leadership) -> Held {
         hold!(
             !(lapsed && stays),
             "E6",
-            "leads {term} at {now}, and its lease lapsed at {}",
+            "still leads {term} at {now}, but its lease lapsed at {}",
             before.end
         );
-        leadership.over |= before.revoked;
+        leadership.was_revoked |= before.revoked;
     }
     let exclusive = step.node.lease().is_some_and(|lease| lease.is_exclusive(now));
-    hold!(!(leadership.over && exclusive), "E4", "is exclusive again in {term}");
+    hold!(!(leadership.was_revoked && exclusive), "E4", "is exclusive again in {term}");
     leadership.was_exclusive |= exclusive;
     Ok(())
 }
 
-/// The lease follows from the promises that were acknowledged, counted from the sending of what
-/// they answer.
-fn lease_is_promised(step: &Step<'_>, leadership: &Leadership) -> Held {
+/// E1: the lease ends no later than the grants of a quorum, each counted from its heartbeat.
+fn check_lease_is_granted(step: &Step<'_>, leadership: &Leadership) -> Held {
     let Some(lease) = step.node.lease().filter(|_| leadership.term == step.node.term()) else {
         return Ok(());
     };
@@ -293,30 +293,30 @@ fn lease_is_promised(step: &Step<'_>, leadership: &Leadership) -> Held {
     hold!(
         lease.end <= end,
         "E1",
-        "its lease of {} ends at {}, but a quorum granted it only until {end}",
+        "its lease in {} ends at {}, but a quorum granted it only until {end}",
         leadership.term,
         lease.end
     );
     Ok(())
 }
 
-/// How many election timeouts a leader may take at most, on disks that were slow before.
-const PATIENCE_MAX: u32 = 16;
+/// The most election timeouts that a leader may take to commit its no-op, after slow writes.
+const ESTABLISH_TIMEOUTS_MAX: u32 = 16;
 
 /// E8: a leader whose no-op is not committed in time resigns.
-fn established(step: &Step<'_>, leadership: &Leadership) -> Held {
+fn check_established(step: &Step<'_>, leadership: &Leadership) -> Held {
     if step.node.role() != Role::Leader || leadership.term != step.node.term() {
         return Ok(());
     }
     let committed = step.node.committed().is_some_and(|record| record.id.term == leadership.term);
-    let longest = step.node.timing().election_timeout_min * PATIENCE_MAX;
+    let longest = step.node.timing().election_timeout_min * ESTABLISH_TIMEOUTS_MAX;
     let late = step.now > leadership.elected_at + longest;
     let stays = step.node.lease().is_some_and(|lease| !lease.revoked);
     let ticked = matches!(step.input, Input::Tick);
     hold!(
         committed || !late || !stays || !ticked,
         "E8",
-        "leads {} since {}, unestablished",
+        "has led {} since {} without committing its no-op",
         leadership.term,
         leadership.elected_at
     );

@@ -1,4 +1,4 @@
-//! Votes and terms: S1 to S10.
+//! Checks votes and terms: S1 to S11.
 
 use std::collections::BTreeMap;
 
@@ -14,33 +14,31 @@ use crate::record::HardState;
 use crate::sim::cluster::disk::Disk;
 use crate::types::{DiskId, NodeId, Term, Time};
 
-/// An honest term never jumps by this.
-const ABSURD: u64 = 1 << 32;
+/// A term that jumps by more than this is implausible.
+const TERM_JUMP_MAX: u64 = 1 << 32;
 
-/// What one process has asked for and been granted.
+/// The requests and grants of one process's current pre-vote and vote rounds.
 #[derive(Debug, Default)]
-struct Canvass {
-    /// The term that the pre-vote round asks for, its requests, and who granted.
+struct Campaign {
+    /// The proposed term of the pre-vote round.
     round: Term,
-    asked: Vec<RequestId>,
-    willing: Vec<NodeId>,
-    /// The term that votes are asked for, the requests, and who granted: when it came, and the end
-    /// of what is owed.
+    pre_vote_ids: Vec<RequestId>,
+    pre_votes: Vec<NodeId>,
+    /// The term of the vote round.
     term: Term,
-    requested: Vec<RequestId>,
+    vote_ids: Vec<RequestId>,
     granted: BTreeMap<(NodeId, DiskId), Time>,
-    /// The requests of a life are numbered upward.
+    /// Request ids must increase within one process.
     last_request: RequestId,
 }
 
-/// The history of votes.
 #[derive(Debug)]
 pub(crate) struct Elections {
     votes: BTreeMap<(NodeId, DiskId, Term), NodeId>,
     led: BTreeMap<Term, Instance>,
     /// The highest term in which a disk voted or led.
     floors: BTreeMap<(NodeId, DiskId), Term>,
-    canvasses: Vec<Canvass>,
+    campaigns: Vec<Campaign>,
 }
 
 impl Elections {
@@ -49,7 +47,7 @@ impl Elections {
             votes: BTreeMap::new(),
             led: BTreeMap::new(),
             floors: BTreeMap::new(),
-            canvasses: (0..nodes).map(|_| Canvass::default()).collect(),
+            campaigns: (0..nodes).map(|_| Campaign::default()).collect(),
         }
     }
 
@@ -58,13 +56,13 @@ impl Elections {
         self.floors.remove(&(name.clone(), disk));
     }
 
-    /// How many terms had a leader.
-    pub(crate) fn seen(&self) -> usize {
+    /// The number of terms that had a leader.
+    pub(crate) fn total(&self) -> usize {
         self.led.len()
     }
 
     pub(crate) fn started(&mut self, at: usize, name: &NodeId, state: &HardState) -> Held {
-        self.canvasses[at] = Canvass::default();
+        self.campaigns[at] = Campaign::default();
         let floor = self.floors.get(&(name.clone(), state.disk)).copied().unwrap_or_default();
         hold!(
             state.term >= floor,
@@ -76,146 +74,147 @@ impl Elections {
     }
 
     pub(crate) fn step(&mut self, step: &Step<'_>, disk: &Disk, debts: &Debts) -> Held {
-        terms_and_votes(step)?;
-        strangers(step)?;
-        pre_vote_is_pure(step)?;
+        check_terms_and_votes(step)?;
+        check_rejected_requests(step)?;
+        check_pre_vote_is_pure(step)?;
         if let Input::Reply(reply) = step.input {
-            self.count(step, reply);
+            self.record_grant(step, reply);
         }
         // A cluster of one begins a round and wins it in one step.
-        self.note_rounds(step);
+        self.record_rounds(step);
         if step.entered(Role::Candidate) {
-            self.entered_candidacy(step)?;
+            self.check_new_candidate(step)?;
         }
         if step.entered(Role::Leader) {
-            self.entered_leadership(step, disk, debts)?;
+            self.check_new_leader(step, disk, debts)?;
         }
-        self.note_requests(step);
+        self.record_requests(step);
         Ok(())
     }
 
-    /// Takes note of a grant to this life, for a request of the current round or term.
-    fn count(&mut self, step: &Step<'_>, reply: &Reply) {
-        let canvass = &mut self.canvasses[step.host];
+    /// Records a grant to this process in its current round. With a vote it records when the
+    /// voter's lease grants to other nodes end.
+    fn record_grant(&mut self, step: &Step<'_>, reply: &Reply) {
+        let campaign = &mut self.campaigns[step.host];
         if !reply.verdict.is_granted() || reply.to != step.instance() {
             return;
         }
         match (reply.kind, &reply.body) {
-            (RequestKind::PreVote, _) if canvass.asked.contains(&reply.id) => {
-                canvass.willing.push(reply.from.node.clone());
+            (RequestKind::PreVote, _) if campaign.pre_vote_ids.contains(&reply.id) => {
+                campaign.pre_votes.push(reply.from.node.clone());
             }
             (RequestKind::RequestVote, ReplyBody::Vote { remainder, .. })
-                if canvass.requested.contains(&reply.id) =>
+                if campaign.vote_ids.contains(&reply.id) =>
             {
                 let voter = (reply.from.node.clone(), reply.from.disk);
-                canvass.granted.entry(voter).or_insert(step.now + *remainder);
+                campaign.granted.entry(voter).or_insert(step.now + *remainder);
             }
             _ => {}
         }
     }
 
-    /// S10.
-    fn entered_candidacy(&mut self, step: &Step<'_>) -> Held {
+    /// S10: a candidacy follows a successful pre-vote or `TimeoutNow`.
+    fn check_new_candidate(&mut self, step: &Step<'_>) -> Held {
         let term = step.node.term();
-        let ordered = matches!(step.input, Input::Request { request, .. } if request.body == RequestBody::TimeoutNow);
-        let canvass = &mut self.canvasses[step.host];
-        canvass.term = term;
-        canvass.requested.clear();
-        canvass.granted.clear();
-        if ordered {
+        let is_transfer = matches!(step.input, Input::Request { request, .. } if request.body == RequestBody::TimeoutNow);
+        let campaign = &mut self.campaigns[step.host];
+        campaign.term = term;
+        campaign.vote_ids.clear();
+        campaign.granted.clear();
+        if is_transfer {
             return Ok(());
         }
         let Some(record) = &step.before.state.record else {
-            return Err(("S10", format!("a candidate in {term} without any record")));
+            return Err(("S10", format!("campaigns in {term} without a membership record")));
         };
         let own = &step.node.config().node;
-        let willing = record
+        let pre_votes = record
             .members
             .iter()
-            .filter(|m| m.voter && (m.node == *own || canvass.willing.contains(&m.node)));
-        let (willing, needed) = (willing.count(), majority(record.voters()));
+            .filter(|m| m.voter && (m.node == *own || campaign.pre_votes.contains(&m.node)));
+        let (pre_votes, needed) = (pre_votes.count(), majority(record.voters()));
         hold!(
-            (canvass.round == term || needed == 1) && willing >= needed,
+            (campaign.round == term || needed == 1) && pre_votes >= needed,
             "S10",
-            "a candidate in {term} after {willing} of {needed} pre-votes for {}",
-            canvass.round
+            "campaigns in {term} with {pre_votes} of the required {needed} pre-votes for {}",
+            campaign.round
         );
         Ok(())
     }
 
-    /// S1, S3 and S7, and the barrier of the lease.
-    fn entered_leadership(&mut self, step: &Step<'_>, disk: &Disk, debts: &Debts) -> Held {
+    /// S1, S3 and S7. E1: the new leader's barrier covers the lease grants that voters reported.
+    fn check_new_leader(&mut self, step: &Step<'_>, disk: &Disk, debts: &Debts) -> Held {
         let (term, own) = (step.node.term(), step.instance());
         if let Some(other) = self.led.insert(term, own.clone()) {
             hold!(other == own, "S1", "{own} leads in {term}, which {other} also led");
         }
-        self.vote(&own.node, own.disk, term, &own.node)?;
+        self.record_vote(&own.node, own.disk, term, &own.node)?;
         let durable = disk.durable().is_some_and(|state| {
             state.term == term
                 && state.voted_for.as_ref() == Some(&own.node)
                 && state.disk == own.disk
         });
-        hold!(durable, "S3", "leads in {term}, and its own vote is not durable");
+        hold!(durable, "S3", "leads in {term}, but its own vote is not durable");
         let Some(record) = &step.before.state.record else {
-            return Err(("S7", format!("leads in {term} without any record")));
+            return Err(("S7", format!("leads in {term} without a membership record")));
         };
-        let canvass = &self.canvasses[step.host];
-        let granted = |node: &NodeId, disk: DiskId| canvass.granted.get(&(node.clone(), disk));
+        let campaign = &self.campaigns[step.host];
+        let granted = |node: &NodeId, disk: DiskId| campaign.granted.get(&(node.clone(), disk));
         let voters = record.members.iter().filter(|m| m.voter && m.node != own.node);
         let mut ends: Vec<Time> =
             voters.filter_map(|m| granted(&m.node, m.disk).copied()).collect();
         let needed = majority(record.voters());
         let others = needed - usize::from(record.has_voter(&own.node, own.disk));
         hold!(
-            canvass.term == term && ends.len() >= others,
+            campaign.term == term && ends.len() >= others,
             "S7",
-            "leads in {term} with the votes of {} others, and needs {others}",
+            "leads in {term} with the votes of {} others, but needs {others}",
             ends.len()
         );
         ends.sort_unstable();
-        let owed = ends
+        let grants_end = ends
             .get(others.saturating_sub(1))
             .copied()
             .unwrap_or_default()
             .max(debts.owed_until(step.now, &own));
         let barrier = step.node.lease().map(|lease| lease.barrier).unwrap_or(Time::NEVER);
         hold!(
-            barrier >= owed || owed <= step.now,
+            barrier >= grants_end || grants_end <= step.now,
             "E1",
-            "the barrier of {term} is {barrier}, but its voters' lease grants last until {owed}"
+            "the barrier of {term} is {barrier}, but its voters' lease grants last until {grants_end}"
         );
         Ok(())
     }
 
-    fn note_rounds(&mut self, step: &Step<'_>) {
+    fn record_rounds(&mut self, step: &Step<'_>) {
         for event in &step.out.events {
             if let EventKind::RoundStarted { ballot: Ballot::PreVote, asked_term, .. } = event.kind
             {
-                let canvass = &mut self.canvasses[step.host];
-                canvass.round = asked_term;
-                canvass.asked.clear();
-                canvass.willing.clear();
+                let campaign = &mut self.campaigns[step.host];
+                campaign.round = asked_term;
+                campaign.pre_vote_ids.clear();
+                campaign.pre_votes.clear();
             }
         }
     }
 
-    fn note_requests(&mut self, step: &Step<'_>) {
+    fn record_requests(&mut self, step: &Step<'_>) {
         for request in &step.out.requests {
-            let canvass = &mut self.canvasses[step.host];
+            let campaign = &mut self.campaigns[step.host];
             match request.body {
-                RequestBody::PreVote { .. } if request.term == canvass.round => {
-                    canvass.asked.push(request.id);
+                RequestBody::PreVote { .. } if request.term == campaign.round => {
+                    campaign.pre_vote_ids.push(request.id);
                 }
-                RequestBody::RequestVote { .. } if request.term == canvass.term => {
-                    canvass.requested.push(request.id);
+                RequestBody::RequestVote { .. } if request.term == campaign.term => {
+                    campaign.vote_ids.push(request.id);
                 }
                 _ => {}
             }
         }
     }
 
-    /// S2.
-    fn vote(&mut self, node: &NodeId, disk: DiskId, term: Term, candidate: &NodeId) -> Held {
+    /// S2: a disk votes at most once in a term.
+    fn record_vote(&mut self, node: &NodeId, disk: DiskId, term: Term, candidate: &NodeId) -> Held {
         let floor = self.floors.entry((node.clone(), disk)).or_default();
         *floor = (*floor).max(term);
         let first =
@@ -223,20 +222,20 @@ impl Elections {
         hold!(
             first == candidate,
             "S2",
-            "{node} votes for {candidate} in {term}, and had voted for {first}"
+            "{node} votes for {candidate} in {term}, but had voted for {first}"
         );
         Ok(())
     }
 
     pub(crate) fn request_leaves(&mut self, at: usize, request: &Request) -> Held {
-        let last = &mut self.canvasses[at].last_request;
+        let last = &mut self.campaigns[at].last_request;
         let name = &request.from.node;
-        hold!(request.id > *last, "S3", "{name} numbers a request {} after {last}", request.id);
+        hold!(request.id > *last, "S3", "{name} sends request id {} after {last}", request.id);
         *last = request.id;
         Ok(())
     }
 
-    /// S2 and S3: a vote that leaves is durable.
+    /// S2 and S3: a vote is durable before it is sent.
     pub(crate) fn reply_leaves(&mut self, leaving: &Leaving<'_>) -> Held {
         let reply = leaving.reply;
         if reply.kind != RequestKind::RequestVote || !reply.verdict.is_granted() {
@@ -261,18 +260,18 @@ impl Elections {
             "D2",
             "votes in {term}, but may vote only above {floor:?}"
         );
-        self.vote(leaving.name, leaving.state.disk, term, &reply.to.node)
+        self.record_vote(leaving.name, leaving.state.disk, term, &reply.to.node)
     }
 }
 
 /// S4, S5, S6 and S8.
-fn terms_and_votes(step: &Step<'_>) -> Held {
+fn check_terms_and_votes(step: &Step<'_>) -> Held {
     let (before, after) = (&step.before.state, step.node.hard_state());
     hold!(after.term >= before.term, "S4", "the term falls from {} to {}", before.term, after.term);
     hold!(
         super::term_of(after.last()) <= after.term,
         "S8",
-        "holds a record of {:?} in {}",
+        "its record {:?} has a higher term than its own, {}",
         after.last(),
         after.term
     );
@@ -302,7 +301,7 @@ fn terms_and_votes(step: &Step<'_>) -> Held {
     hold!(
         request.from.node == *candidate && request.term == after.term,
         "S6",
-        "votes for {candidate} in {}, asked by {} for {}",
+        "votes for {candidate} in {}, but the request is from {} for {}",
         after.term,
         request.from.node,
         request.term
@@ -310,29 +309,29 @@ fn terms_and_votes(step: &Step<'_>) -> Held {
     hold!(
         last >= before.last(),
         "S6",
-        "votes for {candidate} with {last:?}, and holds {:?}",
+        "votes for {candidate}, whose record {last:?} is older than its own, {:?}",
         before.last()
     );
     Ok(())
 }
 
-/// S11.
-fn strangers(step: &Step<'_>) -> Held {
+/// S11: a request from another cluster, an unknown node or an implausible term changes no state.
+fn check_rejected_requests(step: &Step<'_>) -> Held {
     let Input::Request { request, .. } = step.input else { return Ok(()) };
     let config = step.node.config();
     let wrong_cluster =
         request.from.cluster != config.cluster || request.from.group != config.group;
     let unknown = !is_known(step, request) || request.to != config.node;
-    let limit = if step.before.state.record.is_some() { ABSURD } else { 1 << 48 };
-    let absurd = request.term.0.saturating_sub(step.before.state.term.0) > limit;
-    if wrong_cluster || unknown || absurd {
-        unchanged(step, "S11")?;
+    let limit = if step.before.state.record.is_some() { TERM_JUMP_MAX } else { 1 << 48 };
+    let implausible = request.term.0.saturating_sub(step.before.state.term.0) > limit;
+    if wrong_cluster || unknown || implausible {
+        check_unchanged(step, "S11")?;
     }
     Ok(())
 }
 
-/// Who is known is judged by the record that is held, whatever a message claims (S13), and by the
-/// list as long as there is none.
+/// Whether the node's own record lists the sender, whatever the message claims (S13). Without a
+/// record, the configured members count.
 fn is_known(step: &Step<'_>, request: &Request) -> bool {
     match &step.before.state.record {
         Some(mine) => mine.member(&request.from.node).is_some(),
@@ -340,15 +339,15 @@ fn is_known(step: &Step<'_>, request: &Request) -> bool {
     }
 }
 
-/// S9: answering a pre-vote changes nothing, and what forbids a vote for a while raises no term.
-fn pre_vote_is_pure(step: &Step<'_>) -> Held {
+/// S9: answering a pre-vote changes no state, and a temporary refusal does not raise the term.
+fn check_pre_vote_is_pure(step: &Step<'_>) -> Held {
     match step.input {
         Input::Request { request, .. }
             if request.body.kind() == RequestKind::PreVote
                 && step.before.state.record.is_some()
                 && step.now < step.before.deadline =>
         {
-            unchanged(step, "S9")?;
+            check_unchanged(step, "S9")?;
         }
         Input::Reply(reply) if reply.kind == RequestKind::PreVote => {
             let waits = [
@@ -360,7 +359,7 @@ fn pre_vote_is_pure(step: &Step<'_>) -> Held {
             hold!(
                 !(waits.contains(&reply.verdict) && raised),
                 "S9",
-                "{:?} raises the term",
+                "the pre-vote reply {:?} raises the term",
                 reply.verdict
             );
         }
@@ -369,7 +368,7 @@ fn pre_vote_is_pure(step: &Step<'_>) -> Held {
     Ok(())
 }
 
-fn unchanged(step: &Step<'_>, property: &'static str) -> Held {
+fn check_unchanged(step: &Step<'_>, property: &'static str) -> Held {
     let (before, node) = (&step.before, step.node);
     let Snapshot { role, leader, deadline, state, .. } = before;
     let same =
@@ -380,6 +379,10 @@ fn unchanged(step: &Step<'_>, property: &'static str) -> Held {
     let after = (node.role(), node.leader(), node.deadline(), node.hard_state());
     Err((
         property,
-        format!("{:?} changes {:?} into {after:?}", step.input, (role, leader, deadline, state)),
+        format!(
+            "{:?} wrongly changes {:?} to {after:?}",
+            step.input,
+            (role, leader, deadline, state)
+        ),
     ))
 }

@@ -1,4 +1,4 @@
-//! The record and its members: L1 to L6, A1 and D2.
+//! Checks the membership record: L1 to L6, A1, D2 and S13.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,22 +19,22 @@ const FIRST: RecordId = RecordId { term: Term(0), index: 0 };
 #[derive(Debug, Default)]
 pub(crate) struct Records {
     contents: BTreeMap<RecordId, Arc<Record>>,
-    /// What leaders of this cluster created.
+    /// The records that leaders of this cluster created.
     created: BTreeSet<RecordId>,
-    /// What each disk has ever held, and whether it could vote then.
+    /// Every record that each disk has held, and whether the disk was admitted at the time.
     held: BTreeMap<(NodeId, DiskId), BTreeSet<(RecordId, bool)>>,
     newest_held: BTreeMap<(NodeId, DiskId), RecordId>,
     committed: BTreeSet<RecordId>,
     /// The record with which each leader was elected.
     elected_with: BTreeMap<Term, RecordId>,
     adopted: BTreeMap<usize, RecordId>,
-    /// By which leader in which term a member without a vote was heard, and its disk.
+    /// The non-voters that have acknowledged a heartbeat: leader, term, non-voter and its disk.
     non_voters: BTreeSet<(usize, Term, NodeId, DiskId)>,
 }
 
 impl Records {
-    /// How many records were committed.
-    pub(crate) fn seen(&self) -> usize {
+    /// The number of committed records.
+    pub(crate) fn total(&self) -> usize {
         self.committed.len()
     }
 
@@ -42,34 +42,34 @@ impl Records {
         self.newest_held.remove(&(name.clone(), disk));
     }
 
-    /// A disk holds that state.
+    /// Records a durable state. L2: the record on a disk never decreases.
     pub(crate) fn written(&mut self, name: &NodeId, state: &HardState) -> Held {
         let Some(id) = state.last() else { return Ok(()) };
         let disk = (name.clone(), state.disk);
         self.held.entry(disk.clone()).or_default().insert((id, state.votes_above.is_some()));
         let newest = self.newest_held.entry(disk).or_insert(id);
-        hold!(id >= *newest, "L2", "the disk of {name} holds {id} after {newest}");
+        hold!(id >= *newest, "L2", "{name}'s stored record drops from {newest} to {id}");
         *newest = id;
         Ok(())
     }
 
     pub(crate) fn step(&mut self, step: &Step<'_>, disk: &Disk) -> Held {
         let (before, after) = (&step.before, step.node.hard_state());
-        self.descends(step)?;
+        self.check_origin(step)?;
         if let Some(record) = &after.record {
-            self.meet(record)?;
+            self.check_content(record)?;
         }
         if let Input::Reply(Reply { body: ReplyBody::Vote { record: Some(record), .. }, .. }) =
             step.input
         {
-            self.meet(record)?;
+            self.check_content(record)?;
         }
         if let Input::Reply(reply) = step.input {
-            self.hear_non_voter(step, reply);
+            self.record_non_voter(step, reply);
         }
         let (last, next) = (before.state.last(), after.last());
-        hold!(next >= last, "L2", "the record falls from {last:?} to {next:?}");
-        self.amnesia(step, disk)?;
+        hold!(next >= last, "L2", "its record goes back from {last:?} to {next:?}");
+        self.check_admission(step, disk)?;
         for event in &step.out.events {
             match &event.kind {
                 EventKind::RecordAdopted { id, .. } => self.adopt(step, *id)?,
@@ -80,7 +80,7 @@ impl Records {
             }
         }
         if step.entered(Role::Leader) {
-            self.take_leadership(step)?;
+            self.check_leader_completeness(step)?;
         }
         let committed = step.node.committed().map(|record| record.id);
         if committed != before.committed
@@ -91,8 +91,8 @@ impl Records {
         Ok(())
     }
 
-    /// S13: whatever a node holds was created by a leader of this cluster, or is the first one.
-    fn descends(&mut self, step: &Step<'_>) -> Held {
+    /// S13: a node holds only the first record, or one that a leader of this cluster created.
+    fn check_origin(&mut self, step: &Step<'_>) -> Held {
         for event in &step.out.events {
             if let EventKind::RecordAppended { id, .. } = &event.kind {
                 self.created.insert(*id);
@@ -107,17 +107,17 @@ impl Records {
         Ok(())
     }
 
-    /// L1.
-    fn meet(&mut self, record: &Arc<Record>) -> Held {
+    /// L1: records with the same id have the same content.
+    fn check_content(&mut self, record: &Arc<Record>) -> Held {
         let known = self.contents.entry(record.id).or_insert_with(|| record.clone());
         if Arc::ptr_eq(known, record) {
             return Ok(());
         }
-        hold!(known == record, "L1", "{} is {known:?}, and {record:?}", record.id);
+        hold!(known == record, "L1", "{} is both {known:?} and {record:?}", record.id);
         Ok(())
     }
 
-    /// Whether a record is `ancestor`, or replaced it, directly or not.
+    /// Whether record `id` is `ancestor` or descends from it.
     fn contains(&self, mut id: RecordId, ancestor: RecordId) -> bool {
         while id > ancestor {
             let Some(record) = self.contents.get(&id) else { return false };
@@ -130,7 +130,7 @@ impl Records {
     }
 
     /// L3: a leader's record contains everything that was committed before its term.
-    fn take_leadership(&mut self, step: &Step<'_>) -> Held {
+    fn check_leader_completeness(&mut self, step: &Step<'_>) -> Held {
         let term = step.node.term();
         let Some(with) = step.before.state.last() else { return Ok(()) };
         self.elected_with.insert(term, with);
@@ -138,7 +138,7 @@ impl Records {
         hold!(
             earlier.is_none_or(|id| self.contains(with, *id)),
             "L3",
-            "leads in {term} with {with}, which does not contain {earlier:?}"
+            "leads in {term} with record {with}, which does not descend from committed {earlier:?}"
         );
         Ok(())
     }
@@ -156,10 +156,10 @@ impl Records {
         hold!(
             newest.is_none_or(|other| self.contains(id.max(other), id.min(other))),
             "L3",
-            "commits {id} beside {newest:?}"
+            "commits {id}, which conflicts with committed {newest:?}"
         );
         if id != FIRST {
-            self.durable_on_quorum(id)?;
+            self.check_durable_on_quorum(id)?;
         }
         let lost = self
             .elected_with
@@ -168,16 +168,16 @@ impl Records {
         hold!(
             lost.is_none(),
             "L3",
-            "commits {id}, and a later leader was elected without it: {lost:?}"
+            "commits {id}, but a later leader was elected without it: {lost:?}"
         );
         self.committed.insert(id);
         Ok(())
     }
 
-    /// L5, and D2: a disk counts once it may vote, or for what it held when it became able to.
-    fn durable_on_quorum(&self, id: RecordId) -> Held {
+    /// L5 and D2: a committed record is durable on a quorum, counting only admitted disks.
+    fn check_durable_on_quorum(&self, id: RecordId) -> Held {
         let Some(record) = self.contents.get(&id) else {
-            return Err(("L1", format!("{id} is unknown")));
+            return Err(("L1", format!("commits the unknown record {id}")));
         };
         let holds = |node: &NodeId, disk: DiskId| {
             let held = self.held.get(&(node.clone(), disk));
@@ -196,8 +196,7 @@ impl Records {
         Ok(())
     }
 
-    /// L6: memberships change one at a time, by a leader that is exclusive and has committed in its
-    /// term.
+    /// L6: only an exclusive leader that has committed in its term changes members, one at a time.
     fn append(
         &mut self,
         step: &Step<'_>,
@@ -209,14 +208,14 @@ impl Records {
         hold!(
             record.parent == parent && id.index == parent.index + 1,
             "L1",
-            "{id} does not follow {parent}"
+            "record {id} is not the successor of {parent}"
         );
         hold!(id.term == step.node.term(), "L4", "appends {id} in {}", step.node.term());
         let old = self.contents.get(&parent).map(|record| &record.members[..]);
         let Some(old) = old else {
             return Err(("L1", format!("{id} replaces {parent}, which is unknown")));
         };
-        let voters = one_member_changes(id, cause, old, &record.members)?;
+        let voters = check_single_change(id, cause, old, &record.members)?;
         hold!(
             majority(voters.before) + majority(voters.after) > voters.all,
             "L6",
@@ -227,11 +226,11 @@ impl Records {
         }
         let exclusive = step.node.lease().is_some_and(|lease| lease.is_exclusive(step.now));
         let committed = step.before.committed.max(step.node.committed().map(|record| record.id));
-        hold!(exclusive, "L6", "changes a member in {id}, and is not exclusive");
+        hold!(exclusive, "L6", "changes a member in {id}, but is not exclusive");
         hold!(
             term_of(committed) == id.term,
             "L6",
-            "changes a member in {id} with {committed:?} committed"
+            "changes a member in {id}, but its term has no commit: {committed:?}"
         );
         hold!(
             committed == Some(parent),
@@ -239,20 +238,20 @@ impl Records {
             "changes a member in {id} while {parent} is not committed"
         );
         if cause == RecordCause::AddVoter {
-            self.heard_before(step, id, old, &record.members)?;
+            self.check_voter(step, id, old, &record.members)?;
         }
         Ok(())
     }
 
-    /// L6: who becomes a voter has answered heartbeats of this leader as a member without a vote,
-    /// its disk is admitted, and it holds the record before.
-    fn heard_before(&self, step: &Step<'_>, id: RecordId, old: &[Member], new: &[Member]) -> Held {
+    /// L6: a new voter has acknowledged this leader's heartbeats as a non-voter, its disk is
+    /// admitted, and it holds the parent record.
+    fn check_voter(&self, step: &Step<'_>, id: RecordId, old: &[Member], new: &[Member]) -> Held {
         let Some(voter) = new.iter().find(|member| !old.contains(member)) else { return Ok(()) };
-        let heard = (step.host, step.node.term(), voter.node.clone(), voter.disk);
+        let key = (step.host, step.node.term(), voter.node.clone(), voter.disk);
         hold!(
-            self.non_voters.contains(&heard),
+            self.non_voters.contains(&key),
             "L6",
-            "{} votes from {id} on, and answered nothing before",
+            "{} becomes a voter in {id}, but acknowledged no heartbeat as a non-voter",
             voter.node
         );
         let held = self.held.get(&(voter.node.clone(), voter.disk));
@@ -260,12 +259,12 @@ impl Records {
         let ready = held.is_some_and(|held| {
             held.iter().any(|(one, admitted)| *admitted && Some(*one) >= parent)
         });
-        hold!(ready, "L6", "{} votes from {id} on, and does not hold {parent:?}", voter.node);
+        hold!(ready, "L6", "{} becomes a voter in {id}, but does not hold {parent:?}", voter.node);
         Ok(())
     }
 
-    /// Takes note of a member without a vote that follows this leader.
-    fn hear_non_voter(&mut self, step: &Step<'_>, reply: &Reply) {
+    /// Records a non-voter's acknowledgement of a heartbeat.
+    fn record_non_voter(&mut self, step: &Step<'_>, reply: &Reply) {
         let promises =
             matches!(reply.body, ReplyBody::Append { promised, .. } if !promised.is_zero());
         let listed = |record: &Arc<Record>| {
@@ -277,28 +276,27 @@ impl Records {
             && reply.verdict.is_granted()
             && step.before.state.record.as_ref().is_some_and(listed)
         {
-            let heard =
-                (step.host, step.before.state.term, reply.from.node.clone(), reply.from.disk);
-            self.non_voters.insert(heard);
+            let key = (step.host, step.before.state.term, reply.from.node.clone(), reply.from.disk);
+            self.non_voters.insert(key);
         }
     }
 
-    /// A1.
+    /// A1: only a node without a leader adopts a record, and only a newer one.
     fn adopt(&mut self, step: &Step<'_>, id: RecordId) -> Held {
         let before = &step.before;
         hold!(before.role != Role::Leader, "A1", "a leader adopts {id}");
-        hold!(before.leader.is_none(), "A1", "adopts {id}, and follows {:?}", before.leader);
+        hold!(before.leader.is_none(), "A1", "adopts {id} while it follows {:?}", before.leader);
         hold!(
             Some(id) > before.state.last(),
             "A1",
-            "adopts {id}, and holds {:?}",
+            "adopts {id}, which is not newer than its own record {:?}",
             before.state.last()
         );
         if let Input::Reply(reply) = step.input {
             hold!(
                 step.node.term() >= reply.term,
                 "A1",
-                "adopts {id} of {} in {}",
+                "adopts {id} from a reply of {}, but stays in {}",
                 reply.term,
                 step.node.term()
             );
@@ -313,7 +311,7 @@ impl Records {
         Ok(())
     }
 
-    /// A1: what is adopted is durable before it is told.
+    /// A1: an adopted record is durable before a request names it.
     pub(crate) fn request_leaves(
         &mut self,
         at: usize,
@@ -332,30 +330,30 @@ impl Records {
         hold!(
             held >= Some(*adopted),
             "A1",
-            "{} asks with {adopted} before it is durable",
+            "{} campaigns with the adopted record {adopted} before it is durable",
             request.from.node
         );
         Ok(())
     }
 
-    /// S3 and L5: what a reply calls durable is.
+    /// S3 and L5: a record that a reply reports as durable is on the disk.
     pub(crate) fn reply_leaves(&self, leaving: &Leaving<'_>) -> Held {
         let ReplyBody::Append { durable, .. } = &leaving.reply.body else { return Ok(()) };
         let held = leaving.durable.and_then(HardState::last);
         hold!(
             *durable <= held,
             "S3",
-            "says that {durable:?} is durable, and the disk holds {held:?}"
+            "reports {durable:?} as durable, but its disk holds {held:?}"
         );
         Ok(())
     }
 
-    /// D2.
-    fn amnesia(&self, step: &Step<'_>, disk: &Disk) -> Held {
+    /// D2: a disk that is not admitted does not campaign, and only a committed record admits it.
+    fn check_admission(&self, step: &Step<'_>, disk: &Disk) -> Held {
         let (before, after) = (&step.before.state, step.node.hard_state());
         let Some(floor) = after.votes_above else {
-            let stands = matches!(step.node.role(), Role::Candidate | Role::Leader);
-            hold!(!stands, "D2", "is {:?} although it has lost its stored votes", step.node.role());
+            let active = matches!(step.node.role(), Role::Candidate | Role::Leader);
+            hold!(!active, "D2", "is {:?} although its disk is not admitted", step.node.role());
             return Ok(());
         };
         if before.votes_above == Some(floor) {
@@ -381,19 +379,19 @@ impl Records {
         hold!(
             held >= after.last(),
             "D2",
-            "is admitted by {:?}, and its disk holds {held:?}",
+            "is admitted by {:?}, but its disk holds only {held:?}",
             after.last()
         );
-        let told = self.committed.iter().any(|id| {
+        let is_committed = self.committed.iter().any(|id| {
             let record = self.contents.get(id);
             record.is_some_and(lists)
         });
-        hold!(told, "D2", "is admitted, and no record that names its disk was committed");
+        hold!(is_committed, "D2", "is admitted, but no committed record lists its disk");
         Ok(())
     }
 }
 
-/// How many vote before and after a change, and how many nodes that are.
+/// The number of voters before a change, after it, and in either membership.
 #[derive(Debug)]
 struct Voters {
     before: usize,
@@ -401,30 +399,30 @@ struct Voters {
     all: usize,
 }
 
-/// L6: at most one member changes, and in the way that was said.
-fn one_member_changes(
+/// L6: at most one member changes, in the way that `cause` states.
+fn check_single_change(
     id: RecordId,
     cause: RecordCause,
     old: &[Member],
     new: &[Member],
 ) -> Result<Voters, (&'static str, String)> {
-    let gone: Vec<&Member> = old.iter().filter(|member| !new.contains(member)).collect();
-    let come: Vec<&Member> = new.iter().filter(|member| !old.contains(member)).collect();
+    let removed: Vec<&Member> = old.iter().filter(|member| !new.contains(member)).collect();
+    let added: Vec<&Member> = new.iter().filter(|member| !old.contains(member)).collect();
     let same = |voter: bool, other: bool| {
-        gone.len() == 1
-            && come.len() == 1
-            && gone[0].node == come[0].node
-            && gone[0].voter == voter
-            && come[0].voter == other
+        removed.len() == 1
+            && added.len() == 1
+            && removed[0].node == added[0].node
+            && removed[0].voter == voter
+            && added[0].voter == other
     };
     let fits = match cause {
-        RecordCause::NoOp | RecordCause::Proclaim => gone.is_empty() && come.is_empty(),
+        RecordCause::NoOp | RecordCause::Proclaim => removed.is_empty() && added.is_empty(),
         RecordCause::DiskAdmission => same(true, true) || same(false, false),
-        RecordCause::AddNonVoter => gone.is_empty() && come.len() == 1 && !come[0].voter,
-        RecordCause::AddVoter => same(false, true) && gone[0].disk == come[0].disk,
-        RecordCause::Remove => gone.len() == 1 && come.is_empty(),
+        RecordCause::AddNonVoter => removed.is_empty() && added.len() == 1 && !added[0].voter,
+        RecordCause::AddVoter => same(false, true) && removed[0].disk == added[0].disk,
+        RecordCause::Remove => removed.len() == 1 && added.is_empty(),
     };
-    hold!(fits, "L6", "{id} ({cause}) changes {gone:?} into {come:?}");
+    hold!(fits, "L6", "{id} ({cause}) changes {removed:?} into {added:?}");
     let voters = |members: &[Member]| members.iter().filter(|member| member.voter).count();
     let all: BTreeSet<&NodeId> =
         old.iter().chain(new).filter(|member| member.voter).map(|m| &m.node).collect();

@@ -1,4 +1,5 @@
-//! What no restart of a node may repeat, and what it may not claim to have seen: D1, D2, F1, V6.
+//! Checks that starts and fencing tokens are unique (D1, F1), the wait of a new disk (D2), and the
+//! age of leader hints (V6).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,13 +11,13 @@ use crate::node::Input;
 use crate::record::HardState;
 use crate::types::{DiskId, Incarnation, NodeId, Term, Time};
 
-/// The history of starts and of leaderships, and what each process knows of leaders.
+/// The history of starts and fencing tokens, and each process's contacts with leaders.
 #[derive(Debug)]
 pub(crate) struct Starts {
     incarnations: BTreeMap<(NodeId, DiskId), Incarnation>,
     tokens: BTreeSet<Term>,
-    /// For each process, when it or whoever told it was in direct contact with a leader, on its own
-    /// clock.
+    /// For each process, the last direct contact with each leader, by the process itself or by the
+    /// source of a hint. Times are on the process's clock.
     contacts: Vec<BTreeMap<(NodeId, Term), Time>>,
 }
 
@@ -30,8 +31,8 @@ impl Starts {
         self.incarnations.remove(&(name.clone(), disk));
     }
 
-    /// D1 and D2: a start has a number of its own, and an empty disk owes as much as the lost one may
-    /// have promised: `least`, by the configuration of its machine.
+    /// D1: each start has a higher incarnation. D2: a new disk waits at least `least`, the longest
+    /// lease grant that the lost one may have given.
     pub(crate) fn started(
         &mut self,
         at: usize,
@@ -44,7 +45,7 @@ impl Starts {
         hold!(
             started.is_none_or(|before| before < state.incarnation),
             "D1",
-            "{name} starts as {} after {started:?}",
+            "{name} starts with incarnation {}, which is not above the earlier {started:?}",
             state.incarnation
         );
         hold!(
@@ -59,16 +60,16 @@ impl Starts {
     pub(crate) fn step(&mut self, step: &Step<'_>) -> Held {
         if step.entered(Role::Leader) {
             let term = step.node.term();
-            hold!(self.tokens.insert(term), "F1", "a second leadership has the token {term}");
+            hold!(self.tokens.insert(term), "F1", "two leaderships share the fence {term}");
         }
         match step.input {
             Input::Reply(reply) => {
-                if let ReplyBody::Vote { leader_hint: Some(told), .. } = &reply.body {
-                    self.contact(
+                if let ReplyBody::Vote { leader_hint: Some(hint), .. } = &reply.body {
+                    self.record_contact(
                         step.host,
-                        told.leader.clone(),
-                        told.term,
-                        step.now.before(told.age),
+                        hint.leader.clone(),
+                        hint.term,
+                        step.now.before(hint.age),
                     );
                 }
             }
@@ -77,7 +78,7 @@ impl Starts {
             {
                 let (leader, term) = (&request.from.node, step.node.term());
                 if step.node.leader() == Some(leader) && request.term == term {
-                    self.contact(step.host, leader.clone(), term, step.now);
+                    self.record_contact(step.host, leader.clone(), term, step.now);
                 }
             }
             _ => {}
@@ -85,27 +86,27 @@ impl Starts {
         Ok(())
     }
 
-    fn contact(&mut self, at: usize, leader: NodeId, term: Term, when: Time) {
+    fn record_contact(&mut self, at: usize, leader: NodeId, term: Term, when: Time) {
         let known = self.contacts[at].entry((leader, term)).or_default();
         *known = when.max(*known);
     }
 
-    /// V6: hearsay is as old as the last direct contact, however often it is told.
+    /// V6: the age of a leader hint counts from the last direct contact, even if it is relayed.
     pub(crate) fn reply_leaves(&self, at: usize, leaving: &Leaving<'_>) -> Held {
-        let ReplyBody::Vote { leader_hint: Some(told), .. } = &leaving.reply.body else {
+        let ReplyBody::Vote { leader_hint: Some(hint), .. } = &leaving.reply.body else {
             return Ok(());
         };
-        if told.leader == *leaving.name {
+        if hint.leader == *leaving.name {
             return Ok(());
         }
         let known =
-            self.contacts[at].get(&(told.leader.clone(), told.term)).copied().unwrap_or_default();
-        let claimed = leaving.now.before(told.age);
+            self.contacts[at].get(&(hint.leader.clone(), hint.term)).copied().unwrap_or_default();
+        let claimed = leaving.now.before(hint.age);
         hold!(
             claimed <= known,
             "V6",
-            "reports {} as seen at {claimed}, but knows of {known}",
-            told.leader
+            "its leader hint dates contact with {} to {claimed}, but the last was at {known}",
+            hint.leader
         );
         Ok(())
     }

@@ -1,5 +1,4 @@
-//! What users did, as they recorded it themselves: the checker goes by that, and not by what the
-//! library reports.
+//! The actions of users, as they record them. The checker trusts these, not the library's reports.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -12,7 +11,7 @@ use crate::sim::check::Violation;
 use crate::sim::log::{Detail, Log};
 use crate::types::{NodeId, Term, Time};
 
-/// The history. Clones are the same one.
+/// A shared handle to the history.
 #[derive(Debug, Clone)]
 pub(super) struct History {
     executor: Executor,
@@ -23,16 +22,16 @@ pub(super) struct History {
 pub(super) struct Entries {
     pub(super) works: BTreeMap<u64, Work>,
     pub(super) calls: BTreeMap<u64, Call>,
-    /// How many users of each member wait for leadership, or have it.
+    /// For each member, the number of user tasks that wait for leadership or hold it.
     pub(super) contenders: Vec<usize>,
-    /// Which members said that they are not fit.
+    /// For each member, whether its user has declared it unfit.
     pub(super) unfit: Vec<bool>,
     /// The members whose work has failed in their current process.
     pub(super) has_failed: Vec<bool>,
-    /// The leaderships that each process was given.
-    given: Vec<Vec<(u64, CancelToken)>>,
-    /// The highest fence of an exclusive act.
-    highest: u64,
+    /// For each process, the fence and the cancellation token of each leadership that it got.
+    leaderships: Vec<Vec<(u64, CancelToken)>>,
+    /// The highest fence of any exclusive action.
+    highest_fence: u64,
     /// The fence of the last work that outlived its process, and when it ends.
     orphan: (u64, Time),
     elected: BTreeMap<Term, NodeId>,
@@ -42,17 +41,16 @@ pub(super) struct Entries {
     next: u64,
 }
 
-/// Work that runs.
 #[derive(Debug)]
 pub(super) struct Work {
     pub(super) at: usize,
     pub(super) lane: LaneId,
     pub(super) fence: u64,
-    /// It relies on an exclusive leadership.
+    /// Whether the work relies on exclusive leadership.
     pub(super) exclusive: bool,
-    /// It acts by itself, and does not just wait.
+    /// Whether the work can act, rather than only waiting for the library.
     pub(super) acts: bool,
-    /// Tells it to end.
+    /// Cancelled when the work must end.
     pub(super) token: CancelToken,
 }
 
@@ -61,11 +59,11 @@ pub(super) struct Work {
 pub(super) struct Call {
     pub(super) at: usize,
     pub(super) what: &'static str,
-    /// What is left of its bound. The time in which its process was stalled does not count.
+    /// The time left of its bound. Time in which its process is stalled does not count.
     pub(super) left: Duration,
 }
 
-/// Something that goes on until this is dropped.
+/// Keeps work, a call or a contender in the history until it is dropped.
 #[derive(Debug)]
 pub(super) struct Entry {
     history: History,
@@ -87,8 +85,8 @@ impl History {
             contenders: vec![0; members],
             unfit: vec![false; members],
             has_failed: vec![false; members],
-            given: vec![Vec::new(); members],
-            highest: 0,
+            leaderships: vec![Vec::new(); members],
+            highest_fence: 0,
             orphan: (0, Time::ZERO),
             elected: BTreeMap::new(),
             exclusive: 0,
@@ -99,9 +97,9 @@ impl History {
         History { executor: executor.clone(), entries: Arc::new(Mutex::new(entries)) }
     }
 
-    /// An empty one, for another group of the same members.
+    /// An empty history for another group of the same members.
     pub(super) fn of_another_group(&self) -> History {
-        History::new(&self.executor, lock(&self.entries).given.len(), Detail::Hash)
+        History::new(&self.executor, lock(&self.entries).leaderships.len(), Detail::Hash)
     }
 
     /// Reads or changes what was recorded.
@@ -113,10 +111,10 @@ impl History {
         lock(&self.entries).violation.clone()
     }
 
-    /// The first one is kept.
+    /// Records a violation. Only the first is kept.
     pub(super) fn report(&self, property: &'static str, text: String) {
         let time = self.executor.now();
-        lock(&self.entries).violation.get_or_insert(Violation { property, time, text });
+        lock(&self.entries).report(time, property, text);
     }
 
     pub(super) fn note(&self, name: &NodeId, what: &str) {
@@ -140,7 +138,7 @@ impl History {
         lock(&self.entries).elected.keys().next_back().map_or(0, |term| term.0)
     }
 
-    /// Whether work runs at that member, and has not been told to end.
+    /// Whether work that has not been cancelled runs on the member.
     pub(super) fn works_at(&self, at: usize) -> bool {
         lock(&self.entries).works.values().any(|work| work.at == at && !work.token.is_cancelled())
     }
@@ -152,7 +150,7 @@ impl History {
         log.event(now, event);
     }
 
-    /// An event of a node. S1: one leader per term.
+    /// Records an event of a node, and checks S1: one leader per term.
     pub(super) fn event(&self, event: &Event) {
         let now = self.executor.now();
         let entries = &mut *lock(&self.entries);
@@ -164,19 +162,19 @@ impl History {
                     "term {} has two leaders: {first} and {}",
                     event.term.0, event.who.node
                 );
-                entries.violation.get_or_insert(Violation { property: "S1", time: now, text });
+                entries.report(now, "S1", text);
             }
         }
     }
 
-    /// A new process at `at` has been given no leadership yet, and is fit.
+    /// Resets the member's state for a new process.
     pub(super) fn forget(&self, at: usize) {
         let mut entries = lock(&self.entries);
-        entries.given[at].clear();
+        entries.leaderships[at].clear();
         (entries.unfit[at], entries.has_failed[at]) = (false, false);
     }
 
-    /// The work with that fence goes on without its process.
+    /// Records that the work with this fence outlives its process until `until`.
     pub(super) fn orphan(&self, fence: u64, until: Time) {
         lock(&self.entries).orphan = (fence, until);
     }
@@ -189,25 +187,24 @@ impl History {
         lock(&self.entries).unfit[at] = !fit;
     }
 
-    /// Work begins. F2: the former leadership of this process is lost by now. F1: its fence is above
-    /// all former ones.
+    /// Records the start of work. F2: the process's former leadership has ended. F1: no higher
+    /// fence has acted. E1: no work of a killed process still runs.
     pub(super) fn begin(&self, at: usize, lane: LaneId, lead: &Leadership) -> Entry {
         let (fence, exclusive) = (lead.fence().get(), lead.started_when() == StartWhen::Exclusive);
         let now = self.executor.now();
         let entries = &mut *lock(&self.entries);
-        let fail = |violation: &mut Option<Violation>, property, text| {
-            violation.get_or_insert(Violation { property, time: now, text });
-        };
-        if let Some((old, _)) =
-            entries.given[at].iter().find(|(old, token)| *old != fence && !token.is_cancelled())
+
+        if let Some((old, _)) = entries.leaderships[at]
+            .iter()
+            .find(|(old, token)| *old != fence && !token.is_cancelled())
         {
             let text = format!(
-                "member {at} has work of term {fence}, and was not told that {old} is lost"
+                "member {at} starts work of term {fence} before that of {old} is cancelled"
             );
-            fail(&mut entries.violation, "F2", text);
+            entries.report(now, "F2", text);
         }
-        if entries.given[at].iter().all(|(old, _)| *old != fence) {
-            entries.given[at].push((fence, lead.token()));
+        if entries.leaderships[at].iter().all(|(old, _)| *old != fence) {
+            entries.leaderships[at].push((fence, lead.token()));
             entries.exclusive += usize::from(exclusive);
         }
         if let Some(old) =
@@ -215,19 +212,20 @@ impl History {
         {
             let text =
                 format!("member {at} has work of term {fence} while that of {} runs", old.fence);
-            fail(&mut entries.violation, "F2", text);
+            entries.report(now, "F2", text);
         }
         let (old, until) = entries.orphan;
         if exclusive && now < until {
-            let text = format!("member {at} begins with fence {fence} beside the orphan of {old}");
-            fail(&mut entries.violation, "E1", text);
+            let text =
+                format!("member {at} starts with fence {fence} while orphaned work of {old} runs");
+            entries.report(now, "E1", text);
         }
-        if exclusive && fence < entries.highest {
+        if exclusive && fence < entries.highest_fence {
             let text = format!(
-                "member {at} begins with fence {fence} after an act with {}",
-                entries.highest
+                "member {at} starts work with fence {fence} after an action with fence {}",
+                entries.highest_fence
             );
-            fail(&mut entries.violation, "F1", text);
+            entries.report(now, "F1", text);
         }
         entries.next += 1;
         let number = entries.next;
@@ -238,8 +236,8 @@ impl History {
         Entry { history: self.clone(), what: Kind::Work(number) }
     }
 
-    /// An act, if the guard permits it. E1: no other exclusive work runs at this moment. F1: no act
-    /// with a higher fence came before.
+    /// Records an action of the work if its guard is valid, and returns whether it is. E1: no other
+    /// exclusive work is running. F1: no action with a higher fence came before.
     pub(super) fn act(&self, at: usize, lead: &Leadership) -> bool {
         if !lead.is_valid() {
             return false;
@@ -260,16 +258,16 @@ impl History {
                 "member {at} acts with {fence} while member {} works exclusively with {}",
                 work.at, work.fence
             );
-            entries.violation.get_or_insert(Violation { property: "E1", time: now, text });
+            entries.report(now, "E1", text);
         }
-        if fence < entries.highest {
+        if fence < entries.highest_fence {
             let text = format!(
-                "member {at} acts exclusively with fence {fence} after an act with {}",
-                entries.highest
+                "member {at} acts exclusively with fence {fence} after an action with fence {}",
+                entries.highest_fence
             );
-            entries.violation.get_or_insert(Violation { property: "E1", time: now, text });
+            entries.report(now, "E1", text);
         }
-        entries.highest = entries.highest.max(fence);
+        entries.highest_fence = entries.highest_fence.max(fence);
         true
     }
 
@@ -278,7 +276,7 @@ impl History {
         Entry { history: self.clone(), what: Kind::Contender(at) }
     }
 
-    /// A call begins that must have returned before so much time has passed.
+    /// Records the start of a library call that must return within `bound`.
     pub(super) fn call(&self, at: usize, what: &'static str, bound: Duration) -> Entry {
         let now = self.executor.now();
         let entries = &mut *lock(&self.entries);
@@ -290,8 +288,14 @@ impl History {
     }
 }
 
+impl Entries {
+    fn report(&mut self, time: Time, property: &'static str, text: String) {
+        self.violation.get_or_insert(Violation { property, time, text });
+    }
+}
+
 impl Entry {
-    /// The work does nothing until further notice but wait for the library, or acts again.
+    /// Sets whether the work can act, or only waits for the library.
     pub(super) fn acts(&self, acts: bool) {
         if let Kind::Work(number) = self.what
             && let Some(work) = lock(&self.history.entries).works.get_mut(&number)

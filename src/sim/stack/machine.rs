@@ -1,5 +1,4 @@
-//! The environment of a process: its clock, random numbers and threads, behind the library's own
-//! trait.
+//! The simulated clock, random numbers and threads of a process, as implementations of `Simulated`.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -10,7 +9,6 @@ use crate::sim::clock::Clock;
 use crate::sim::rng::Rng;
 use crate::types::Time;
 
-/// The environment of one process.
 #[derive(Debug)]
 pub(super) struct Machine {
     executor: Executor,
@@ -34,8 +32,13 @@ impl Machine {
     }
 
     /// The threads that the library has started, the newest of a name last.
-    pub(super) fn threads(&self) -> Vec<LaneId> {
+    fn threads(&self) -> Vec<LaneId> {
         lock(&self.threads).clone()
+    }
+
+    /// The library's threads, then the user's runtime.
+    pub(super) fn lanes(&self) -> Vec<LaneId> {
+        self.threads().into_iter().chain([self.user]).collect()
     }
 
     /// The newest thread of that name.
@@ -52,15 +55,14 @@ impl Machine {
             .collect()
     }
 
-    /// Whether driver, writer and user's runtime all run, and for how long the driver has been
-    /// stalled.
-    pub(super) fn is_stalled(&self) -> (bool, Duration) {
-        self.executor.stand(&lock(&self.threads), self.user)
+    /// See [`Executor::stall_status`].
+    pub(super) fn stall_status(&self) -> (bool, Duration) {
+        self.executor.stall_status(&lock(&self.threads), self.user)
     }
 
     /// Ends all threads of the process.
     pub(super) fn kill(&self) {
-        for lane in self.threads().into_iter().chain([self.user]) {
+        for lane in self.lanes() {
             self.executor.end(lane);
         }
     }
@@ -94,7 +96,7 @@ impl Simulated for Machine {
     }
 }
 
-/// The environment of the network, which goes by true time.
+/// The environment of the network, whose clock shows true time.
 #[derive(Debug)]
 pub(super) struct NetworkClock {
     executor: Executor,

@@ -1,18 +1,16 @@
-//! What a seed draws for the whole run: how users behave, and the network, disks, clocks and
-//! observers.
+//! The random options of a run: the behavior of users, network, disks, clocks and observers.
 
 use std::time::Duration;
 
 use crate::sim::rng::Rng;
 
-/// What a user's work does.
+/// The behavior of a user's work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum WorkKind {
-    /// Watches its token, tidies up, and returns.
+    /// Watches its cancellation token, cleans up, and returns.
     Watches,
-    /// Like that, and asks its guard all the time.
+    /// As `Watches`, and checks its guard at a high rate.
     Asks,
-    /// Ignores its cancellation, until it is dropped.
     Ignores,
     /// Waits for tasks of its own, each with a clone of the leadership.
     Children,
@@ -20,9 +18,7 @@ pub(super) enum WorkKind {
     Blocks,
     /// Returns `Ok` after a while.
     Returns,
-    /// Fails after a while.
     Fails,
-    /// Panics after a while.
     Panics,
     /// Fails, and the application keeps a clone of its leadership.
     Keeps,
@@ -30,11 +26,11 @@ pub(super) enum WorkKind {
     Resigns,
     /// Transfers the leadership from inside.
     Transfers,
-    /// Asks a quorum before each act.
+    /// Calls `verify` before each action.
     Verifies,
     /// Shuts its member down from inside.
     Leaves,
-    /// Shows no more progress after a while, and ignores its cancellation.
+    /// Stops making progress after a while, and ignores its cancellation.
     Hangs,
 }
 
@@ -54,12 +50,12 @@ impl WorkKind {
         WorkKind::Verifies,
     ];
 
-    /// Whether it does its job: it neither fails nor hangs.
+    /// Whether the work succeeds: it runs indefinitely or returns `Ok`.
     pub(super) fn succeeds(self) -> bool {
         self.lasts() || self == WorkKind::Returns
     }
 
-    /// Whether it works without end, and never costs its member the leadership.
+    /// Whether the work runs until it is cancelled, and never gives up the leadership.
     fn lasts(self) -> bool {
         matches!(
             self,
@@ -72,10 +68,10 @@ impl WorkKind {
     }
 }
 
-/// How a member of the cluster is used.
+/// The behavior of the application on one member.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Usage {
-    /// What runs under `while_leader`, if anything.
+    /// The work under `while_leader`, if any.
     pub(super) work: Option<WorkKind>,
     /// Calls `while_leader` again when its work has ended.
     pub(super) again: bool,
@@ -83,8 +79,8 @@ pub(super) struct Usage {
     pub(super) campaigns: bool,
     /// The probability that it transfers the leadership that `campaign` returned.
     pub(super) hands_over: f64,
-    /// Gives commands of every kind.
-    pub(super) orders: bool,
+    /// Sends random commands of every kind.
+    pub(super) sends_commands: bool,
     /// Reports now and then that it is unfit, and that it is fit again.
     pub(super) changes_fitness: bool,
     /// Follows views, events and health.
@@ -104,15 +100,15 @@ impl Usage {
             again: !(varied && rng.chance(0.3)),
             campaigns: rng.chance(if varied { 0.2 } else { 0.05 }),
             hands_over: if rng.chance(0.5) { 0.3 } else { 0.0 },
-            orders: rng.chance(if varied { 0.4 } else { 0.1 }),
+            sends_commands: rng.chance(if varied { 0.4 } else { 0.1 }),
             changes_fitness: varied && rng.chance(0.15),
             follows_streams: rng.chance(0.1),
         }
     }
 
-    /// In words, behind the member's name.
-    fn tell(&self) -> String {
-        let mut told = match self.work {
+    /// A description to append to the member's name.
+    fn describe(&self) -> String {
+        let mut text = match self.work {
             Some(kind) => format!(" has work that {}", format!("{kind:?}").to_lowercase()),
             None => " has no work".to_owned(),
         };
@@ -120,22 +116,22 @@ impl Usage {
             (!self.again, "once"),
             (self.campaigns, "waits by `campaign`, too"),
             (self.campaigns && self.hands_over > 0.0, "hands over what it got"),
-            (self.orders, "gives orders"),
+            (self.sends_commands, "gives orders"),
             (self.changes_fitness, "is fit now and then"),
             (self.follows_streams, "follows views, events and health"),
         ];
         for (_, other) in others.into_iter().filter(|(is, _)| *is) {
-            told.push_str(", ");
-            told.push_str(other);
+            text.push_str(", ");
+            text.push_str(other);
         }
-        told
+        text
     }
 
-    /// Whether nothing that it does ends a leadership.
+    /// Whether this user never causes a leadership to end.
     fn is_quiet(&self) -> bool {
         self.work.is_some_and(WorkKind::lasts)
             && !self.campaigns
-            && !self.orders
+            && !self.sends_commands
             && !self.changes_fitness
     }
 }
@@ -148,7 +144,7 @@ pub(super) struct Options {
     pub(super) usage: Vec<Usage>,
     /// Whether there is another node, which may be added and removed.
     pub(super) spare: bool,
-    /// Whether that node joins by itself, and is removed when it is silent.
+    /// Whether the spare node is admitted automatically, and removed when it is silent.
     pub(super) admits: bool,
     pub(super) drain_limit: Duration,
     pub(super) elected: bool,
@@ -159,25 +155,25 @@ pub(super) struct Options {
     /// The probability that a future of the library is dropped at some poll.
     pub(super) cancellation: f64,
     pub(super) observer_panics: bool,
-    /// How long an observer takes over each event.
+    /// The time for which an observer blocks at each event.
     pub(super) observer_takes: Duration,
     /// The probability that an observer blocks its thread at an event.
     pub(super) observer_blocks: f64,
     pub(super) propagator_panics: bool,
-    /// Whether telemetry observes, as users have it.
+    /// Whether the span recorder is attached.
     pub(super) telemetry: bool,
     /// The probability that a call of the transport panics.
     pub(super) transport_panics: f64,
     pub(super) disk_hangs: f64,
     pub(super) disk_fails: f64,
     pub(super) disk_panics: f64,
-    /// How long a poll of the driver takes.
+    /// The virtual time that a poll of the driver takes.
     pub(super) poll_time: Duration,
     pub(super) clocks: bool,
     /// The driver is a task of the user's runtime.
     pub(super) on_current_runtime: bool,
-    /// How much later the first fault comes. Leaders learn meanwhile how quick heartbeats can be.
-    pub(super) peace: Duration,
+    /// An extra delay before the first fault, in which the leader shortens its heartbeat interval.
+    pub(super) warm_up: Duration,
     /// Set in the seeds in which work fails, finishes or hangs, and users do nothing else. A member
     /// without work is a witness there.
     pub(super) work_timeout: Option<Duration>,
@@ -211,7 +207,7 @@ impl Options {
             poll_time: Duration::ZERO,
             clocks: true,
             on_current_runtime: false,
-            peace: Duration::ZERO,
+            warm_up: Duration::ZERO,
             work_timeout: None,
             changes_timing: false,
         }
@@ -279,14 +275,14 @@ impl Options {
             clocks: rng.chance(0.6),
             on_current_runtime: rng.chance(0.15),
             admits: rng.chance(0.5),
-            peace: Duration::from_secs([0, 0, 0, 12][rng.index(4)]),
+            warm_up: Duration::from_secs([0, 0, 0, 12][rng.index(4)]),
             work_timeout: None,
             changes_timing: false,
         }
     }
 
-    /// For a run with an operator, on so many hosts. Work lasts and every fault ends, so that the
-    /// operator can wait for work to resume.
+    /// Options for a run with an operator on `hosts` hosts. Work runs indefinitely and every fault
+    /// ends, so that the operator can wait for work to resume.
     pub(super) fn operated(seed: u64, members: usize, hosts: usize) -> Options {
         let drawn = Options::draw(seed);
         let mut rng = Rng::stream(seed, "operated work");
@@ -304,14 +300,14 @@ impl Options {
         }
     }
 
-    /// Whether nobody but faults changes who leads.
+    /// Whether only injected faults can change the leader.
     pub(super) fn is_quiet(&self) -> bool {
         !self.spare
             && self.cancellation == 0.0
             && self.usage.iter().take(self.members).all(Usage::is_quiet)
     }
 
-    /// What a shrinker can drop, one by one.
+    /// Simplifications of the options, which the shrinker tries one by one.
     pub(super) const WITHOUT: &[fn(&mut Options)] = &[
         |options| options.spare = false,
         |options| options.admits = false,
@@ -330,16 +326,16 @@ impl Options {
         |options| options.poll_time = Duration::ZERO,
         |options| options.clocks = false,
         |options| options.on_current_runtime = false,
-        |options| options.peace = Duration::ZERO,
+        |options| options.warm_up = Duration::ZERO,
         |options| options.elected = false,
         |options| options.delay = (Duration::from_micros(100), Duration::from_micros(101)),
     ];
 
-    /// How a user can become simpler, from the simplest.
+    /// Simplifications of a user, the most drastic first.
     pub(super) const SIMPLER: &[fn(&mut Usage)] = &[
         |usage| *usage = Usage { work: None, again: true, ..Usage::SIMPLE },
         |usage| *usage = Usage::SIMPLE,
-        |usage| usage.orders = false,
+        |usage| usage.sends_commands = false,
         |usage| usage.campaigns = false,
         |usage| usage.hands_over = 0.0,
         |usage| usage.changes_fitness = false,
@@ -349,23 +345,23 @@ impl Options {
         |usage| usage.again = true,
     ];
 
-    /// The options in sentences.
-    pub(super) fn tell(&self) -> Vec<String> {
+    /// Describes the options, one sentence per entry.
+    pub(super) fn describe(&self) -> Vec<String> {
         let share = |share: f64, what: &str| {
             (share > 0.0).then(|| format!("{:.2} % of {what}", share * 100.0))
         };
         let has = |is: bool, what: &str| is.then(|| what.to_owned());
-        let mut told =
+        let mut text =
             vec![format!("{} members; work may take {:?} to end", self.members, self.drain_limit)];
         let count = self.members + usize::from(self.spare);
-        told.extend(
+        text.extend(
             self.usage
                 .iter()
                 .take(count)
                 .enumerate()
-                .map(|(at, usage)| format!("member {at}{}", usage.tell())),
+                .map(|(at, usage)| format!("member {at}{}", usage.describe())),
         );
-        told.extend(
+        text.extend(
             [
                 has(self.spare, "one more node may be added and removed"),
                 has(
@@ -392,12 +388,15 @@ impl Options {
                     .then(|| format!("each turn of a driver takes {:?}", self.poll_time)),
                 has(self.clocks, "clocks run fast and slow"),
                 has(self.on_current_runtime, "drivers run on the runtimes of their users"),
-                has(!self.peace.is_zero(), "leaders had time to learn how quick heartbeats can be"),
+                has(
+                    !self.warm_up.is_zero(),
+                    "leaders had time to learn how quick heartbeats can be",
+                ),
             ]
             .into_iter()
             .flatten(),
         );
-        told
+        text
     }
 }
 
@@ -407,7 +406,7 @@ impl Usage {
         again: true,
         campaigns: false,
         hands_over: 0.0,
-        orders: false,
+        sends_commands: false,
         changes_fitness: false,
         follows_streams: false,
     };

@@ -33,17 +33,17 @@ use crate::sim::rng::Rng;
 use crate::transport::memory::MemoryNetwork;
 use crate::types::{GroupId, NodeId, Time};
 
-/// A run takes no more polls than this: a loop without end is a failure.
+/// The limit on polls in a run, which turns an endless loop into a failure.
 const POLLS_MAX: u64 = 3_000_000;
 
-/// What a run is drawn from, beside its seed.
+/// The inputs of a run besides its seed.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Plan {
     pub(super) options: Options,
     pub(super) faults: Vec<Fault>,
-    /// For how long there are faults.
+    /// The length of the phase with faults.
     pub(super) length: Duration,
-    /// What an operator does meanwhile, if there is one.
+    /// The operator's actions, if the run has an operator.
     pub(super) schedule: Option<Schedule>,
 }
 
@@ -54,12 +54,12 @@ impl Plan {
         Plan { options, faults, length, schedule: None }
     }
 
-    /// With an operator, who alone decides when a disk is lost.
+    /// A plan with an operator. It has no floods, and only the operator wipes disks.
     pub(super) fn operated(seed: u64) -> Plan {
         let (schedule, members) = Schedule::draw(seed);
         let hosts = Operator::names(&schedule, members).len();
         let options = Options::operated(seed, members, hosts);
-        // Faults are drawn for every host: they hit those that are members by then.
+        // Generate faults for all hosts. Each is mapped to a current member when it is due.
         let everybody = Options { members: hosts, ..options.clone() };
         let (mut faults, length) = faults::draw(seed, &everybody, &Timing::default());
         faults
@@ -96,23 +96,22 @@ pub(super) struct Simulation {
     timing: Timing,
     network: MemoryNetwork,
     traffic: Arc<Mutex<Traffic>>,
-    /// Whether observers that may block do.
+    /// Whether blocking observers are enabled.
     blocks: Arc<AtomicBool>,
     /// The first members, and then the nodes that may join them.
     names: Arc<Vec<NodeId>>,
-    /// Which of them are expected to take part. Only an operator changes that.
+    /// The indices of the expected members. Only an operator changes them.
     members: Vec<usize>,
     operator: Option<Operator>,
     disks: Vec<Disk>,
     clocks: Vec<Clock>,
     processes: Vec<Option<Process>>,
-    back: Vec<Option<Time>>,
+    restart_at: Vec<Option<Time>>,
     cuts: Vec<(Time, usize, usize)>,
     checker: Checker,
-    /// Faults are over.
-    after: bool,
+    faults_over: bool,
     polls_max: u64,
-    /// `None` for what an elector does by default.
+    /// `None` for the elector's default.
     pub(super) fastest_heartbeat: Option<Duration>,
 }
 
@@ -148,7 +147,7 @@ impl Simulation {
             hang: timing.election_timeout_min * 8,
             fails: options.disk_fails,
             panics: options.disk_panics,
-            ..DiskOptions::well()
+            ..DiskOptions::healthy()
         };
         let disk = |at| {
             let disk = Disk::new(Rng::stream(seed, &format!("disk {at}")), plan.schedule.is_some());
@@ -169,10 +168,10 @@ impl Simulation {
             disks: (0..count).map(disk).collect(),
             clocks: clocks.collect(),
             processes: vec![None; count],
-            back: vec![None; count],
+            restart_at: vec![None; count],
             cuts: Vec::new(),
             checker: Checker::new(count),
-            after: false,
+            faults_over: false,
             polls_max: POLLS_MAX,
             fastest_heartbeat: None,
             executor,
@@ -194,27 +193,26 @@ impl Simulation {
         for at in 0..self.names.len() {
             self.start(at);
         }
-        self.run(self.timeouts(8) + self.plan.options.peace);
+        self.run(self.timeouts(8) + self.plan.options.warm_up);
         let begin = self.executor.now();
         for fault in std::mem::take(&mut self.plan.faults) {
-            self.pass(begin + fault.at);
+            self.run_until(begin + fault.at);
             if self.history.violation().is_some() {
                 return;
             }
             self.inject(&fault);
         }
-        self.pass(begin + self.plan.length);
+        self.run_until(begin + self.plan.length);
         self.end_faults();
         self.run(self.timeouts(20));
-        self.expect_sound_work_to_run();
+        self.check_good_work_runs();
         if self.history.violation().is_none() {
-            self.checker.settled(&self.snapshot());
-            self.shut_down();
+            self.checker.check_settled(&self.snapshot());
+            self.shut_down_all();
         }
     }
 
-    /// V5: without faults a leader keeps its lease, though its loop is late by up to
-    /// [`LATENESS_MAX`].
+    /// V5: without faults a leader keeps its lease, even if its loop is [`LATENESS_MAX`] late.
     pub(super) fn simulate_without_faults(&mut self) {
         for at in 0..self.names.len() {
             self.start(at);
@@ -236,10 +234,8 @@ impl Simulation {
             )
         });
         if given != 1 || !works {
-            self.history.report(
-                "V5",
-                format!("{given} leaderships although nothing was wrong; work runs: {works}"),
-            );
+            self.history
+                .report("V5", format!("{given} leaderships without any fault; work runs: {works}"));
         }
     }
 
@@ -248,7 +244,7 @@ impl Simulation {
         let Some(disk) = self.disks[at].open(&self.executor) else { return };
         self.starts += 1;
         self.history.forget(at);
-        lock(&self.traffic).led.remove(&self.names[at]);
+        lock(&self.traffic).contacted.remove(&self.names[at]);
         let (start_id, options) = (self.starts, &self.plan.options);
         let rng = |what: &str| Rng::stream(self.seed, &format!("{what} of life {start_id}"));
         let machine = Machine::new(&self.executor, self.clocks[at].clone(), rng("chance"));
@@ -302,14 +298,14 @@ impl Simulation {
             Some(fastest) => builder.fastest_heartbeat(fastest),
             None => builder,
         };
-        let builder = self.watched(builder, &process, &rng);
+        let builder = self.with_observers(builder, &process, &rng);
         self.executor
             .spawn(machine.user, Box::pin(process.clone().start(builder, options.poll_time)));
         self.history.note(&self.names[at], "starts");
         self.processes[at] = Some(process);
     }
 
-    /// Adds who the members are, and who may join them.
+    /// Configures the members, and the automatic admission of the spare node.
     fn with_members(&self, builder: ElectorBuilder, at: usize) -> ElectorBuilder {
         if let Some(operator) = &self.operator {
             return operator.configure(builder, at, &self.names);
@@ -328,14 +324,14 @@ impl Simulation {
     }
 
     /// Adds the observers, the propagator and telemetry.
-    fn watched(
+    fn with_observers(
         &self,
         builder: ElectorBuilder,
         process: &Process,
         rng: &dyn Fn(&str) -> Rng,
     ) -> ElectorBuilder {
         let options = &self.plan.options;
-        let witness = self.history.clone();
+        let main_history = self.history.clone();
         let others: Vec<_> = process
             .others
             .iter()
@@ -343,9 +339,9 @@ impl Simulation {
             .collect();
         let mut builder = builder.observer(move |event: &Event| {
             let Some((_, own)) = others.iter().find(|(group, _)| *group == event.who.group) else {
-                return witness.event(event);
+                return main_history.event(event);
             };
-            witness.log_event(event);
+            main_history.log_event(event);
             own.event(event);
         });
         let mut panicking = rng("fragile");
@@ -367,7 +363,7 @@ impl Simulation {
         }
         #[cfg(feature = "telemetry")]
         if options.telemetry {
-            builder = builder.telemetry(folds());
+            builder = builder.telemetry(spans());
         }
         if options.propagator_panics {
             builder.propagator(PanickingObserver(panicking.below(100)))
@@ -386,7 +382,6 @@ impl Simulation {
         self.disks[at].kill(self.executor.now());
     }
 
-    /// Ends all faults.
     fn end_faults(&mut self) {
         self.cuts.clear();
         self.network.heal_all();
@@ -394,16 +389,16 @@ impl Simulation {
         self.plan.options.loss = 0.0;
         self.blocks.store(false, Ordering::Relaxed);
         for at in 0..self.names.len() {
-            self.disks[at].set_options(DiskOptions::well());
+            self.disks[at].set_options(DiskOptions::healthy());
             if let Some(process) = &self.processes[at] {
-                for lane in process.machine.threads().into_iter().chain([process.machine.user]) {
+                for lane in process.machine.lanes() {
                     self.executor.resume(lane);
                 }
             }
-            self.back[at] = None;
+            self.restart_at[at] = None;
             self.restart(at);
         }
-        self.after = true;
+        self.faults_over = true;
     }
 
     /// Starts a process at `at` unless one is alive there, and kills what is left of a stopped one.
@@ -414,10 +409,10 @@ impl Simulation {
         self.start(at);
     }
 
-    /// All members shut down, and leave nothing behind.
-    fn shut_down(&mut self) {
+    /// Shuts all members down, and checks that they leave no task or listener behind.
+    fn shut_down_all(&mut self) {
         for at in 0..self.names.len() {
-            self.leave(at);
+            self.shut_down(at);
         }
         self.run(self.shutdown_bound());
         self.processes.iter().flatten().for_each(Process::release);
@@ -432,10 +427,10 @@ impl Simulation {
             {
                 self.history.report(
                     "start",
-                    format!("member {} was given up in its start, and listens", process.at),
+                    format!("member {} still listens after its start was cancelled", process.at),
                 );
             }
-            let threads = process.machine.threads().into_iter().chain([process.machine.user]);
+            let threads = process.machine.lanes();
             if let Some(lane) = threads.into_iter().find(|lane| self.executor.tasks(*lane) > 0) {
                 let text = format!(
                     "member {} left tasks on its thread {}",
@@ -447,15 +442,15 @@ impl Simulation {
         }
     }
 
-    /// How long a shutdown may take.
+    /// The time limit of a shutdown.
     fn shutdown_bound(&self) -> Duration {
         self.plan.options.drain_limit
             + self.timing.election_timeout_max * 2
             + Duration::from_secs(5)
     }
 
-    /// A member shuts down, and leaves nothing behind but what hangs.
-    fn leave(&self, at: usize) {
+    /// Starts a member's shutdown. It must release its listener, and its disk unless that hangs.
+    fn shut_down(&self, at: usize) {
         let Some(process) = self.processes[at].clone() else { return };
         let (disk, network, name, executor) = (
             self.disks[at].clone(),
@@ -464,7 +459,7 @@ impl Simulation {
             self.executor.clone(),
         );
         let (machine, user) = (process.machine.clone(), process.machine.user);
-        let is_left = move || {
+        let leftovers = move || {
             let hangs = machine.thread_named(WRITER).is_some_and(|lane| executor.is_stalled(lane));
             let left = [
                 (disk.is_held(executor.now()) && !hangs, "the lock of its disk"),
@@ -472,21 +467,21 @@ impl Simulation {
             ];
             left.into_iter().filter_map(|(left, what)| left.then_some(what)).collect()
         };
-        self.executor.spawn(user, Box::pin(process.leave(self.shutdown_bound(), is_left)));
+        self.executor.spawn(user, Box::pin(process.shut_down(self.shutdown_bound(), leftovers)));
     }
 
-    /// Runs for so long, or until a property does not hold.
+    /// Runs for `length` of virtual time, or until a violation.
     fn run(&mut self, length: Duration) {
         let end = self.executor.now() + length;
         loop {
             match self.executor.step() {
                 Step::Polled if self.executor.polls() > self.polls_max => {
-                    return self.history.report("V10", format!("takes {POLLS_MAX} polls"));
+                    return self.history.report("V10", format!("livelock: {POLLS_MAX} polls"));
                 }
                 Step::Polled => {}
                 Step::Idle(next) => {
                     let next = next.min(end);
-                    self.rest(next);
+                    self.on_idle(next);
                     if self.executor.now() >= end || self.history.violation().is_some() {
                         return;
                     }
@@ -496,9 +491,9 @@ impl Simulation {
         }
     }
 
-    fn rest(&mut self, until: Time) {
+    fn on_idle(&mut self, until: Time) {
         let mut checker = std::mem::take(&mut self.checker);
-        checker.rest(&self.snapshot(), until);
+        checker.on_idle(&self.snapshot(), until);
         self.checker = checker;
     }
 
@@ -513,17 +508,17 @@ impl Simulation {
             traffic: &self.traffic,
             names: &self.names,
             members: &self.members,
-            after: self.after,
+            faults_over: self.faults_over,
             watches_progress: self.plan.options.work_timeout.is_some(),
             quiet: self.plan.options.is_quiet(),
-            calm: self.plan.options.loss == 0.0
+            links_ok: self.plan.options.loss == 0.0
                 && !self.plan.options.changes_timing
                 && self.cuts.is_empty()
                 && self.operator.as_ref().is_none_or(|operator| operator.busy.is_none()),
         }
     }
 
-    /// Nothing of a run outlives it.
+    /// Kills all processes, so that no task outlives the run.
     pub(super) fn end(&mut self) {
         for at in 0..self.names.len() {
             self.kill(at);
@@ -531,9 +526,9 @@ impl Simulation {
     }
 }
 
-/// What users attach, without anybody who collects it.
+/// A span recorder with a fixed wall clock, whose spans are not collected.
 #[cfg(feature = "telemetry")]
-fn folds() -> crate::telemetry::Spans {
+fn spans() -> crate::telemetry::Spans {
     use crate::clock::Anchor;
     use std::time::SystemTime;
     crate::telemetry::Spans::builder()

@@ -1,4 +1,4 @@
-//! The users of the library: one process each, with what they do with it.
+//! The simulated applications (*users*): one process each, with the tasks that call its elector.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -23,7 +23,7 @@ use crate::node::MembershipRefused;
 use crate::sim::rng::Rng;
 use crate::types::{GroupId, NodeId};
 
-/// A process with an elector. Clones are the same one.
+/// A shared handle to a process with an elector.
 #[derive(Debug, Clone)]
 pub(super) struct Process {
     pub(super) at: usize,
@@ -40,10 +40,10 @@ pub(super) struct Process {
     pub(super) drain_limit: Duration,
     /// The probability that a future is dropped before it completes.
     pub(super) cancellation: f64,
-    /// Its start was cancelled.
+    /// Whether its start was cancelled.
     pub(super) abandoned: Arc<AtomicBool>,
     pub(super) members: Arc<Vec<NodeId>>,
-    /// Which start of any process it was.
+    /// The number of this start, counted over all hosts.
     pub(super) start_id: usize,
     pub(super) responders: Responders,
     /// The group of `elector` and `history`.
@@ -57,7 +57,7 @@ impl Process {
         lock(&self.elector).clone()
     }
 
-    /// Gives a process that has not started these groups beside its own.
+    /// Adds these groups to a process that has not started yet.
     pub(super) fn with_groups(self, groups: Vec<(GroupId, History)>) -> Process {
         let other = |(group, history): (GroupId, History)| {
             history.forget(self.at);
@@ -77,8 +77,8 @@ impl Process {
         self.groups().for_each(|process| *lock(&process.elector) = None);
     }
 
-    /// A call of the library that has to return within `bound`, unless it is cancelled.
-    async fn ask<T>(
+    /// Makes a library call that must return within `bound`. `None` if it was cancelled at random.
+    async fn call<T>(
         &self,
         what: &'static str,
         bound: Duration,
@@ -98,7 +98,7 @@ impl Process {
         sleep.await;
     }
 
-    fn span(&self, most: u32) -> Duration {
+    fn random_duration(&self, most: u32) -> Duration {
         lock(&self.rng).between((self.timeout / 20, self.timeout * most))
     }
 
@@ -110,7 +110,7 @@ impl Process {
         lock(&self.rng).index(len)
     }
 
-    /// Starts its elector, and what uses it.
+    /// Starts the elector and the user's tasks.
     pub(super) async fn start(self, builder: ElectorBuilder, poll_time: Duration) {
         let start = async {
             if self.others.is_empty() {
@@ -133,27 +133,23 @@ impl Process {
 
     fn spawn_users(&self) {
         if self.usage.work.is_some() {
-            let own = self.clone();
-            self.spawn(async move { own.contend().await });
+            self.spawn(self.clone().contend());
         }
         if self.usage.campaigns {
-            let own = self.clone();
-            self.spawn(async move { own.campaign().await });
+            self.spawn(self.clone().campaign());
         }
-        if self.usage.orders {
-            let own = self.clone();
-            self.spawn(async move { own.give_orders().await });
+        if self.usage.sends_commands {
+            self.spawn(self.clone().send_commands());
         }
         if self.usage.changes_fitness {
-            let own = self.clone();
-            self.spawn(async move { own.change_fitness().await });
+            self.spawn(self.clone().change_fitness());
         }
         if self.usage.follows_streams {
             self.follow_streams();
         }
     }
 
-    /// Streams that end with the member.
+    /// Reads the elector's streams, which must end when the member stops.
     fn follow_streams(&self) {
         let Some(elector) = self.elector() else { return };
         let (mut views, mut events, mut health) =
@@ -177,7 +173,7 @@ impl Process {
             if matches!(result, Some(Err(LeadError::Stopped))) || !self.usage.again {
                 return;
             }
-            self.sleep(self.span(2)).await;
+            self.sleep(self.random_duration(2)).await;
         }
     }
 
@@ -188,15 +184,18 @@ impl Process {
             WorkKind::Watches | WorkKind::Asks => {
                 while !token.is_cancelled() {
                     self.history.act(self.at, &lead);
-                    let pace =
-                        if kind == WorkKind::Asks { self.timeout / 100 } else { self.span(1) };
+                    let pace = if kind == WorkKind::Asks {
+                        self.timeout / 100
+                    } else {
+                        self.random_duration(1)
+                    };
                     tokio::select! {
                         biased;
                         () = token.cancelled() => {}
                         () = self.sleep(pace) => {}
                     }
                 }
-                self.sleep(self.span(1) / 4).await;
+                self.sleep(self.random_duration(1) / 4).await;
             }
             WorkKind::Children => self.wait_for_children(&lead).await,
             WorkKind::Keeps => {
@@ -223,7 +222,7 @@ impl Process {
             WorkKind::Blocks => loop {
                 self.act_for(&lead, 1).await;
                 if self.chance(0.2) {
-                    self.executor.stall(self.machine.user, self.span(3));
+                    self.executor.stall(self.machine.user, self.random_duration(3));
                 }
             },
             WorkKind::Ignores => loop {
@@ -236,24 +235,24 @@ impl Process {
             WorkKind::Verifies => {
                 while !token.is_cancelled()
                     && !matches!(
-                        self.ask("verify", self.timeout * 4, lead.verify()).await,
+                        self.call("verify", self.timeout * 4, lead.verify()).await,
                         Some(Err(_))
                     )
                 {
                     self.history.act(self.at, &lead);
-                    self.sleep(self.span(1)).await;
+                    self.sleep(self.random_duration(1)).await;
                 }
             }
         }
         Ok(())
     }
 
-    /// Acts for a while, whatever its token says.
+    /// Acts for up to `most` election timeouts, ignoring cancellation.
     async fn act_for(&self, lead: &Leadership, most: u32) {
-        let end = self.machine.now() + self.span(most);
+        let end = self.machine.now() + self.random_duration(most);
         while self.machine.now() < end {
             self.history.act(self.at, lead);
-            self.sleep(self.span(1) / 2).await;
+            self.sleep(self.random_duration(1) / 2).await;
         }
     }
 
@@ -264,7 +263,7 @@ impl Process {
             let (own, lead) = (self.clone(), lead.clone());
             self.spawn(async move {
                 while own.history.act(own.at, &lead) {
-                    own.sleep(own.span(1)).await;
+                    own.sleep(own.random_duration(1)).await;
                 }
                 let _ = done.send(());
             });
@@ -278,20 +277,20 @@ impl Process {
 
     async fn give_up_inside(&self, kind: WorkKind, lead: &Leadership) {
         let Some(elector) = self.elector() else { return };
-        // The call waits for the very work that waits for it, and must say so at once. A transfer
-        // may first be called off, if the successor does not catch up.
+        // The call would wait for the work that awaits it, so it must return at once instead. A
+        // transfer may first be cancelled, if the successor does not catch up.
         let bound = self.timeout * 4;
         match kind {
-            WorkKind::Resigns => drop(self.ask("resign inside", bound, elector.resign()).await),
-            WorkKind::Leaves => drop(self.ask("shutdown inside", bound, elector.shutdown()).await),
+            WorkKind::Resigns => drop(self.call("resign inside", bound, elector.resign()).await),
+            WorkKind::Leaves => drop(self.call("shutdown inside", bound, elector.shutdown()).await),
             _ if self.chance(0.5) => {
-                drop(self.ask("transfer inside", bound, elector.transfer_to(None)).await);
+                drop(self.call("transfer inside", bound, elector.transfer_to(None)).await);
             }
-            _ => drop(self.ask("lead transfer inside", bound, lead.transfer_to(None)).await),
+            _ => drop(self.call("lead transfer inside", bound, lead.transfer_to(None)).await),
         }
     }
 
-    /// Waits by `campaign`, and keeps the leadership until it is lost or has had its time.
+    /// Calls `campaign` in a loop, and keeps each leadership until it is lost or for a random time.
     async fn campaign(self) {
         loop {
             let Some(elector) = self.elector() else { return };
@@ -302,53 +301,53 @@ impl Process {
                 Some(Err(_)) => return,
                 Some(Ok(lead)) => {
                     let runs = self.history.begin(self.at, self.machine.user, &lead);
-                    let until = self.machine.now() + self.span(20);
+                    let until = self.machine.now() + self.random_duration(20);
                     if self.chance(self.usage.hands_over) {
-                        // Nothing ends this wait when the leadership is lost: no act meanwhile.
+                        // Losing the leadership does not end this wait, so it counts as not acting.
                         runs.acts(false);
-                        self.sleep(self.span(4)).await;
+                        self.sleep(self.random_duration(4)).await;
                         let bound = self.drain_limit + self.timeout * 8;
-                        self.ask("lead transfer", bound, lead.transfer_to(None)).await;
+                        self.call("lead transfer", bound, lead.transfer_to(None)).await;
                         runs.acts(true);
                     }
                     while self.history.act(self.at, &lead) && self.machine.now() < until {
                         tokio::select! {
                             biased;
                             _ = lead.lost() => break,
-                            () = self.sleep(self.span(1)) => {}
+                            () = self.sleep(self.random_duration(1)) => {}
                         }
                     }
                 }
             }
             drop(contends);
-            self.sleep(self.span(2)).await;
+            self.sleep(self.random_duration(2)).await;
         }
     }
 
-    /// Gives a random command, again and again.
-    async fn give_orders(self) {
+    /// Sends random commands in a loop.
+    async fn send_commands(self) {
         loop {
-            self.sleep(self.span(8)).await;
+            self.sleep(self.random_duration(8)).await;
             let Some(elector) = self.elector() else { return };
             let bound = self.drain_limit + self.timeout * 8;
             match self.pick(9) {
-                0 => drop(self.ask("resign", bound, elector.resign()).await),
+                0 => drop(self.call("resign", bound, elector.resign()).await),
                 1 => {
                     let to = Some(self.members[self.pick(self.members.len())].clone())
                         .filter(|_| self.chance(0.5));
-                    self.ask("transfer_to", bound, elector.transfer_to(to)).await;
+                    self.call("transfer_to", bound, elector.transfer_to(to)).await;
                 }
-                2 => drop(self.ask("proclaim", bound, elector.proclaim(vec![7; 10])).await),
-                3 => drop(self.ask("collective_state", bound, elector.collective_state()).await),
+                2 => drop(self.call("proclaim", bound, elector.proclaim(vec![7; 10])).await),
+                3 => drop(self.call("collective_state", bound, elector.collective_state()).await),
                 4 => {
                     let kept = lock(&self.kept).last().cloned();
                     if let Some(lead) = kept {
-                        self.ask("verify", bound, lead.verify()).await;
+                        self.call("verify", bound, lead.verify()).await;
                     }
                 }
                 5 => {
                     let Ok(ghost) = NodeId::new("ghost") else { return };
-                    self.ask(
+                    self.call(
                         "add_member",
                         bound + self.timeout * 30,
                         elector.add_member(ghost, "nowhere"),
@@ -357,7 +356,7 @@ impl Process {
                 }
                 6 => {
                     let Ok(ghost) = NodeId::new("ghost") else { return };
-                    self.ask(
+                    self.call(
                         "remove_member",
                         bound + self.timeout * 30,
                         elector.remove_member(ghost),
@@ -370,14 +369,14 @@ impl Process {
         }
     }
 
-    /// Is unfit now and then.
+    /// Toggles the member's fitness at random intervals.
     async fn change_fitness(self) {
         let mut fit = true;
         loop {
-            self.sleep(self.span(12)).await;
+            self.sleep(self.random_duration(12)).await;
             let Some(elector) = self.elector() else { return };
             fit = !fit;
-            // Recorded before it can have an effect, and taken back after it had.
+            // Record "unfit" before it takes effect, and "fit" only afterwards.
             if !fit {
                 self.history.set_fit(self.at, false);
             }
@@ -389,7 +388,11 @@ impl Process {
     }
 
     /// Shuts down, and reports what is left behind.
-    pub(super) async fn leave(self, bound: Duration, is_left: impl Fn() -> Vec<&'static str>) {
+    pub(super) async fn shut_down(
+        self,
+        bound: Duration,
+        leftovers: impl Fn() -> Vec<&'static str>,
+    ) {
         let Some(elector) = self.elector() else { return };
         let _call = self.history.call(self.at, "shutdown", bound);
         for other in self.others.iter().filter_map(Process::elector) {
@@ -399,13 +402,14 @@ impl Process {
             // The cancelled call may have had no effect.
             elector.shutdown().await;
         }
-        for what in is_left() {
-            self.history.report("shutdown", format!("member {} has left, but for {what}", self.at));
+        for what in leftovers() {
+            self.history
+                .report("shutdown", format!("member {} shut down but kept {what}", self.at));
         }
         if elector.health() != Health::Stopped {
             self.history.report(
                 "shutdown",
-                format!("member {} has left, and is {}", self.at, elector.health()),
+                format!("member {} has shut down, but its health is {}", self.at, elector.health()),
             );
         }
     }
@@ -418,9 +422,11 @@ impl Process {
             let Some(elector) = own.elector() else { return };
             match joins {
                 true => {
-                    drop(own.ask("add_member", bound, elector.add_member(node, "somewhere")).await);
+                    drop(
+                        own.call("add_member", bound, elector.add_member(node, "somewhere")).await,
+                    );
                 }
-                false => drop(own.ask("remove_member", bound, elector.remove_member(node)).await),
+                false => drop(own.call("remove_member", bound, elector.remove_member(node)).await),
             }
         });
     }
@@ -449,8 +455,8 @@ impl Process {
         receiver
     }
 
-    /// Polls a future until it completes, or drops it: after some poll, or before it, when an answer
-    /// may be on its way.
+    /// Runs a future, or with probability `cancellation` drops it at a random poll: either after
+    /// that poll, or just before it, when its result may already be waiting.
     async fn or_cancel<T>(&self, future: impl Future<Output = T>) -> Option<T> {
         let most = if self.chance(0.3) { 200 } else { 4 };
         let mut polls =

@@ -1,4 +1,4 @@
-//! Whether what members report is true: readiness, conditions, and who leads.
+//! Checks that members report the truth about their readiness, their conditions and the leader.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use crate::sim::stack::executor::lock;
 use crate::transport::{Health, Unready};
 use crate::types::{NodeId, Term};
 
-/// Conditions that end with the faults. The others are about strangers, or about users.
-const PASSING: &[ConditionKind] = &[
+/// Conditions that must clear when the faults end. The others concern unknown senders or users.
+const TRANSIENT: &[ConditionKind] = &[
     ConditionKind::WaitsForMembers,
     ConditionKind::DiskNotAdmitted,
     ConditionKind::StorageFailed,
@@ -21,43 +21,44 @@ const PASSING: &[ConditionKind] = &[
     ConditionKind::DiskAdmissionImpossible,
 ];
 
-/// What is remembered of one process of a member.
+/// The checker's state for the current process of a member.
 #[derive(Debug, Clone, Default)]
 struct Member {
     start_id: usize,
-    /// The record that its disk held then.
+    /// The record on its disk when the process started.
     started_with: Option<RecordId>,
-    /// It reported that it is ready, and that was checked.
+    /// Whether it has reported ready, which is verified only once.
     ready: bool,
-    /// For how long it has not followed the leader that is there.
-    ignorant: Duration,
-    /// For how long it has known a leader.
+    /// The time for which it has not followed an existing leader.
+    not_following: Duration,
+    /// The time for which it has known a leader.
     led: Duration,
-    /// For how long it has known none.
+    /// The time for which it has known no leader.
     leaderless: Duration,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Claims {
+pub(super) struct ReportChecker {
     members: Vec<Member>,
-    /// Who leads without faults, and for how long.
+    /// The leader since the faults ended, its term, and the time for which it has led.
     steady: Option<(usize, Term, Duration)>,
 }
 
-impl Claims {
-    pub(super) fn new(members: usize) -> Claims {
-        Claims { members: vec![Member::default(); members], steady: None }
+impl ReportChecker {
+    pub(super) fn new(members: usize) -> ReportChecker {
+        ReportChecker { members: vec![Member::default(); members], steady: None }
     }
 
-    pub(super) fn rest(
+    pub(super) fn on_idle(
         &mut self,
         snapshot: &Snapshot<'_>,
-        seen: &[Option<Status>],
-        rest: Duration,
+        statuses: &[Option<Status>],
+        interval: Duration,
     ) {
-        let leader = leader(seen);
+        let leader = leader(statuses);
         for (at, member) in self.members.iter_mut().enumerate() {
-            let Some((process, status)) = snapshot.processes[at].as_ref().zip(seen[at].as_ref())
+            let Some((process, status)) =
+                snapshot.processes[at].as_ref().zip(statuses[at].as_ref())
             else {
                 continue;
             };
@@ -65,79 +66,80 @@ impl Claims {
                 let started_with = snapshot.disks[at].record().map(|(_, record)| record.id);
                 *member = Member { start_id: process.start_id, started_with, ..Member::default() };
             }
-            let Some((view, _)) = &status.says else { continue };
+            let Some((view, _)) = &status.reported else { continue };
             let knows = view.leader.is_some();
-            member.note_readiness(snapshot, at);
+            member.check_readiness(snapshot, at);
             (member.led, member.leaderless) = match knows {
-                _ if !status.fit => (Duration::ZERO, Duration::ZERO),
-                true => (member.led + rest, Duration::ZERO),
-                false => (Duration::ZERO, member.leaderless + rest),
+                _ if !status.unstalled => (Duration::ZERO, Duration::ZERO),
+                true => (member.led + interval, Duration::ZERO),
+                false => (Duration::ZERO, member.leaderless + interval),
             };
-            member.note_silence(snapshot, at, rest);
-            // V6: whoever can reach the leader follows it.
+            member.check_reports_condition(snapshot, at, interval);
+            // V6: a member that can reach the leader follows it.
             let misses = leader.is_some_and(|(leader, term)| {
                 let follows =
                     view.leader.as_ref() == Some(&snapshot.names[leader]) && view.term == term;
                 snapshot.members.contains(&at)
                     && at != leader
-                    && snapshot.calm
-                    && status.fit
+                    && snapshot.links_ok
+                    && status.unstalled
                     && status.serves()
                     && !follows
             });
-            member.ignorant = if misses { member.ignorant + rest } else { Duration::ZERO };
-            if member.ignorant > snapshot.timing.election_timeout_min * 4 {
+            member.not_following =
+                if misses { member.not_following + interval } else { Duration::ZERO };
+            if member.not_following > snapshot.timing.election_timeout_min * 4 {
                 let text = format!(
-                    "member {at} does not follow the leader, in contact, for {:?}",
-                    member.ignorant
+                    "member {at} has not followed the reachable leader for {:?}",
+                    member.not_following
                 );
                 snapshot.history.report("V6", text);
             }
         }
-        self.note_leadership(snapshot, seen, leader, rest);
+        self.check_stable_leader(snapshot, statuses, leader, interval);
     }
 
-    /// V2: a leader is not replaced for no reason.
-    fn note_leadership(
+    /// V2: a leader is not replaced without cause.
+    fn check_stable_leader(
         &mut self,
         snapshot: &Snapshot<'_>,
-        seen: &[Option<Status>],
+        statuses: &[Option<Status>],
         leader: Option<(usize, Term)>,
-        rest: Duration,
+        interval: Duration,
     ) {
-        let well = |status: &Option<Status>| {
-            status.as_ref().is_some_and(|status| status.fit && status.serves())
+        let healthy = |status: &Option<Status>| {
+            status.as_ref().is_some_and(|status| status.unstalled && status.serves())
         };
-        if !snapshot.after
+        if !snapshot.faults_over
             || !snapshot.quiet
-            || !snapshot.calm
-            || !snapshot.members.iter().all(|at| well(&seen[*at]))
+            || !snapshot.links_ok
+            || !snapshot.members.iter().all(|at| healthy(&statuses[*at]))
         {
             self.steady = None;
             return;
         }
         self.steady = match (self.steady, leader) {
             (Some((at, term, lasts)), Some(now)) if (at, term) == now => {
-                Some((at, term, lasts + rest))
+                Some((at, term, lasts + interval))
             }
             (Some((at, term, lasts)), _) if lasts > snapshot.timing.election_timeout_min * 6 => {
                 let text = format!(
-                    "member {at} led term {} for {lasts:?}, and is replaced for no reason",
+                    "member {at} led term {} for {lasts:?}, and is replaced without a fault",
                     term.0
                 );
                 snapshot.history.report("V2", text);
                 None
             }
-            // A leader whose guard was revoked before the faults ended (its disk hung, say) gives
-            // way when its work has had its time.
+            // Skip a leader whose guard was revoked before the faults ended, by a hung disk for
+            // example: it steps down once its work has drained.
             (_, now) => now
                 .filter(|(at, _)| !snapshot.drains(*at))
                 .map(|(at, term)| (at, term, Duration::ZERO)),
         };
     }
 
-    /// After a long time in which nothing was wrong.
-    pub(super) fn settled(&self, snapshot: &Snapshot<'_>) {
+    /// After a long time without faults, every member is ready and has no transient condition.
+    pub(super) fn check_settled(&self, snapshot: &Snapshot<'_>) {
         let processes = snapshot.members.iter().filter_map(|at| snapshot.processes[*at].as_ref());
         let electors: Vec<_> = processes.filter_map(Process::elector).collect();
         if electors.len() < snapshot.members.len()
@@ -150,7 +152,7 @@ impl Claims {
                 continue;
             }
             let readiness = elector.readiness();
-            // The last of all reasons, so that it hides no other.
+            // `WorkPanicked` has the lowest precedence, so ignoring it hides no other reason.
             if readiness.reason.is_some_and(|reason| reason != Unready::WorkPanicked) {
                 let reason = readiness.message.unwrap_or_default();
                 snapshot
@@ -158,7 +160,7 @@ impl Claims {
                     .report("readiness", format!("member {at} is healthy but not ready: {reason}"));
             }
             if let Some(condition) =
-                elector.conditions().iter().find(|condition| PASSING.contains(&condition.kind))
+                elector.conditions().iter().find(|condition| TRANSIENT.contains(&condition.kind))
             {
                 snapshot.history.report(
                     "conditions",
@@ -170,8 +172,8 @@ impl Claims {
 }
 
 impl Member {
-    /// A member that reports that it is ready is.
-    fn note_readiness(&mut self, snapshot: &Snapshot<'_>, at: usize) {
+    /// Verifies the member's first report that it is ready.
+    fn check_readiness(&mut self, snapshot: &Snapshot<'_>, at: usize) {
         if self.ready {
             return;
         }
@@ -180,15 +182,17 @@ impl Member {
             return;
         }
         self.ready = true;
-        if let Some(lacks) = lacks(snapshot, at, self.started_with) {
-            snapshot.history.report("readiness", format!("member {at} reports ready, but {lacks}"));
+        if let Some(reason) = why_unready(snapshot, at, self.started_with) {
+            snapshot
+                .history
+                .report("readiness", format!("member {at} reports ready, but {reason}"));
         }
     }
 
     /// A member without a leader reports a condition after a while.
-    fn note_silence(&mut self, snapshot: &Snapshot<'_>, at: usize, rest: Duration) {
-        let patience = snapshot.timing.election_timeout_max * 12;
-        if self.leaderless <= patience || self.leaderless > patience + rest {
+    fn check_reports_condition(&mut self, snapshot: &Snapshot<'_>, at: usize, interval: Duration) {
+        let bound = snapshot.timing.election_timeout_max * 12;
+        if self.leaderless <= bound || self.leaderless > bound + interval {
             return;
         }
         let elector = snapshot.processes[at].as_ref().and_then(Process::elector);
@@ -204,18 +208,22 @@ impl Member {
     }
 }
 
-/// What a member lacks to be ready, if anything.
-fn lacks(snapshot: &Snapshot<'_>, at: usize, started_with: Option<RecordId>) -> Option<String> {
+/// The reason why the member must not report ready, if there is one.
+fn why_unready(
+    snapshot: &Snapshot<'_>,
+    at: usize,
+    started_with: Option<RecordId>,
+) -> Option<String> {
     let me = &snapshot.names[at];
     // The only voter leads without a heartbeat.
     let alone = snapshot.disks[at].record().is_some_and(|(_, record)| record.voters() == 1);
-    if !alone && !lock(snapshot.traffic).led.contains(me) {
+    if !alone && !lock(snapshot.traffic).contacted.contains(me) {
         return Some("no leader has contacted it since it started".into());
     }
     let Some((disk, _)) = snapshot.disks[at].record() else {
         return Some("its disk holds no record".into());
     };
-    // A quorum of the others may hold it before its own disk does.
+    // A quorum of the others may store the admitting record before this member does.
     let records = snapshot.disks.iter().filter_map(|disk| Some(disk.record()?.1));
     let Some(record) =
         records.filter(|record| record.has_voter(me, disk)).max_by_key(|record| record.id)
@@ -239,7 +247,7 @@ fn lacks(snapshot: &Snapshot<'_>, at: usize, started_with: Option<RecordId>) -> 
             "only {known} disks have ever listed it as a voter; a quorum is {needed}"
         ));
     }
-    // Voters join and leave while it starts: it can only count by the records that it has known.
+    // Voters may change during its start, so accept a quorum of any record that it may have seen.
     let mut known = snapshot.disks[at].records();
     known.extend(lock(snapshot.traffic).records.iter().cloned());
     known.retain(|record| Some(record.id) >= started_with);
@@ -247,20 +255,21 @@ fn lacks(snapshot: &Snapshot<'_>, at: usize, started_with: Option<RecordId>) -> 
     let reached = |voter: &NodeId| voter == me || answered.contains(voter);
     let quorum_reached =
         known.iter().any(|record| voters_that(record, reached) >= quorum(record.voters()));
-    (!quorum_reached).then(|| format!("it has reached no quorum since its start, but {answered:?}"))
+    (!quorum_reached)
+        .then(|| format!("it has reached no quorum since its start: only {answered:?} replied"))
 }
 
 fn voters_that(record: &Record, hold: impl Fn(&NodeId) -> bool) -> usize {
     record.members.iter().filter(|member| member.voter && hold(&member.node)).count()
 }
 
-/// The newest leader, if it is well.
-fn leader(seen: &[Option<Status>]) -> Option<(usize, Term)> {
+/// The serving, unstalled leader with the highest term.
+fn leader(statuses: &[Option<Status>]) -> Option<(usize, Term)> {
     let leads = |(at, status): (usize, &Option<Status>)| {
         let status = status.as_ref()?;
-        let (view, health) = status.says.as_ref()?;
-        (view.role == Role::Leader && *health == Health::Serving && status.fit)
+        let (view, health) = status.reported.as_ref()?;
+        (view.role == Role::Leader && *health == Health::Serving && status.unstalled)
             .then_some((at, view.term))
     };
-    seen.iter().enumerate().filter_map(leads).max_by_key(|(_, term)| *term)
+    statuses.iter().enumerate().filter_map(leads).max_by_key(|(_, term)| *term)
 }

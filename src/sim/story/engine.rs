@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::command::{Change, Command, DiskChange, Inject, Setting};
+use super::command::{Command, DiskChange, Inject, LinkChange, Setting};
 use crate::event::Role;
 use crate::message::{Identity, Request, RequestBody, RequestId};
 use crate::node::{Input, Node};
@@ -14,44 +14,41 @@ use crate::sim::cluster::options::{DiskOptions, FaultOptions, LinkOptions};
 use crate::sim::{Cluster, Death, Detail, Figures};
 use crate::types::{ClusterId, DiskId, Incarnation, NameError, NodeId, Term, Time};
 
-/// The rules that need a stored vote or record. `docs/guarantees.md` excludes them for volatile
-/// storage.
-const FORGOTTEN: [&str; 10] = ["S1", "S2", "S4", "L1", "L2", "L3", "L5", "D2", "F1", "A1"];
+/// The rules that need a stored vote or record, which volatile storage does not guarantee.
+const VOLATILE_EXEMPT: [&str; 10] = ["S1", "S2", "S4", "L1", "L2", "L3", "L5", "D2", "F1", "A1"];
 
-/// A cluster, and what must be remembered between two commands.
+/// A cluster, and the state that is kept between commands.
 #[derive(Debug)]
-pub(crate) struct Stage {
+pub(crate) struct Engine {
     pub(crate) cluster: Cluster,
-    /// The smallest election timeout: the unit of everything.
+    /// The minimum election timeout, the unit of all limits.
     pub(crate) et: Duration,
-    /// How many machines are members of the first record; the others are spares.
+    /// The number of bootstrap members. The other hosts are spares.
     pub(crate) founders: usize,
     pub(crate) figures: Figures,
-    /// Disks that were lost.
+    /// The number of disks that were lost.
     pub(crate) losses: usize,
-    /// Machines on which an older image was put back, and the disk that it is of.
+    /// The hosts on which a backup was restored, with its disk id.
     pub(super) restored: BTreeMap<usize, DiskId>,
     injected: u64,
-    /// The nodes that were told to shut down.
     leaving: BTreeSet<usize>,
-    /// Whether a committed record has listed the disks of all founders.
-    founded: bool,
-    /// Since when there have been no new faults.
+    /// Whether the disks of all bootstrap members have been admitted.
+    bootstrapped: bool,
+    /// The time of the last `calm`.
     pub(super) calm_since: Option<Time>,
-    /// When a link was last changed.
     pub(super) links_changed: Time,
-    /// Whether a leader has come since the last disturbance.
+    /// Whether a leader was confirmed since the last command that could disturb it.
     pub(super) settled: bool,
-    /// Who led at the mark, if a leader had come by then.
+    /// The leaders and their terms at the mark, if the cluster was `settled` then.
     pub(super) marked: Option<Vec<(usize, Term)>>,
 }
 
-impl Stage {
-    /// An empty stage: nothing runs yet.
+impl Engine {
+    /// Creates the cluster, with no process running.
     ///
     /// # Errors
-    /// [`NameError`]: a name cannot be used.
-    pub(crate) fn new(setting: &Setting, detail: Detail) -> Result<Stage, NameError> {
+    /// [`NameError`] if the name of a node or a cluster is invalid.
+    pub(crate) fn new(setting: &Setting, detail: Detail) -> Result<Engine, NameError> {
         let founders = setting.founders();
         let mut cluster = Cluster::with_founders(
             setting.seed,
@@ -77,9 +74,9 @@ impl Stage {
             }
         }
         if setting.volatile {
-            cluster.checker().exempt(&FORGOTTEN);
+            cluster.checker().exempt(&VOLATILE_EXEMPT);
         }
-        Ok(Stage {
+        Ok(Engine {
             et: setting.timing.election_timeout_min,
             founders,
             figures: Figures::default(),
@@ -87,7 +84,7 @@ impl Stage {
             restored: BTreeMap::new(),
             injected: 0,
             leaving: BTreeSet::new(),
-            founded: false,
+            bootstrapped: false,
             calm_since: None,
             links_changed: cluster.now(),
             settled: false,
@@ -96,7 +93,7 @@ impl Stage {
         })
     }
 
-    /// Executes one command. Conditions and expectations are for the teller.
+    /// Executes one command. `run until`, `expect` and `show` are left to the runner.
     // tidy: a table, one arm for each command
     pub(crate) fn execute(&mut self, command: &Command) {
         let disturbs = !matches!(command, Command::Run(_) | Command::Require(_) | Command::Mark);
@@ -118,20 +115,20 @@ impl Stage {
                 }
             }
             Command::Pause(at, duration) => cluster.pause(*at, *duration),
-            Command::Tell(at, input) => {
+            Command::Input(at, input) => {
                 if matches!(input, Input::Shutdown) {
                     self.leaving.insert(*at);
                 }
                 cluster.input(*at, input.clone());
             }
-            Command::Links(ways, change) => {
+            Command::Links(edges, change) => {
                 self.links_changed = cluster.now();
-                for (from, to) in ways {
+                for (from, to) in edges {
                     change_link(cluster.link(*from, *to), change);
                 }
             }
-            Command::Reset(ways) => ways.iter().for_each(|(from, to)| cluster.reset(*from, *to)),
-            Command::Refuse(ways) => ways.iter().for_each(|(from, to)| self.refuse(*from, *to)),
+            Command::Reset(edges) => edges.iter().for_each(|(from, to)| cluster.reset(*from, *to)),
+            Command::Refuse(edges) => edges.iter().for_each(|(from, to)| self.refuse(*from, *to)),
             Command::Disk(nodes, change) => {
                 nodes.iter().for_each(|at| change_disk(cluster.disk(*at), change));
             }
@@ -151,8 +148,7 @@ impl Stage {
         }
     }
 
-    /// Whether a property did not hold.
-    pub(crate) fn is_broken(&self) -> bool {
+    pub(crate) fn has_violation(&self) -> bool {
         self.cluster.violation().is_some()
     }
 
@@ -161,32 +157,30 @@ impl Stage {
         self.cluster.node(at).filter(|node| node.role() == Role::Leader).map(Node::term)
     }
 
-    /// Who leads, in which term.
+    /// All leaders, with their terms.
     pub(crate) fn leaders(&self) -> Vec<(usize, Term)> {
         (0..self.cluster.len()).filter_map(|at| self.leads(at).map(|term| (at, term))).collect()
     }
 
-    /// Who was told to leave, and has not started since.
+    /// Whether the node was told to shut down since the last `calm`.
     pub(crate) fn is_leaving(&self, at: usize) -> bool {
         self.leaving.contains(&at)
     }
 
-    /// D2 and D4: a disk may be lost once the cluster is founded, and while the others still
-    /// suffice to name it.
+    /// D2 and D4: wipes the disk only after bootstrap, and if a quorum remains to admit a new one.
     fn lose(&mut self, at: usize) {
         let cluster = &self.cluster;
-        let named =
-            |at: usize| cluster.durable(at).is_some_and(|state| state.votes_above.is_some());
-        self.founded |= (0..self.founders).all(named);
+        let admitted = |at: usize| cluster.is_admitted(at);
+        self.bootstrapped |= (0..self.founders).all(admitted);
         let (own, machines) = (cluster.name(at), 0..cluster.len());
-        let bears = |voters: &BTreeSet<NodeId>| {
+        let tolerates_loss = |voters: &BTreeSet<NodeId>| {
             let others = machines
                 .clone()
                 .filter(|other| *other != at && voters.contains(cluster.name(*other)));
-            let lost = others.filter(|other| !named(*other)).count();
+            let lost = others.filter(|other| !admitted(*other)).count();
             !voters.contains(own) || lost < voters.len() - majority(voters.len())
         };
-        if self.founded && self.memberships().iter().all(bears) {
+        if self.bootstrapped && self.memberships().iter().all(tolerates_loss) {
             self.cluster.wipe(at);
             self.losses += 1;
         }
@@ -194,15 +188,12 @@ impl Stage {
 
     fn refuse(&mut self, from: usize, to: usize) {
         // With `trust refused` a refusal proves a death: a false one would break the rules.
-        if self.cluster.config(from).trust_connection_refused {
-            return;
+        if !self.cluster.config(from).trust_connection_refused {
+            self.cluster.refuse(from, to);
         }
-        let peer = self.cluster.name(to).clone();
-        self.cluster.input(from, Input::PeerClosed(peer.clone()));
-        self.cluster.input(from, Input::PeerLost { peer, refused: true });
     }
 
-    /// Ends all faults but cut links: links and disks are quick, and every founder runs.
+    /// Ends all faults except cut and stalled links, and starts every member that is down.
     fn calm(&mut self) {
         let needed: Vec<usize> = (0..self.cluster.len()).filter(|at| self.is_needed(*at)).collect();
         let cluster = &mut self.cluster;
@@ -229,7 +220,7 @@ impl Stage {
                 cluster.crash(at, Death::Killed);
             }
             cluster.resume_now(at);
-            cluster.hurry_write(at);
+            cluster.finish_write_soon(at);
             if needed.contains(&at) {
                 cluster.start(at);
             }
@@ -239,9 +230,9 @@ impl Stage {
         self.leaving.clear();
     }
 
-    /// Delivers a message made by hand, as if the transport had authenticated its sender.
+    /// Delivers a forged request, as if the transport had authenticated its sender.
     fn inject(&mut self, inject: &Inject) {
-        let (from, to) = inject.way;
+        let (from, to) = inject.edge;
         self.injected += 1;
         let mut identity = self.identity(from);
         let peer = inject.from.as_ref().and_then(|name| NodeId::new(name).ok());
@@ -255,9 +246,8 @@ impl Stage {
             .and_then(|state| state.record.as_ref())
             .map(|record| record.id);
         let mut body = inject.body.clone();
-        claim_record(&mut body, inject, newest);
-        // Far above the numbers of the node's own requests, so that no reply is taken for an answer
-        // to one of them.
+        set_record(&mut body, inject, newest);
+        // Far above the node's own request ids, so that the reply matches none of them.
         let id = RequestId(1 << 40 | self.injected);
         let to_name = self.cluster.name(to).clone();
         let peer = identity.node.clone();
@@ -282,16 +272,16 @@ impl Stage {
     }
 }
 
-fn change_link(link: &mut LinkOptions, change: &Change) {
+fn change_link(link: &mut LinkOptions, change: &LinkChange) {
     match change {
-        Change::Cut => link.cut = true,
-        Change::Heal => *link = LinkOptions::steady(Duration::from_millis(1)),
-        Change::Open => (link.cut, link.stalled) = (false, false),
-        Change::Stall => link.stalled = true,
-        Change::Delay(delay) => link.delay = (*delay, *delay),
-        Change::Loss(loss) => link.loss = *loss,
-        Change::Duplicate(duplicate) => link.duplicate = *duplicate,
-        Change::Options(options) => {
+        LinkChange::Cut => link.cut = true,
+        LinkChange::Heal => *link = LinkOptions::steady(Duration::from_millis(1)),
+        LinkChange::Open => (link.cut, link.stalled) = (false, false),
+        LinkChange::Stall => link.stalled = true,
+        LinkChange::Delay(delay) => link.delay = (*delay, *delay),
+        LinkChange::Loss(loss) => link.loss = *loss,
+        LinkChange::Duplicate(duplicate) => link.duplicate = *duplicate,
+        LinkChange::Options(options) => {
             *link = LinkOptions { cut: link.cut, stalled: link.stalled, ..options.clone() }
         }
     }
@@ -306,7 +296,7 @@ fn change_disk(disk: &mut DiskOptions, change: &DiskChange) {
     }
 }
 
-fn claim_record(body: &mut RequestBody, inject: &Inject, newest: Option<RecordId>) {
+fn set_record(body: &mut RequestBody, inject: &Inject, newest: Option<RecordId>) {
     match body {
         RequestBody::PreVote { last } | RequestBody::RequestVote { last, .. } => {
             *last = inject.last.or(newest);
