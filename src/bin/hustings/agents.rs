@@ -10,7 +10,7 @@ use hustings::trace::agents::{
 use hustings::trace::{Name, printable};
 use serde_json::json;
 
-use super::input::{Input, is_named_by};
+use super::input::{CONVENTIONS, Input, is_named_by};
 use super::table::table;
 use super::{Verdict, unusable};
 
@@ -84,10 +84,6 @@ enum Form {
     /// A self-contained SVG image.
     Svg,
 }
-
-/// The spans that these commands read.
-pub(crate) const CONVENTIONS: &str = "hustings reads OpenTelemetry's GenAI conventions (gen_ai.*), \
-    OpenLLMetry (traceloop.*, llm.*), OpenInference and the spans of hustings::agent";
 
 pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> {
     match command {

@@ -1,14 +1,11 @@
 //! What answers a person from exported traces: `hustings explain`, `why`, `terms`, `state`, `stats`.
 
-use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
+use std::io::{self, Write};
+use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use hustings::trace::Name;
-use hustings::trace::agents::{Request, TaskStats, requests};
 use hustings::trace::explain::{
-    self as trace, Histories, History, IntervalKind, Moment, Objective, ObjectiveVerdict, Review,
-    Stats, Wanted,
+    self as trace, Histories, History, IntervalKind, Moment, Review, Wanted,
 };
 use serde_json::Value;
 
@@ -17,8 +14,7 @@ use super::table::table;
 use super::{Verdict, unusable};
 
 mod state;
-
-const OBJECTIVES_MAX: u64 = 1_000_000;
+mod stats;
 
 /// The commands that report on journals and traces.
 #[derive(Debug, Subcommand)]
@@ -90,7 +86,7 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
         Command::Terms(asked) => terms(&asked, out),
         Command::Merge(asked) => merge(&asked, out),
         Command::State(arguments) => state::run(&arguments, out),
-        Command::Stats(arguments) => stats(&arguments, out),
+        Command::Stats(arguments) => stats::run(&arguments, out),
     }
 }
 
@@ -265,149 +261,6 @@ fn term_rows(history: &History) -> Vec<(Moment, [String; 8])> {
         Some((interval.from, row.map(str::to_owned)))
     });
     led.chain(others).collect()
-}
-
-fn objectives(file: Option<&Path>) -> Result<Vec<Objective>, String> {
-    let Some(file) = file else { return Ok(Vec::new()) };
-    let mut text = String::new();
-    let read = std::fs::File::open(file).and_then(|file| {
-        // Windows PowerShell saves text as UTF-16.
-        encoding_rs_io::DecodeReaderBytes::new(file)
-            .take(OBJECTIVES_MAX + 1)
-            .read_to_string(&mut text)
-    });
-    match read {
-        Ok(_) if text.len() as u64 > OBJECTIVES_MAX => {
-            Err("is larger than 1 MB: --slo takes a TOML file".to_owned())
-        }
-        Ok(_) => Objective::parse(&text),
-        Err(error) => Err(error.to_string()),
-    }
-    .map_err(|reason| format!("{}: {reason}", file.display()))
-}
-
-fn stats(arguments: &Figures, out: &mut dyn Write) -> io::Result<Verdict> {
-    let read = objectives(arguments.slo.as_deref()).and_then(|objectives| {
-        let mut histories = Histories::lean();
-        let acts = arguments.asked.input.records_and_acts(&mut |record| histories.add(record))?;
-        Ok((objectives, found(histories)?, requests(&acts)))
-    });
-    let (objectives, histories, requests) = match read {
-        Ok(read) => read,
-        Err(reason) => return unusable(out, &reason),
-    };
-    let mut verdict = Verdict::Held;
-    for (at, history) in histories.iter().enumerate() {
-        let mut stats = trace::stats(history);
-        let group = name(history);
-        // What no leader took on is of the only group.
-        let is_of = |request: &&Request| match request.group() {
-            Some(name) => name == group,
-            None => histories.len() == 1,
-        };
-        stats.tasks =
-            TaskStats::during(&requests.iter().filter(is_of).collect::<Vec<_>>(), history);
-        let judged: Vec<_> = objectives.iter().map(|objective| objective.judge(&stats)).collect();
-        for judged in &judged {
-            verdict = match (judged.verdict(), verdict) {
-                (ObjectiveVerdict::Fail, _) | (_, Verdict::Failed) => Verdict::Failed,
-                (ObjectiveVerdict::Undecided, _) => Verdict::Unproven,
-                (ObjectiveVerdict::NoData, _) if arguments.asked.input.strict => Verdict::Unproven,
-                (_, verdict) => verdict,
-            };
-        }
-        if arguments.asked.json {
-            let mut json = stats.to_json();
-            json["slo"] = judged.iter().map(trace::Judged::to_json).collect();
-            writeln!(out, "{}", arguments.asked.input.with_missing(of(history), json))?;
-            continue;
-        }
-        if at > 0 {
-            writeln!(out)?;
-        }
-        print(&stats, out)?;
-        judged.iter().try_for_each(|judged| writeln!(out, "  {}", judged.told()))?;
-        arguments.asked.input.note_missing(of(history), out)?;
-    }
-    Ok(verdict)
-}
-
-fn print(stats: &Stats, out: &mut dyn Write) -> io::Result<()> {
-    let whole = trace::spoken(stats.until.since(stats.from));
-    writeln!(out, "{}/{}, {whole} from {} UTC", stats.cluster, stats.group, stats.from)?;
-    let mut rows = vec![["", "count", "median", "p99", "max"].map(str::to_owned).to_vec()];
-    let mut row = |name: String, spread: &trace::Spread| {
-        let at = |percent| spread.percentile(percent).map_or("-".to_owned(), trace::spoken);
-        rows.push(vec![name, spread.len().to_string(), at(50), at(99), at(100)]);
-    };
-    row("time to election".to_owned(), &stats.time_to_election);
-    row("time to leadership".to_owned(), &stats.time_to_leadership);
-    row("time without a leader".to_owned(), &stats.leaderless);
-    row("time as leader".to_owned(), &stats.tenure);
-    row("heartbeat gaps".to_owned(), &stats.gaps);
-    stats
-        .latency
-        .iter()
-        .for_each(|((from, to), spread)| row(format!("round trip {from} to {to}"), spread));
-    stats.writes.iter().for_each(|(node, spread)| row(format!("disk write on {node}"), spread));
-    if stats.tasks.count() > 0 {
-        row("task duration".to_owned(), &stats.tasks.duration);
-        row("time to resume a task".to_owned(), &stats.tasks.time_to_resume);
-    }
-    table(&rows, out)?;
-    let share = |of| format!("{:.3} %", stats.share(of) * 100.0);
-    writeln!(
-        out,
-        "  share of time: led {}, exclusive {}, working {}, unobserved {}",
-        share(stats.led),
-        share(stats.exclusive),
-        share(stats.worked),
-        share(stats.work_unobserved().max(stats.unobserved()))
-    )?;
-    if let Some(lasted) = stats.ongoing_outage() {
-        writeln!(out, "  ongoing outage: no known leader for the last {}", trace::spoken(lasted))?;
-    }
-    let counts = |counts: &mut dyn Iterator<Item = (String, &u64)>| {
-        counts.map(|(what, count)| format!("{count} {what}")).collect::<Vec<_>>().join(", ")
-    };
-    let words = |name: &Name| name.replace('_', " ");
-    let outcomes = counts(&mut stats.outcomes.iter().map(|(name, count)| (words(name), count)));
-    let votes = counts(&mut stats.votes.iter().map(|(name, count)| (words(name), count)));
-    let took = |rounds: &u64| format!("took {rounds} round{}", if *rounds == 1 { "" } else { "s" });
-    let rounds = counts(&mut stats.rounds.iter().map(|(rounds, count)| (took(rounds), count)));
-    writeln!(out, "  elections: {outcomes}; {rounds}")?;
-    writeln!(out, "  votes: {votes}")?;
-    writeln!(
-        out,
-        "  leader changes: {}, of which {} replaced a running leader that had not resigned",
-        stats.changes, stats.false_elections
-    )?;
-    if let Some((node, took)) = stats.slowest() {
-        writeln!(
-            out,
-            "  slowest member: {node}, {} for a round trip and a disk write",
-            trace::spoken(took)
-        )?;
-    }
-    print_tasks(&stats.tasks, out)?;
-    stats.advice().iter().try_for_each(|advice| writeln!(out, "  {advice}"))
-}
-
-fn print_tasks(tasks: &TaskStats, out: &mut dyn Write) -> io::Result<()> {
-    if tasks.count() == 0 {
-        return Ok(());
-    }
-    let outcomes = tasks.outcomes.iter().map(|(outcome, count)| format!("{count} {outcome}"));
-    let open = [(tasks.stuck, "stuck"), (tasks.untold, "with no recorded end")];
-    let open = open.into_iter().filter(|(count, _)| *count > 0);
-    let ends = outcomes.chain(open.map(|(count, what)| format!("{count} {what}")));
-    writeln!(out, "  tasks: {}", ends.collect::<Vec<_>>().join(", "))?;
-    let half = |spread: &trace::Spread<f64>| spread.percentile(50).unwrap_or_default();
-    let tokens = tasks.tokens.percentile(50).map(|tokens| format!("{tokens} tokens"));
-    let money = tasks.cost.iter().map(|(currency, cost)| format!("{:.6} {currency}", half(cost)));
-    let idle = format!("no agent working for {:.0} % of its time", half(&tasks.overhead) * 100.0);
-    let costs: Vec<String> = tokens.into_iter().chain(money).chain([idle]).collect();
-    writeln!(out, "  median task: {}", costs.join(", "))
 }
 
 #[cfg(test)]

@@ -29,6 +29,7 @@ mod status;
 mod store;
 mod survey;
 mod table;
+mod watch;
 
 /// Raft leader election: run and administer members, explain incidents, and simulate clusters.
 #[derive(Debug, Parser)]
@@ -45,7 +46,7 @@ enum Command {
     /// Show the leader, each member's health, and any problems with their remedies.
     Status(status::Ask),
     /// Print the current leader and member states, then each change as it happens.
-    Watch(status::Watch),
+    Watch(watch::Watch),
     #[command(flatten)]
     Order(order::Command),
     #[command(flatten)]
@@ -106,7 +107,7 @@ fn main() -> ExitCode {
         Command::Run(arguments) => return run::run(&arguments),
         Command::Status(arguments) => wait(status::run(arguments, &mut out)),
         Command::Watch(arguments) if arguments.tui => screen::watch(&arguments, &mut out),
-        Command::Watch(arguments) => wait(status::watch(arguments, &mut out)),
+        Command::Watch(arguments) => wait(watch::run(arguments, &mut out)),
         Command::Order(command) => wait(order::run(command, &mut out)),
         Command::Drain(command) => wait(drain::run(command, &mut out)),
         Command::Check(arguments) => check::run(&arguments, &mut out),

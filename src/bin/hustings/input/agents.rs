@@ -4,9 +4,13 @@ use hustings::trace::agents::{Act, Notes};
 use hustings::trace::explain::Moment;
 use hustings::trace::{Each, Flaw, Reader, Record};
 
-use super::{AROUND, Flaws, Input, Reading, files, trace_id, warn};
-use crate::agents::CONVENTIONS;
+use super::reading::{Flaws, Reading};
+use super::{AROUND, Input, files, trace_id, warn};
 use crate::store::{Client, Range};
+
+/// The spans that these commands read.
+pub(crate) const CONVENTIONS: &str = "hustings reads OpenTelemetry's GenAI conventions (gen_ai.*), \
+    OpenLLMetry (traceloop.*, llm.*), OpenInference and the spans of hustings::agent";
 
 impl Input {
     /// Returns what agents did.

@@ -4,8 +4,9 @@
 //! descriptor. So the guard connects to a named socket. Each side checks the other's user, and the
 //! guard repeats a secret from its environment: some sandboxes report a wrong process ID for a peer.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io::{self, ErrorKind};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use rustix::process::geteuid;
@@ -142,5 +143,13 @@ impl Channel {
         // Clears the readiness, so that the next call waits for more.
         let _ =
             self.socket.try_io(Interest::READABLE, || Err::<(), _>(ErrorKind::WouldBlock.into()));
+    }
+}
+
+/// On Linux an abstract address, which needs no writable directory.
+pub(super) fn address(name: &OsStr) -> PathBuf {
+    match cfg!(target_os = "linux") {
+        true => format!("\0{}", name.display()).into(),
+        false => std::env::temp_dir().join(name),
     }
 }

@@ -11,7 +11,7 @@ use std::process::ExitStatus;
 use rustix::process::{self, Pid, Signal};
 use tokio::net::UnixStream;
 
-use super::channel::{Channel, Ending, Launch, Order, Report, SECRET, StopPolicy};
+use super::channel::{Channel, Ending, Launch, Order, Report, SECRET, StopPolicy, address};
 use super::deadline::{Deadline, Moment, TICK};
 use super::reaper::Reaper;
 use super::signals::Signals;
@@ -37,7 +37,7 @@ pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
     let directory = alive_file.as_deref().and_then(Path::parent);
     let data = std::env::var_os(runtime_dir::DATA).map(PathBuf::from);
     let _locks = runtime_dir::lock_as_guard(directory, data.as_deref());
-    let socket = UnixStream::connect(super::guard_handle::address(socket)).await?;
+    let socket = UnixStream::connect(address(socket)).await?;
     let channel = Channel::new(socket)?;
     channel.send(&Report::Hello(secret))?;
     Guard { channel, reaper, is_orphan: false }.serve(command).await;

@@ -1,9 +1,9 @@
 //! The supervisor's side of the guard process.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitStatus;
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use rustix::process::{self, Pid, Signal, WaitOptions};
 use tokio::net::UnixListener;
 use tokio::signal::unix::{self, SignalKind};
 
-use super::channel::{Channel, Report, SECRET};
+use super::channel::{Channel, Report, SECRET, address};
 use super::{alive_file, command, guard, runtime_dir};
 
 const START_LIMIT: Duration = Duration::from_secs(30);
@@ -89,13 +89,5 @@ impl Drop for Process {
             let _ = process::kill_process(self.0, Signal::KILL);
             let _ = process::waitpid(Some(self.0), WaitOptions::empty());
         }
-    }
-}
-
-/// On Linux an abstract address, which needs no writable directory.
-pub(super) fn address(name: &OsStr) -> PathBuf {
-    match cfg!(target_os = "linux") {
-        true => format!("\0{}", name.display()).into(),
-        false => std::env::temp_dir().join(name),
     }
 }

@@ -80,7 +80,8 @@ impl Lanes {
     pub(super) fn new(
         names: Vec<String>,
         samples: impl Iterator<Item = Sample>,
-        (end, unit): (u64, u64),
+        end: u64,
+        unit: u64,
         columns: usize,
     ) -> Lanes {
         let first = (end / unit + 1).saturating_sub(columns as u64);
@@ -179,7 +180,7 @@ mod tests {
             sample(30, [Mark::Down, Mark::Leads], Some((1, 2))),
         ];
         let names = vec!["a".to_owned(), "b".to_owned()];
-        let lanes = Lanes::new(names, samples.into_iter(), (30, 10), 4);
+        let lanes = Lanes::new(names, samples.into_iter(), 30, 10, 4);
         let lines: Vec<String> = lanes.lines().iter().map(text).collect();
         assert_eq!(lines, ["  a  ██··", "  b  ──▒█"]);
         assert_eq!(text(&lanes.reigns()), "     a ▒b");
@@ -191,7 +192,7 @@ mod tests {
             let is_old = at < 15;
             sample(at, [if is_old { Mark::Leads } else { Mark::Down }, Mark::Follows], None)
         });
-        let lanes = Lanes::new(vec!["a".to_owned(), "b".to_owned()], samples, (29, 5), 4);
+        let lanes = Lanes::new(vec!["a".to_owned(), "b".to_owned()], samples, 29, 5, 4);
         assert_eq!(text(&lanes.lines()[0]), "  a  █···");
     }
 }

@@ -14,10 +14,9 @@ use ratatui::crossterm::event::KeyCode;
 use ratatui::text::Line;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::super::Verdict;
-use super::super::status::{self, Facts, PAUSE, Watch};
 use super::super::survey::{Group, Survey, age, survey};
-use super::super::{order, unusable};
+use super::super::watch::{Facts, PAUSE, Watch, changes, facts};
+use super::super::{Verdict, order, status, unusable};
 use super::draw::panel_width;
 use super::lanes::{Lanes, Mark, Sample};
 use super::text::{fit, wrapped};
@@ -87,7 +86,12 @@ enum News {
 }
 
 /// An order, the group it is for, and who may know the leader.
-type Ordered = (Order, GroupId, Option<String>);
+#[derive(Debug)]
+struct Ordered {
+    order: Order,
+    group: GroupId,
+    address: Option<String>,
+}
 
 /// Asks the members, on a thread of its own: the screen never waits for them.
 struct Asks {
@@ -116,7 +120,7 @@ impl Asks {
     }
 
     /// Work may take long to end: meanwhile the members are asked as before.
-    fn order(&self, (order, group, address): Ordered) {
+    fn order(&self, Ordered { order, group, address }: Ordered) {
         let (security, limit, news) = (self.security.clone(), self.limit, self.news.clone());
         let Some(address) = address.or_else(|| self.addresses.first().cloned()) else { return };
         tokio::spawn(async move {
@@ -188,8 +192,8 @@ impl Watched {
                 seen.pop_front();
             }
         }
-        let facts = status::facts(&survey);
-        self.changes.extend(status::changes(&self.known, &facts));
+        let facts = facts(&survey);
+        self.changes.extend(changes(&self.known, &facts));
         while self.changes.len() > CHANGES_MAX {
             self.changes.pop_front();
         }
@@ -229,7 +233,7 @@ impl Watched {
         let Some(witness) = group.witness() else { return };
         let address =
             group.address_of(&witness.node).filter(|_| group.partial.is_none()).map(str::to_owned);
-        let ordered = (order, witness.group.clone(), address);
+        let ordered = Ordered { order, group: witness.group.clone(), address };
         self.said = match self.orders.send(ordered) {
             Ok(()) => "Command sent. Running work ends first.".to_owned(),
             Err(_) => "Polling has stopped. Restart `hustings watch`.".to_owned(),
@@ -248,7 +252,7 @@ impl Watched {
         };
         let seen = self.seen.get(name);
         let end = seen.and_then(|seen| seen.back()).map_or(0, |last| last.at);
-        Lanes::new(names, seen.into_iter().flatten().map(sample), (end, COLUMN), columns)
+        Lanes::new(names, seen.into_iter().flatten().map(sample), end, COLUMN, columns)
     }
 
     fn panels(&self, group: &Group, width: usize) -> Vec<Panel> {

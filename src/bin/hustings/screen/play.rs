@@ -314,8 +314,7 @@ impl View for Play {
         let unit = u64::try_from(COLUMN.as_nanos()).unwrap_or(u64::MAX);
         let span = COLUMN * u32::try_from(columns).unwrap_or(u32::MAX);
         let seen = self.cluster.moments(self.back).take_while(|one| moment.at.since(one.at) < span);
-        let lanes =
-            Lanes::new(names.clone(), seen.map(Moment::sample), (moment.at.0, unit), columns);
+        let lanes = Lanes::new(names.clone(), seen.map(Moment::sample), moment.at.0, unit, columns);
         let panel = panel_width(width);
         let rows = names.iter().zip(&moment.members);
         let said = match &self.question {

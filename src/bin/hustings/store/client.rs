@@ -25,6 +25,8 @@ const BACKOFF: Duration = Duration::from_millis(250);
 const WAITS_MAX: Duration = Duration::from_secs(60);
 /// How many redirects one request follows.
 const REDIRECTS_MAX: usize = 10;
+/// In the error, with status 500, of a store that allows only a smaller page.
+pub(super) const TOO_DEEP: &str = "search depth";
 
 /// Asks for JSON.
 pub(crate) struct Client {
@@ -217,7 +219,7 @@ impl Answer {
 
     fn is_transient(&self) -> bool {
         let is_busy = self.status == StatusCode::TOO_MANY_REQUESTS || self.status.is_server_error();
-        is_busy && !self.complains_of(super::jaeger::TOO_DEEP)
+        is_busy && !self.complains_of(TOO_DEEP)
     }
 }
 

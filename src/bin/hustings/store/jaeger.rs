@@ -9,15 +9,12 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::address::escaped;
-use super::client::{Answer, Backend};
+use super::client::{Answer, Backend, TOO_DEEP};
 use super::paging::{Page, Pager};
 use super::{HEARTBEAT, Range, SIGN_OF_LIFE, Starts, Subject, WORKER_STATE};
 
 /// Jaeger counts in microseconds; more traces than a page in one millisecond are none of elections.
 const LEAST: Duration = Duration::from_millis(1);
-/// In the error, with status 500, of a store that allows only a smaller page.
-pub(super) const TOO_DEEP: &str = "search depth";
-
 /// Cassandra reads this many index entries for each trace that is asked for, the newest first. Each
 /// span has an entry, so a page can be cut off although it has fewer traces than its limit.
 const ENTRIES_PER_TRACE: usize = 3;

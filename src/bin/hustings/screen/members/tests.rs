@@ -113,7 +113,7 @@ fn an_order_is_given_after_a_yes_and_not_before() {
         let last = keys.chars().map(|key| watched.press(KeyCode::Char(key))).last();
         assert_eq!(last, Some(false), "{keys} closes nothing");
         let given = ordered.try_recv().ok();
-        assert_eq!(given.map(|(order, ..)| order), order, "{keys}");
+        assert_eq!(given.map(|given| given.order), order, "{keys}");
     }
 }
 

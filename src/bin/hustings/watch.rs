@@ -1,0 +1,168 @@
+//! `hustings watch`: polls the members, and prints each change.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::time::{Duration, SystemTime};
+
+use clap::Args;
+use hustings::trace::printable;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::Verdict;
+use super::status::{partial, several_leaders};
+use super::survey::{Group, Reach, Survey, Surveyor};
+
+/// Whom to watch.
+#[derive(Debug, Args)]
+pub(crate) struct Watch {
+    /// The HOST:PORT of one or more members, as in the peer list.
+    #[arg(value_name = "ADDRESS", required = true)]
+    pub(crate) addresses: Vec<String>,
+    /// Open a full-screen view, with keys to hand leadership over.
+    #[arg(long)]
+    pub(crate) tui: bool,
+    /// Print each change as a line of JSON.
+    #[arg(long, conflicts_with = "tui")]
+    json: bool,
+    /// Contact only the given addresses, and show their view of the other members.
+    #[arg(long, conflicts_with = "tui")]
+    alone: bool,
+    #[command(flatten)]
+    pub(crate) reach: Reach,
+}
+
+/// Between two questions to the members.
+pub(crate) const PAUSE: Duration = Duration::from_millis(250);
+
+/// Prints each change, until it is interrupted.
+pub(crate) async fn run(arguments: Watch, out: &mut dyn Write) -> io::Result<Verdict> {
+    let Watch { addresses, reach, json, alone, .. } = arguments;
+    let security = match reach.security() {
+        Ok(security) => security,
+        Err(reason) => return super::unusable(out, &reason),
+    };
+    let mut surveyor = Surveyor::new(&addresses, &security, reach.limit(), alone);
+    let mut known = Facts::new();
+    loop {
+        let facts = facts(&surveyor.survey().await);
+        let lines = if json { changes_json(&known, &facts) } else { changes(&known, &facts) };
+        for change in lines {
+            writeln!(out, "{change}")?;
+        }
+        out.flush()?;
+        known = facts;
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// What is known, by its subject.
+pub(crate) type Facts = BTreeMap<String, Fact>;
+
+#[derive(Debug, PartialEq)]
+pub(crate) struct Fact {
+    state: String,
+    /// The same for programs: an object, or null.
+    fields: Value,
+}
+
+impl From<String> for Fact {
+    fn from(state: String) -> Fact {
+        Fact { state, fields: Value::Null }
+    }
+}
+
+/// What is new and what is over, each as a line with the time of day.
+pub(crate) fn changes(known: &Facts, facts: &Facts) -> Vec<String> {
+    let time = time_of_day(SystemTime::now());
+    let is_news = |(subject, fact): &(&str, Option<&Fact>)| {
+        known.get(*subject).map(|fact| &fact.state) != fact.map(|fact| &fact.state)
+    };
+    let line = |(subject, fact): (&str, Option<&Fact>)| {
+        let state = fact.map_or("no longer reported", |fact| &fact.state);
+        format!("{time}  {}: {}", printable(subject), printable(state))
+    };
+    differences(known, facts).filter(is_news).map(line).collect()
+}
+
+fn changes_json(known: &Facts, facts: &Facts) -> Vec<String> {
+    #[derive(Serialize)]
+    struct Line<'a> {
+        at_unix_ms: u128,
+        #[serde(flatten)]
+        fields: Option<&'a serde_json::Map<String, Value>>,
+        state: Option<&'a str>,
+        subject: &'a str,
+    }
+    let at_unix_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
+    let line = |(subject, fact): (&str, Option<&Fact>)| {
+        let fields = fact.and_then(|fact| fact.fields.as_object());
+        let state = fact.map(|fact| fact.state.as_str());
+        // Texts and numbers: nothing in it can fail to be JSON.
+        serde_json::to_string(&Line { at_unix_ms, fields, state, subject }).unwrap_or_default()
+    };
+    differences(known, facts).map(line).collect()
+}
+
+/// Each subject that has changed, with `None` if it is over.
+fn differences<'f>(
+    known: &'f Facts,
+    facts: &'f Facts,
+) -> impl Iterator<Item = (&'f str, Option<&'f Fact>)> {
+    let news = facts.iter().filter(|(subject, fact)| known.get(*subject) != Some(fact));
+    let over = known.keys().filter(|subject| !facts.contains_key(*subject));
+    let news = news.map(|(subject, fact)| (subject.as_str(), Some(fact)));
+    news.chain(over.map(|subject| (subject.as_str(), None)))
+}
+
+/// What is worth a line when it changes.
+pub(crate) fn facts(survey: &Survey) -> Facts {
+    let mut facts = Facts::new();
+    for (name, group) in &survey.groups {
+        facts.insert(name.clone(), who_leads(group));
+        let mut add = |subject: String, state: String| facts.insert(subject, state.into());
+        for (node, status) in &group.answers {
+            let ready = if status.ready { "ready" } else { "not ready" };
+            let works = if status.working == "yes" { ", work is running" } else { "" };
+            add(format!("{name} {node}"), format!("{}, {ready}{works}", status.role));
+            for condition in &status.conditions {
+                add(format!("{name} {node} {}", condition.kind), condition.message.clone());
+            }
+        }
+        for node in group.absent() {
+            let state = match (group.partial, group.silent.get(node)) {
+                (Some(_), _) => partial::state(group, node),
+                (None, Some((_, error))) => format!("does not answer: {error}"),
+                (None, None) => continue,
+            };
+            add(format!("{name} {node}"), state);
+        }
+    }
+    for (address, error) in &survey.nowhere {
+        facts.insert(address.clone(), error.to_string().into());
+    }
+    facts
+}
+
+fn who_leads(group: &Group) -> Fact {
+    let (leader, witness) = (group.leader(), group.witness());
+    let leads = leader.map(|(leader, term)| format!("{leader} leads term {term}"));
+    let state = several_leaders(group).or(leads).unwrap_or_else(|| "no leader".to_owned());
+    let term = leader.map(|(_, term)| term);
+    let fields = json!({
+        "cluster": witness.map(|status| &status.cluster),
+        "group": witness.map(|status| &status.group),
+        "leader": leader.map(|(leader, _)| leader),
+        "term": term,
+        "fence": term,
+        "exclusive": leader.and_then(|(leader, _)| group.answers.get(leader)?.exclusive),
+        "advertised": leader.and(witness).and_then(|status| status.advertised.as_deref()),
+    });
+    Fact { state, fields }
+}
+
+/// `12:03:04`, in UTC.
+fn time_of_day(now: SystemTime) -> String {
+    let s = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs() % 86_400;
+    format!("{:02}:{:02}:{:02}", s / 3_600, s / 60 % 60, s % 60)
+}
