@@ -96,10 +96,7 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
 fn request(mut arguments: Request, out: &mut dyn Write) -> io::Result<Verdict> {
     let trace = arguments.input.take_trace_id();
     let task = if trace.is_none() { arguments.input.take_name() } else { None };
-    let (acts, notes) = match arguments.input.acts_and_notes(trace) {
-        Ok(read) => read,
-        Err(reason) => return unusable(out, &reason),
-    };
+    let (acts, notes) = arguments.input.acts_and_notes(trace).map_err(io::Error::other)?;
     let found = requests(&acts);
     let Some(at) = select(&found, &acts, trace, task.as_deref()) else {
         let Some(task) = task else { return unusable(out, &nothing("requests", &acts)) };
@@ -208,10 +205,7 @@ fn sums(acts: &[Act], by: By) -> (BTreeMap<Option<Name>, Sum>, Sum) {
 }
 
 fn costs(arguments: &Spent, out: &mut dyn Write) -> io::Result<Verdict> {
-    let acts = match arguments.input.acts() {
-        Ok(acts) => acts,
-        Err(reason) => return unusable(out, &reason),
-    };
+    let acts = arguments.input.acts().map_err(io::Error::other)?;
     let (sums, all) = sums(&acts, arguments.by);
     if sums.is_empty() {
         return unusable(out, &nothing("model or tool calls", &acts));
@@ -262,10 +256,7 @@ fn costs(arguments: &Spent, out: &mut dyn Write) -> io::Result<Verdict> {
 }
 
 fn graph(arguments: &Drawn, out: &mut dyn Write) -> io::Result<Verdict> {
-    let acts = match arguments.input.acts() {
-        Ok(acts) => acts,
-        Err(reason) => return unusable(out, &reason),
-    };
+    let acts = arguments.input.acts().map_err(io::Error::other)?;
     let graph = Graph::of(&acts);
     match arguments.format {
         _ if graph.nodes.is_empty() => {

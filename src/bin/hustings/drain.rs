@@ -53,10 +53,7 @@ pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Ver
         }
         Command::Undrain { target } => (Order::Undrain { member: target.member.clone() }, target),
     };
-    let security = match target.reach.security() {
-        Ok(security) => security,
-        Err(reason) => return crate::unusable(out, &reason),
-    };
+    let security = target.reach.security().map_err(io::Error::other)?;
     match target.give(&order, &security).await {
         Ok(done) => {
             writeln!(out, "{}", printable(&done))?;

@@ -9,9 +9,9 @@ use hustings::trace::explain::{
 };
 use serde_json::Value;
 
+use super::Verdict;
 use super::input::Input;
 use super::table::table;
-use super::{Verdict, unusable};
 
 mod state;
 mod stats;
@@ -141,10 +141,7 @@ fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Resu
         };
         explain_each(&histories, wanted)
     });
-    let mut explained = match explained {
-        Ok(explained) => explained,
-        Err(reason) => return unusable(out, &reason),
-    };
+    let mut explained = explained.map_err(io::Error::other)?;
     // The newest stands last, where a terminal leaves the eye.
     explained.sort_by_key(|review| review.explanation.as_ref().map(|explanation| explanation.from));
     let input = &arguments.asked.input;
@@ -184,10 +181,7 @@ fn explain_each(histories: &[History], wanted: Wanted) -> Result<Vec<Review>, St
 }
 
 fn merge(asked: &Asked, out: &mut dyn Write) -> io::Result<Verdict> {
-    let histories = match read(&asked.input) {
-        Ok(histories) => histories,
-        Err(reason) => return unusable(out, &reason),
-    };
+    let histories = read(&asked.input).map_err(io::Error::other)?;
     let is_alone = histories.len() == 1;
     for history in &histories {
         let group = if is_alone { String::new() } else { format!("{}  ", name(history)) };
@@ -206,10 +200,7 @@ fn merge(asked: &Asked, out: &mut dyn Write) -> io::Result<Verdict> {
 }
 
 fn terms(asked: &Asked, out: &mut dyn Write) -> io::Result<Verdict> {
-    let histories = match histories(&asked.input, None) {
-        Ok(histories) => histories,
-        Err(reason) => return unusable(out, &reason),
-    };
+    let histories = histories(&asked.input, None).map_err(io::Error::other)?;
     for (at, history) in histories.iter().enumerate() {
         if asked.json {
             let eras: Vec<Value> = history.eras().iter().map(trace::Era::to_json).collect();

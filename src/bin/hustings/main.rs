@@ -126,6 +126,7 @@ fn main() -> ExitCode {
         Ok(Verdict::Unproven | Verdict::Unreadable) => ExitCode::from(2),
         // Whoever reads has seen enough: `hustings ... | head`.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
+        // A failed write, or invalid input that a command wrapped with `io::Error::other`.
         Err(error) => {
             let _ = writeln!(output::stderr(), "error: {error}");
             ExitCode::from(2)

@@ -93,10 +93,7 @@ pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Ver
             (to, Order::RemoveMember { node }, all_groups)
         }
     };
-    let security = match reach.security() {
-        Ok(security) => security,
-        Err(reason) => return super::unusable(out, &reason),
-    };
+    let security = reach.security().map_err(io::Error::other)?;
     let via = Via { address: &address, security: &security, limit: reach.limit() };
     let done = match all_groups {
         true => groups::change_all(&via, &order, out).await?,

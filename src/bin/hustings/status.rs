@@ -37,10 +37,7 @@ pub(crate) struct Ask {
 
 pub(crate) async fn run(arguments: Ask, out: &mut dyn Write) -> io::Result<Verdict> {
     let Ask { addresses, json, elections, alone, reach } = arguments;
-    let security = match reach.security() {
-        Ok(security) => security,
-        Err(reason) => return super::unusable(out, &reason),
-    };
+    let security = reach.security().map_err(io::Error::other)?;
     let survey = Surveyor::new(&addresses, &security, reach.limit(), alone).survey().await;
     if json {
         print_json(&survey, out)?;

@@ -38,10 +38,7 @@ pub(crate) const PAUSE: Duration = Duration::from_millis(250);
 /// Prints each change, until it is interrupted.
 pub(crate) async fn run(arguments: Watch, out: &mut dyn Write) -> io::Result<Verdict> {
     let Watch { addresses, reach, json, alone, .. } = arguments;
-    let security = match reach.security() {
-        Ok(security) => security,
-        Err(reason) => return super::unusable(out, &reason),
-    };
+    let security = reach.security().map_err(io::Error::other)?;
     let mut surveyor = Surveyor::new(&addresses, &security, reach.limit(), alone);
     let mut known = Facts::new();
     loop {

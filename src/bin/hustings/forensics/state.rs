@@ -10,8 +10,8 @@ use hustings::trace::explain::{
 use serde_json::{Value, json};
 
 use super::{State, found, name, of};
+use crate::Verdict;
 use crate::table::table;
-use crate::{Verdict, unusable};
 
 /// The cells of each row, by its name.
 type Rows = BTreeMap<String, Vec<String>>;
@@ -30,10 +30,7 @@ struct Evidence {
 }
 
 pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict> {
-    let Evidence { histories, workers, at, diff } = match read(arguments) {
-        Ok(evidence) => evidence,
-        Err(reason) => return unusable(out, &reason),
-    };
+    let Evidence { histories, workers, at, diff } = read(arguments).map_err(io::Error::other)?;
     let input = &arguments.asked.input;
     let workers_alone = histories.is_empty().then_some(None);
     for history in histories.iter().map(Some).chain(workers_alone) {

@@ -8,8 +8,8 @@ use hustings::trace::agents::{Request, TaskStats, requests};
 use hustings::trace::explain::{self as trace, Histories, Objective, ObjectiveVerdict, Stats};
 
 use super::{Figures, found, name, of};
+use crate::Verdict;
 use crate::table::table;
-use crate::{Verdict, unusable};
 
 const OBJECTIVES_MAX: u64 = 1_000_000;
 
@@ -19,10 +19,7 @@ pub(super) fn run(arguments: &Figures, out: &mut dyn Write) -> io::Result<Verdic
         let acts = arguments.asked.input.records_and_acts(&mut |record| histories.add(record))?;
         Ok((objectives, found(histories)?, requests(&acts)))
     });
-    let (objectives, histories, requests) = match read {
-        Ok(read) => read,
-        Err(reason) => return unusable(out, &reason),
-    };
+    let (objectives, histories, requests) = read.map_err(io::Error::other)?;
     let mut verdict = Verdict::Held;
     for (at, history) in histories.iter().enumerate() {
         let mut stats = trace::stats(history);

@@ -64,10 +64,7 @@ pub(crate) fn watch(arguments: &Watch, out: &mut dyn Write) -> io::Result<Verdic
         let reason = "this screen needs a terminal. `hustings watch` without --tui prints each change as a line";
         return unusable(out, reason);
     }
-    let security = match arguments.reach.security() {
-        Ok(security) => security,
-        Err(reason) => return unusable(out, &reason),
-    };
+    let security = arguments.reach.security().map_err(io::Error::other)?;
     let (news, receiver) = mpsc::channel();
     let (orders, ordered) = unbounded_channel();
     let (addresses, limit) = (arguments.addresses.clone(), arguments.reach.limit());
