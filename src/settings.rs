@@ -9,8 +9,8 @@ mod check;
 mod document;
 mod environment;
 mod error;
+mod filesystem;
 mod keys;
-mod machine;
 #[cfg(feature = "grpc")]
 mod network;
 mod timing;
@@ -212,7 +212,7 @@ impl Settings {
         source: Source,
     ) -> Result<(), SettingsError> {
         (key.read)(self, value).map_err(|problem| {
-            SettingsError::new(key.name, source.clone(), problem).works(key.example)
+            SettingsError::new(key.name, source.clone(), problem).suggest(key.example)
         })?;
         let origin = Origin { source, spelled: spelled.to_owned(), value: (key.write)(self) };
         self.origins.0.insert(key.name, origin);
@@ -233,12 +233,12 @@ impl Settings {
         }
     }
 
-    fn wrong(&self, key: &str, problem: impl Into<String>) -> SettingsError {
+    fn error(&self, key: &str, problem: impl Into<String>) -> SettingsError {
         SettingsError::new(key, self.source_of(key), problem.into())
     }
 
     /// A key with its source, for an error about another key.
-    fn cited(&self, key: &str) -> String {
+    fn cite(&self, key: &str) -> String {
         format!("{key} ({})", self.source_of(key))
     }
 }

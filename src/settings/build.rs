@@ -1,7 +1,7 @@
 //! Turns settings into calls of the builder.
 
 use super::check::{Member, STATEFULSET_PORT};
-use super::value::{Field, Value, leftover};
+use super::value::{Field, Value, unexpanded_syntax};
 use super::{Key, Settings, SettingsError};
 use crate::elector::{Elector, ElectorBuilder, OnStall};
 use crate::observer::journal::IN_DATA_DIR_BYTES_MAX;
@@ -27,11 +27,11 @@ impl Settings {
         for key in ["stop_signal", "stop_target"].into_iter().filter(|key| self.has(key)) {
             tracing::warn!(
                 target: "hustings::election",
-                "{} has no effect in this program: only `hustings run` sends signals", self.cited(key)
+                "{} has no effect in this program: only `hustings run` sends signals", self.cite(key)
             );
         }
-        for (key, problem) in self.leftovers() {
-            tracing::warn!(target: "hustings::election", "{}: {problem}. It is used as it stands", self.cited(key));
+        for (key, problem) in self.keys_with_unexpanded_syntax() {
+            tracing::warn!(target: "hustings::election", "{}: {problem}. It is used as it stands", self.cite(key));
         }
         if let Some(name) = self.journal.as_ref().and_then(|file| file.to_str())
             && (name == "none" || bool::read(&Value::Text(name.to_owned())) == Ok(false))
@@ -39,7 +39,7 @@ impl Settings {
             tracing::warn!(
                 target: "hustings::election",
                 "{} names a file called {name:?}. To keep no journal, remove it and set journal_bytes_max to off",
-                self.cited("journal")
+                self.cite("journal")
             );
         }
         if self.has_outgrown_single() {
@@ -53,11 +53,11 @@ impl Settings {
     }
 
     /// The keys whose valid values contain a comment or a variable.
-    fn leftovers(&self) -> impl Iterator<Item = (&'static str, String)> {
+    fn keys_with_unexpanded_syntax(&self) -> impl Iterator<Item = (&'static str, String)> {
         Key::all().iter().filter_map(|key| {
             let value = (key.write)(self)?;
             let items = value.as_array().map_or(std::slice::from_ref(&value), Vec::as_slice);
-            Some((key.name, items.iter().find_map(|item| leftover(item.as_str()?))?))
+            Some((key.name, items.iter().find_map(|item| unexpanded_syntax(item.as_str()?))?))
         })
     }
 
@@ -86,7 +86,7 @@ impl Settings {
     ) -> Result<ElectorBuilder, SettingsError> {
         if self.tls.is_some() && !cfg!(feature = "tls-no-provider") {
             let problem = "this program was built without TLS. Build it with the feature `tls`";
-            return Err(self.wrong("tls", problem).or(
+            return Err(self.error("tls", problem).or_set(
                 "without tls on a trusted network",
                 "insecure",
                 "true",

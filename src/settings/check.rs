@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::value::{quoted, written};
+use super::value::{format_duration, quoted};
 use super::{Key, Settings, SettingsError, StatefulSetSettings};
 use crate::config::FENCE_FLOOR_MAX;
 use crate::message::ADVERTISED_LEN_MAX;
@@ -13,16 +13,16 @@ use crate::types::NodeId;
 const SINGLE: &str = "single";
 pub(super) const STATEFULSET_PORT: u16 = 7300;
 
-const ALONE: &str = "a single member has no other members";
+const SINGLE_REASON: &str = "a single member has no other members";
 
 /// Two keys that exclude each other, and why.
 const EXCLUSIVE: &[(&str, &str, &str)] = &[
-    ("peers", "single", ALONE),
-    ("statefulset.service", "single", ALONE),
-    ("join", "single", ALONE),
-    ("priority", "single", ALONE),
-    ("failback_after", "single", ALONE),
-    ("trust_connection_refused", "single", ALONE),
+    ("peers", "single", SINGLE_REASON),
+    ("statefulset.service", "single", SINGLE_REASON),
+    ("join", "single", SINGLE_REASON),
+    ("priority", "single", SINGLE_REASON),
+    ("failback_after", "single", SINGLE_REASON),
+    ("trust_connection_refused", "single", SINGLE_REASON),
     ("witness", "single", "no member would run the work"),
     ("peers", "statefulset.service", "each lists the members"),
     ("volatile", "data", "votes are kept either in memory or on disk"),
@@ -32,7 +32,7 @@ const EXCLUSIVE: &[(&str, &str, &str)] = &[
 ];
 
 /// A key, and the one without which it has no effect.
-const NEEDS: &[(&str, &str)] = &[
+const DEPENDENCIES: &[(&str, &str)] = &[
     ("operators", "tls"),
     ("local_admin", "insecure"),
     ("tls_domain", "tls"),
@@ -63,7 +63,7 @@ impl Settings {
         self.check_ranges()?;
         if !self.single && self.peers.is_empty() && self.statefulset.service.is_none() {
             let error = self.missing("peers", "the members of the cluster are required");
-            return Err(error.or("to run as the only member", "single", "true"));
+            return Err(error.or_set("to run as the only member", "single", "true"));
         }
         let cluster = self.name("cluster", self.cluster.as_deref())?;
         let id = match self.statefulset.service {
@@ -75,30 +75,30 @@ impl Settings {
         self.check_size(peers.len())?;
         if self.data.is_none() && !self.volatile && !self.single {
             let error = self.missing("data", "a directory for this member's vote is required");
-            return Err(error.or("to accept that a restart forgets votes", "volatile", "true"));
+            return Err(error.or_set("to accept that a restart forgets votes", "volatile", "true"));
         }
         Ok(Member { cluster, id, listen, peers })
     }
 
     fn missing(&self, key: &str, problem: &str) -> SettingsError {
-        self.wrong(key, problem).with("Set", key, example(key))
+        self.error(key, problem).advise("Set", key, example(key))
     }
 
     fn check_combinations(&self) -> Result<(), SettingsError> {
         if let Some((key, other, why)) =
             EXCLUSIVE.iter().find(|(a, b, _)| self.has(a) && self.has(b))
         {
-            let other = self.cited(other);
+            let other = self.cite(other);
             return Err(
-                self.wrong(key, format!("it contradicts {other}: {why}. Remove one of them"))
+                self.error(key, format!("it contradicts {other}: {why}. Remove one of them"))
             );
         }
         let of_port = [("tls", "listen"), ("insecure", "listen")];
-        let mut needs = NEEDS.iter().chain(of_port.iter().filter(|_| self.single));
+        let mut needs = DEPENDENCIES.iter().chain(of_port.iter().filter(|_| self.single));
         match needs.find(|(key, needed)| self.has(key) && !self.has(needed)) {
             Some((key, needed)) => {
-                let error = self.wrong(key, format!("it needs {needed}"));
-                Err(error.with("Remove it, or set", needed, example(needed)))
+                let error = self.error(key, format!("it needs {needed}"));
+                Err(error.advise("Remove it, or set", needed, example(needed)))
             }
             None => Ok(()),
         }
@@ -108,13 +108,13 @@ impl Settings {
         let key = "journal_bytes_max";
         match (self.journal_bytes_max, &self.journal) {
             (Some(0), Some(_)) => {
-                let other = self.cited("journal");
-                Err(self.wrong(key, format!("off contradicts {other}. Remove one of them")))
+                let other = self.cite("journal");
+                Err(self.error(key, format!("off contradicts {other}. Remove one of them")))
             }
             (Some(1..), None) if self.default_journal().is_none() => {
                 let or_data = if self.has_default_journal { " or data" } else { "" };
-                let error = self.wrong(key, format!("it needs journal{or_data}"));
-                Err(error.with("Remove it, or set", "journal", example("journal")))
+                let error = self.error(key, format!("it needs journal{or_data}"));
+                Err(error.advise("Remove it, or set", "journal", example("journal")))
             }
             _ => Ok(()),
         }
@@ -136,16 +136,16 @@ impl Settings {
                 Some(value) if value > max => format!("{value} is above the maximum, {max}"),
                 _ => continue,
             };
-            return Err(self.wrong(key, problem).works(example(key)));
+            return Err(self.error(key, problem).suggest(example(key)));
         }
         if let Some(short) = remove_after.filter(|after| *after < Duration::from_secs(1)) {
-            let problem = format!("{} is below the minimum, 1s", written(short));
-            return Err(self.wrong("statefulset.remove_after", problem).works("5m"));
+            let problem = format!("{} is below the minimum, 1s", format_duration(short));
+            return Err(self.error("statefulset.remove_after", problem).suggest("5m"));
         }
         match self.advertise.as_ref().map(String::len).filter(|len| *len > ADVERTISED_LEN_MAX) {
             Some(len) => {
                 let problem = format!("{len} bytes are above the maximum, {ADVERTISED_LEN_MAX}");
-                Err(self.wrong("advertise", problem).works(example("advertise")))
+                Err(self.error("advertise", problem).suggest(example("advertise")))
             }
             None => Ok(()),
         }
@@ -156,8 +156,8 @@ impl Settings {
         let example = listed.map_or(example(key), |(id, _)| id);
         let name = given.or(self.single.then_some(SINGLE));
         let name =
-            name.ok_or_else(|| self.wrong(key, "a name is required").with("Set", key, example))?;
-        NodeId::new(name).map_err(|error| self.wrong(key, error.to_string()).works(example))?;
+            name.ok_or_else(|| self.error(key, "a name is required").advise("Set", key, example))?;
+        NodeId::new(name).map_err(|error| self.error(key, error.to_string()).suggest(example))?;
         Ok(name.to_owned())
     }
 
@@ -171,16 +171,16 @@ impl Settings {
         let Some(number) = ordinal(pod) else {
             let whose = if self.id.is_some() { "" } else { "HOSTNAME " };
             let problem = format!("{whose}{} is not a pod name, NAME-ORDINAL", quoted(&host));
-            return Err(self.wrong("id", problem).works(&format!("planner-{first}")));
+            return Err(self.error("id", problem).suggest(&format!("planner-{first}")));
         };
         if number < first {
             let problem = format!("{first} is above the ordinal of this pod, {pod}");
-            return Err(self.wrong("statefulset.first_ordinal", problem).works("0"));
+            return Err(self.error("statefulset.first_ordinal", problem).suggest("0"));
         }
-        let founders = self.statefulset.bootstrap_replicas.unwrap_or(0);
-        if self.volatile && number - first >= founders {
+        let bootstrap_count = self.statefulset.bootstrap_replicas.unwrap_or(0);
+        if self.volatile && number - first >= bootstrap_count {
             let problem = format!("{pod} would have to join, which a volatile member cannot");
-            return Err(self.wrong("volatile", problem).with(
+            return Err(self.error("volatile", problem).advise(
                 "Replace it with",
                 "data",
                 example("data"),
@@ -191,7 +191,7 @@ impl Settings {
 
     /// The address to listen on, and the members with this one among them.
     fn addresses(&self, id: &str) -> Result<(Option<String>, Members), SettingsError> {
-        let wrong = |problem: String| Err(self.wrong("peers", problem).works(example("peers")));
+        let invalid = |problem: String| Err(self.error("peers", problem).suggest(example("peers")));
         let own = self.peers.iter().find(|(peer, _)| peer == id).map(|(_, address)| address);
         let listen = self.listen.as_ref().or(own).cloned();
         let mut peers = self.peers.clone();
@@ -199,36 +199,40 @@ impl Settings {
             _ if self.statefulset.service.is_some() => {}
             (Some(listen), None) => peers.push((id.to_owned(), listen.clone())),
             (None, _) if !self.single => {
-                let (id_at, peers_at) = (self.source_of("id"), self.cited("peers"));
+                let (id_at, peers_at) = (self.source_of("id"), self.cite("peers"));
                 let problem = format!("it is required, as id {id} ({id_at}) is not in {peers_at}");
                 return Err(self.missing("listen", &problem));
             }
             _ => {}
         }
         if peers.len() > MEMBERS_MAX {
-            return wrong(format!("{} members are above the maximum, {MEMBERS_MAX}", peers.len()));
+            return invalid(format!(
+                "{} members are above the maximum, {MEMBERS_MAX}",
+                peers.len()
+            ));
         }
         for (at, (peer, address)) in self.peers.iter().enumerate() {
             if let Err(error) = NodeId::new(peer) {
-                return wrong(error.to_string());
+                return invalid(error.to_string());
             }
             let earlier = &self.peers[..at];
             if earlier.iter().any(|(other, _)| other == peer) {
-                return wrong(format!("{peer} is listed twice"));
+                return invalid(format!("{peer} is listed twice"));
             }
             if peer != id && address.ends_with(":0") {
-                return wrong(format!("{peer} cannot be reached at port 0"));
+                return invalid(format!("{peer} cannot be reached at port 0"));
             }
-            if let Some((other, _)) = earlier.iter().find(|(_, other)| is_same(other, address)) {
-                return wrong(format!("{other} and {peer} have the same address, {address}"));
+            if let Some((other, _)) = earlier.iter().find(|(_, other)| same_socket(other, address))
+            {
+                return invalid(format!("{other} and {peer} have the same address, {address}"));
             }
-            if peer != id && listen.as_ref().is_some_and(|listen| is_same(listen, address)) {
-                let (id_at, peers_at) = (self.source_of("id"), self.cited("peers"));
+            if peer != id && listen.as_ref().is_some_and(|listen| same_socket(listen, address)) {
+                let (id_at, peers_at) = (self.source_of("id"), self.cite("peers"));
                 let problem = format!(
                     "{address} is the address of {peer} in {peers_at}, but id is {id} ({id_at})"
                 );
-                let error = self.wrong("listen", problem);
-                return Err(error.with("Give each member its own address, or set", "id", peer));
+                let error = self.error("listen", problem);
+                return Err(error.advise("Give each member its own address, or set", "id", peer));
             }
         }
         peers.sort();
@@ -244,19 +248,19 @@ impl Settings {
         let needs_others = ["join", "witness"].into_iter().find(|key| self.has(key));
         if let Some(other) = needs_others.filter(|_| key == "peers" && members == 1) {
             let problem =
-                format!("only this member is listed, but {} needs others", self.cited(other));
-            return Err(self.wrong(key, problem).works(example(key)));
+                format!("only this member is listed, but {} needs others", self.cite(other));
+            return Err(self.error(key, problem).suggest(example(key)));
         }
         // A member that joins never bootstraps, whatever its list is.
         match self.expect_members.filter(|expected| *expected != members && !self.join) {
             Some(expected) => {
                 let problem = format!(
                     "{expected} members are expected, but {} gives {members}, this one included",
-                    self.cited(key)
+                    self.cite(key)
                 );
-                let error = self.wrong("expect_members", problem);
-                let words = "List the same members everywhere; only if this list is complete, set";
-                Err(error.with(words, "expect_members", &members.to_string()))
+                let error = self.error("expect_members", problem);
+                let remedy = "List the same members everywhere; only if this list is complete, set";
+                Err(error.advise(remedy, "expect_members", &members.to_string()))
             }
             None => Ok(()),
         }
@@ -268,7 +272,7 @@ pub(super) fn example(key: &str) -> &'static str {
 }
 
 /// Whether two addresses certainly lead to one socket. No name is resolved.
-fn is_same(one: &str, other: &str) -> bool {
+fn same_socket(one: &str, other: &str) -> bool {
     let plain = |address: &str| {
         let address = address.trim_start_matches("http://").trim_end_matches('/');
         let (host, port) = address.rsplit_once(':')?;

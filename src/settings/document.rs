@@ -54,10 +54,10 @@ impl<'de> DeserializeSeed<'de> for Entry<'_> {
         if let Some(first) = self.settings.origins.0.get(key.name) {
             let (first, second) = (&first.spelled, &self.name);
             let problem = format!("it is set twice, as {first} and as {second}; remove one");
-            return Err(raised(&SettingsError::new(key.name, Source::Configuration, problem)));
+            return Err(de_error(&SettingsError::new(key.name, Source::Configuration, problem)));
         }
         let assigned = self.settings.assign(key, &self.name, &value, Source::Configuration);
-        assigned.map_err(|error| raised(&error))
+        assigned.map_err(|error| de_error(&error))
     }
 }
 
@@ -94,12 +94,12 @@ impl<'de> DeserializeSeed<'de> for NameIn<'_> {
         let name = if self.0.is_empty() { name } else { format!("{}.{name}", self.0) };
         match Key::named(&name).or_else(|| Key::in_table(&name)) {
             Some(_) => Ok(name),
-            None => Err(raised(&SettingsError::unknown(&name, &Source::Configuration))),
+            None => Err(de_error(&SettingsError::unknown(&name, &Source::Configuration))),
         }
     }
 }
 
 /// The format knows the source better.
-fn raised<E: Error>(error: &SettingsError) -> E {
+fn de_error<E: Error>(error: &SettingsError) -> E {
     E::custom(error.without_source())
 }

@@ -8,9 +8,9 @@ use super::{Key, Settings, SettingsError, Source};
 const PREFIX: &str = "HUSTINGS_";
 
 /// What `hustings run` gives its child, beside `NODE` and `CLUSTER`.
-const OF_RUN: &[&str] = &["ALIVE_FILE", "FENCE", "SOCKET", "TERM"];
+const RUN_VARIABLES: &[&str] = &["ALIVE_FILE", "FENCE", "SOCKET", "TERM"];
 /// What steers this crate's own tests and benchmarks, beside `TEST_*` and `OPERATOR=1`.
-const OF_TESTS: &[&str] = &[
+const TEST_VARIABLES: &[&str] = &[
     "BIAS",
     "FAULTS",
     "FUZZ",
@@ -62,7 +62,7 @@ impl Settings {
             Some((name.into().to_string_lossy().strip_prefix(PREFIX)?.to_owned(), value.into()))
         });
         let mut ours: BTreeMap<String, OsString> = ours.collect();
-        ours.retain(|_, value| !cleaned(&value.to_string_lossy()).is_empty());
+        ours.retain(|_, value| !trim_and_unquote(&value.to_string_lossy()).is_empty());
         let is_child = ours.contains_key("FENCE") || ours.contains_key("SOCKET");
         let mut set_by = BTreeMap::new();
         for (name, value) in &ours {
@@ -78,21 +78,21 @@ impl Settings {
             let spelled = name.to_ascii_lowercase().replace("__", "_");
             let key =
                 Key::named(&spelled).ok_or_else(|| SettingsError::unknown(&spelled, &source))?;
-            let wrong = |problem| SettingsError::new(key.name, source.clone(), problem);
+            let invalid = |problem| SettingsError::new(key.name, source.clone(), problem);
             if let Some(first) = set_by.insert(key.name, name) {
-                return Err(wrong(format!("{PREFIX}{first} sets it too; remove one")));
+                return Err(invalid(format!("{PREFIX}{first} sets it too; remove one")));
             }
             let text = value.to_str();
-            let text =
-                text.ok_or_else(|| wrong(format!("{value:?} is not UTF-8")).works(key.example))?;
-            self.set(key.name, cleaned(text), source)?;
+            let text = text
+                .ok_or_else(|| invalid(format!("{value:?} is not UTF-8")).suggest(key.example))?;
+            self.set(key.name, trim_and_unquote(text), source)?;
         }
         Ok(self)
     }
 }
 
 /// Removes what env files leave: `docker run --env-file` keeps quotes and a carriage return.
-fn cleaned(text: &str) -> &str {
+fn trim_and_unquote(text: &str) -> &str {
     let text = text.trim();
     let unquoted = |quote| text.strip_prefix(quote)?.strip_suffix(quote);
     unquoted('"').or_else(|| unquoted('\'')).unwrap_or(text).trim()
@@ -100,10 +100,10 @@ fn cleaned(text: &str) -> &str {
 
 /// Whether a variable has our prefix and is not a setting.
 fn is_foreign(name: &str, value: &OsStr) -> bool {
-    let is_of_tests = OF_TESTS.contains(&name)
+    let is_of_tests = TEST_VARIABLES.contains(&name)
         || name.starts_with("TEST_")
         || (name == "OPERATOR" && value == "1");
-    OF_RUN.contains(&name) || is_of_tests || is_service_link(name, value)
+    RUN_VARIABLES.contains(&name) || is_of_tests || is_service_link(name, value)
 }
 
 /// Kubernetes sets these in every pod for a Service called `hustings` or `hustings-*`.

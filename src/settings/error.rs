@@ -70,20 +70,20 @@ impl SettingsError {
     }
 
     /// Adds a value of this error's key that works.
-    pub(super) fn works(self, value: &str) -> SettingsError {
+    pub(super) fn suggest(self, value: &str) -> SettingsError {
         let key = self.key.clone();
-        self.with("Try", &key, value)
+        self.advise("Try", &key, value)
     }
 
     /// Adds a setting of another key as a second remedy.
-    pub(super) fn or(self, purpose: &str, key: &str, value: &str) -> SettingsError {
-        self.with(&format!("Or, {purpose}, set"), key, value)
+    pub(super) fn or_set(self, purpose: &str, key: &str, value: &str) -> SettingsError {
+        self.advise(&format!("Or, {purpose}, set"), key, value)
     }
 
     /// Adds a remedy: the words, and a setting in the syntax of this error's source.
-    pub(super) fn with(mut self, words: &str, key: &str, value: &str) -> SettingsError {
+    pub(super) fn advise(mut self, remedy: &str, key: &str, value: &str) -> SettingsError {
         if let Some(key) = Key::named(key) {
-            self.text += &format!(". {words} {}", self.origin.setting(key, value));
+            self.text += &format!(". {remedy} {}", self.origin.setting(key, value));
         }
         self
     }

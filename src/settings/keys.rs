@@ -121,7 +121,7 @@ impl Key {
     /// Its environment variable: `HUSTINGS_TIMING_PROMISE`.
     #[must_use]
     pub fn variable(&self) -> String {
-        format!("HUSTINGS_{}", flat(self.name).to_ascii_uppercase())
+        format!("HUSTINGS_{}", normalize(self.name).to_ascii_uppercase())
     }
 
     /// Its flag in `hustings run`: `--timing-promise`. That of a list is singular, and is repeated.
@@ -139,10 +139,10 @@ impl Key {
 
     /// Finds a key by its name or an alias. `.`, `-` and `_` are the same.
     pub(super) fn named(name: &str) -> Option<&'static Key> {
-        let name = flat(name);
+        let name = normalize(name);
         let alias = ALIASES.iter().find(|(alias, _)| *alias == name);
-        let name = alias.map_or(name, |(_, key)| flat(key));
-        KEYS.iter().find(|key| flat(key.name) == name)
+        let name = alias.map_or(name, |(_, key)| normalize(key));
+        KEYS.iter().find(|key| normalize(key.name) == name)
     }
 
     /// The first key of the table with this name.
@@ -152,16 +152,16 @@ impl Key {
 
     /// The key that an unknown name probably means.
     pub(super) fn nearest(unknown: &str) -> Option<&'static Key> {
-        let leaf = |name: &str| flat(name.rsplit('.').next().unwrap_or(name));
+        let leaf = |name: &str| normalize(name.rsplit('.').next().unwrap_or(name));
         let unknown = unknown.chars().take(100).collect::<String>().to_ascii_lowercase();
-        let (whole, last) = (flat(&unknown), leaf(&unknown));
+        let (whole, last) = (normalize(&unknown), leaf(&unknown));
         let guesses =
             GUESSES.iter().flat_map(|(key, names)| names.iter().map(|name| (*name, *key)));
         let names = KEYS.iter().map(|key| (key.name, key.name)).chain(ALIASES.iter().copied());
         let scored = names.chain(guesses).map(|(name, key)| {
             // A right key in the wrong table is a little less likely than one in its place.
             let misplaced = similarity(&last, &leaf(name)) * 0.9;
-            (similarity(&whole, &flat(name)).max(misplaced), key)
+            (similarity(&whole, &normalize(name)).max(misplaced), key)
         });
         let best = scored.reduce(|best, next| if next.0 > best.0 { next } else { best });
         Key::named(best.filter(|(score, _)| *score >= 0.6)?.1)
@@ -175,6 +175,6 @@ fn similarity(written: &str, name: &str) -> f64 {
     if extends(written, name) || extends(name, written) { edits.max(0.7) } else { edits }
 }
 
-fn flat(name: &str) -> String {
+fn normalize(name: &str) -> String {
     name.replace(['.', '-'], "_")
 }

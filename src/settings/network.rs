@@ -25,7 +25,7 @@ impl Settings {
         let (host, port) = plain.rsplit_once(':').unwrap_or_default();
         let port = port.parse().unwrap_or(STATEFULSET_PORT);
         let everywhere = if self.insecure || self.tls.is_some() { "0.0.0.0" } else { "127.0.0.1" };
-        let (words, other) = match error.kind() {
+        let (remedy, other) = match error.kind() {
             ErrorKind::AddrInUse | ErrorKind::PermissionDenied => {
                 let is_free =
                     |port: &u16| std::net::TcpListener::bind(format!("{host}:{port}")).is_ok();
@@ -37,8 +37,8 @@ impl Settings {
             _ => ("Use an address of this machine, such as", format!("{everywhere}:{port}")),
         };
         Err(self
-            .wrong(key, format!("cannot listen on {address}: {error}"))
-            .with(words, "listen", &other))
+            .error(key, format!("cannot listen on {address}: {error}"))
+            .advise(remedy, "listen", &other))
     }
 
     /// Checks every address, and returns how connections are protected.
@@ -62,10 +62,10 @@ impl Settings {
                     let problem = format!(
                         "{address} is not a loopback address, and without TLS anyone who reaches it can vote"
                     );
-                    let error = self.wrong(key, problem).with("Set", "tls", example("tls"));
-                    return Err(error.or("on a trusted network", "insecure", "true"));
+                    let error = self.error(key, problem).advise("Set", "tls", example("tls"));
+                    return Err(error.or_set("on a trusted network", "insecure", "true"));
                 }
-                Err(error) => return Err(self.wrong(key, error.to_string()).works(example(key))),
+                Err(error) => return Err(self.error(key, error.to_string()).suggest(example(key))),
             }
         }
         Ok(security)
@@ -94,10 +94,10 @@ impl Settings {
 
     #[cfg(feature = "tls-no-provider")]
     fn tls_error(&self, member: &Member, error: &dyn std::error::Error) -> SettingsError {
-        let words = format!(
+        let remedy = format!(
             "Name a directory with ca.crt, and tls.crt and tls.key for {}, such as",
             member.id
         );
-        self.wrong("tls", error.to_string()).with(&words, "tls", example("tls"))
+        self.error("tls", error.to_string()).advise(&remedy, "tls", example("tls"))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::value::written;
+use super::value::format_duration;
 use super::{Key, Settings, SettingsError, Source, TOLERATE_PAUSES, TimingSettings};
 use crate::config::{ConfigError, Timing};
 
@@ -59,10 +59,10 @@ impl Settings {
         given.sort_by_key(|key| !key.name.ends_with(suspect));
         let blame = |name: &str| {
             let others = given.iter().filter(|other| other.name != name);
-            let others: Vec<String> = others.map(|other| self.cited(other.name)).collect();
+            let others: Vec<String> = others.map(|other| self.cite(other.name)).collect();
             match others.is_empty() {
-                true => self.wrong(name, problem.clone()),
-                false => self.wrong(name, format!("{problem}; see also {}", others.join(", "))),
+                true => self.error(name, problem.clone()),
+                false => self.error(name, format!("{problem}; see also {}", others.join(", "))),
             }
         };
         for key in &given {
@@ -72,11 +72,11 @@ impl Settings {
             };
             if let Some(value) = [key.example].into_iter().chain(CANDIDATES.split(' ')).find(works)
             {
-                return blame(key.name).works(value);
+                return blame(key.name).suggest(value);
             }
         }
         let name = given.first().map_or("heartbeat", |key| key.name);
-        blame(name).with("Remove these, and set only", "tolerate_pauses", "2s")
+        blame(name).advise("Remove these, and set only", "tolerate_pauses", "2s")
     }
 }
 
@@ -112,7 +112,7 @@ fn diagnosis(error: &ConfigError) -> (&'static str, String) {
             format!("a lease of {usable} would lapse between heartbeats every {heartbeat}"),
         ),
         ConfigError::ToleranceRange { given } => {
-            ("tolerate_pauses", format!("{} is not between 10ms and 5m", written(given.0)))
+            ("tolerate_pauses", format!("{} is not between 10ms and 5m", format_duration(given.0)))
         }
         ConfigError::ToleranceAndTiming { tolerance, borne } => (
             "heartbeat",

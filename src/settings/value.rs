@@ -56,7 +56,7 @@ pub(super) fn quoted(text: &str) -> String {
 
 /// Finds the syntax of a shell or a template in a value. Docker and systemd pass the comments of an
 /// environment file on as part of the value.
-pub(super) fn leftover(text: &str) -> Option<String> {
+pub(super) fn unexpanded_syntax(text: &str) -> Option<String> {
     let is_variable =
         |rest: &str| rest.starts_with(|c: char| c.is_alphabetic() || "_{(".contains(c));
     let problem = if text.split_whitespace().any(|word| word.starts_with('#')) {
@@ -70,7 +70,7 @@ pub(super) fn leftover(text: &str) -> Option<String> {
 }
 
 /// A duration as the settings accept it: `1m30s`.
-pub(super) fn written(duration: Duration) -> String {
+pub(super) fn format_duration(duration: Duration) -> String {
     humantime::format_duration(duration).to_string().replace(' ', "")
 }
 
@@ -104,7 +104,7 @@ impl Field for PathBuf {
                 Err(format!("{} contains a control character", quoted(text)))
             }
             // A path that exists may hold a member's data, so it only draws a warning.
-            text => match leftover(text).filter(|_| !Path::new(text).exists()) {
+            text => match unexpanded_syntax(text).filter(|_| !Path::new(text).exists()) {
                 Some(problem) => Err(problem),
                 None => Ok(text.into()),
             },
@@ -168,7 +168,7 @@ impl Field for Duration {
     }
 
     fn write(&self) -> Option<Json> {
-        Some(json!(written(*self)))
+        Some(json!(format_duration(*self)))
     }
 }
 

@@ -10,9 +10,9 @@ use hustings::trace::agents::{
 use hustings::trace::{Name, printable};
 use serde_json::json;
 
-use super::input::{CONVENTIONS, Input, is_named_by};
+use super::input::{CONVENTIONS, Input, matches_trace_id};
 use super::table::table;
-use super::{Verdict, unusable};
+use super::{Verdict, reject_input};
 
 mod json;
 
@@ -20,16 +20,16 @@ mod json;
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Follow one request through a group of agents: steps, waits and leader changes.
-    Request(Request),
+    Request(RequestArgs),
     /// Sum tokens, cost and time by agent, model or leader.
-    Costs(Spent),
+    Costs(CostsArgs),
     /// Show the call graph of leaders, workers, models and tools.
-    Graph(Drawn),
+    Graph(GraphArgs),
 }
 
 /// The first argument may be a trace ID or a task name instead of a file.
 #[derive(Debug, Args)]
-pub(crate) struct Request {
+pub(crate) struct RequestArgs {
     /// Print JSON.
     #[arg(long)]
     json: bool,
@@ -39,10 +39,10 @@ pub(crate) struct Request {
 
 /// How to add up.
 #[derive(Debug, Args)]
-pub(crate) struct Spent {
+pub(crate) struct CostsArgs {
     /// What to group the rows by.
     #[arg(long, value_enum, default_value = "model")]
-    by: By,
+    by: GroupBy,
     /// Print JSON.
     #[arg(long)]
     json: bool,
@@ -51,7 +51,7 @@ pub(crate) struct Spent {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum By {
+enum GroupBy {
     /// The calling agent.
     Agent,
     /// The model or tool.
@@ -62,10 +62,10 @@ enum By {
 
 /// How to draw.
 #[derive(Debug, Args)]
-pub(crate) struct Drawn {
+pub(crate) struct GraphArgs {
     /// Output format.
     #[arg(long, value_enum, default_value = "text")]
-    format: Form,
+    format: GraphFormat,
     /// Print JSON.
     #[arg(long, conflicts_with = "format")]
     json: bool,
@@ -74,7 +74,7 @@ pub(crate) struct Drawn {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Form {
+enum GraphFormat {
     /// Plain text.
     Text,
     /// A Mermaid flowchart, which GitHub renders.
@@ -93,24 +93,24 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
     }
 }
 
-fn request(mut arguments: Request, out: &mut dyn Write) -> io::Result<Verdict> {
+fn request(mut arguments: RequestArgs, out: &mut dyn Write) -> io::Result<Verdict> {
     let trace = arguments.input.take_trace_id();
     let task = if trace.is_none() { arguments.input.take_name() } else { None };
     let (acts, notes) = arguments.input.acts_and_notes(trace).map_err(io::Error::other)?;
     let found = requests(&acts);
     let Some(at) = select(&found, &acts, trace, task.as_deref()) else {
-        let Some(task) = task else { return unusable(out, &nothing("requests", &acts)) };
-        let (task, requests) = (printable(&task), counted(found.len() as u64, "request"));
-        return unusable(out, &format!("no task {task} found in {requests}, and no such file"));
+        let Some(task) = task else { return reject_input(out, &not_found("requests", &acts)) };
+        let (task, requests) = (printable(&task), pluralize(found.len() as u64, "request"));
+        return reject_input(out, &format!("no task {task} found in {requests}, and no such file"));
     };
     let details = RequestDetails::of(&found, at, &acts, &notes);
     if arguments.json {
         writeln!(out, "{}", json::details(&found[at], &details))?;
     } else {
         writeln!(out, "{details}")?;
-        writeln!(out, "Trace: {}", arguments.input.page_of(found[at].trace))?;
+        writeln!(out, "Trace: {}", arguments.input.trace_link(found[at].trace))?;
     }
-    Ok(Verdict::Held)
+    Ok(Verdict::Success)
 }
 
 /// Returns the position of the newest matching request, preferring those that saw a leader change.
@@ -130,40 +130,40 @@ fn select(
     // The trace of a repeated submission stands for the task that ran.
     let in_trace = acts.iter().filter(|act| act.trace == id);
     let tasks: BTreeSet<_> = in_trace.filter_map(|act| act.task.as_ref()).collect();
-    newest(&|request| request.acts.iter().any(|act| is_named_by(act, id)))
+    newest(&|request| request.acts.iter().any(|act| matches_trace_id(act, id)))
         .or_else(|| newest(&|request| request.task.as_ref().is_some_and(|it| tasks.contains(it))))
 }
 
 /// Says what is missing, what is there, and what would be read.
-fn nothing(wanted: &str, acts: &[Act]) -> String {
+fn not_found(wanted: &str, acts: &[Act]) -> String {
     let agents = acts.iter().filter(|act| matches!(act.kind, Kind::Worked | Kind::Asked)).count();
     let found = [(agents, "agent span"), (acts.len() - agents, "task span")];
-    let found = found.map(|(count, what)| counted(count as u64, what)).join(" and ");
+    let found = found.map(|(count, what)| pluralize(count as u64, what)).join(" and ");
     format!("no {wanted} found: the input has {found}; {CONVENTIONS}")
 }
 
-fn counted(count: u64, what: &str) -> String {
+fn pluralize(count: u64, what: &str) -> String {
     format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Some calls together.
 #[derive(Debug, Default)]
-struct Sum {
+struct CallTotals {
     cost: Cost,
     /// How many of them are model calls whose tokens are unknown.
     without_usage: u64,
 }
 
-impl Sum {
-    fn of(acts: &[Act]) -> Sum {
-        let mut sum = Sum::default();
+impl CallTotals {
+    fn of(acts: &[Act]) -> CallTotals {
+        let mut sum = CallTotals::default();
         Costs::of(acts).rows.iter().for_each(|row| sum.cost.merge(&row.cost));
         sum.without_usage = acts.iter().filter(|act| act.lacks_usage()).count() as u64;
         sum
     }
 
     fn cells(&self, name: &str) -> Vec<String> {
-        let Sum { cost, without_usage } = self;
+        let CallTotals { cost, without_usage } = self;
         let tokens = |at: usize| match (cost.tokens, without_usage) {
             ([0, 0], 0) => "-".to_owned(),
             (tokens, 0) => tokens[at].to_string(),
@@ -184,13 +184,13 @@ impl Sum {
 }
 
 /// A sum for each name, and the sum of all.
-fn sums(acts: &[Act], by: By) -> (BTreeMap<Option<Name>, Sum>, Sum) {
+fn totals_by(acts: &[Act], by: GroupBy) -> (BTreeMap<Option<Name>, CallTotals>, CallTotals) {
     let key = |row: &Row| match by {
-        By::Agent => row.agent.clone(),
-        By::Model => Some(row.of.clone()),
-        By::Leader => row.election.clone(),
+        GroupBy::Agent => row.agent.clone(),
+        GroupBy::Model => Some(row.of.clone()),
+        GroupBy::Leader => row.election.clone(),
     };
-    let (mut sums, mut all) = (BTreeMap::<_, Sum>::new(), Sum::default());
+    let (mut sums, mut all) = (BTreeMap::<_, CallTotals>::new(), CallTotals::default());
     for row in &Costs::of(acts).rows {
         sums.entry(key(row)).or_default().cost.merge(&row.cost);
         all.cost.merge(&row.cost);
@@ -204,11 +204,11 @@ fn sums(acts: &[Act], by: By) -> (BTreeMap<Option<Name>, Sum>, Sum) {
     (sums, all)
 }
 
-fn costs(arguments: &Spent, out: &mut dyn Write) -> io::Result<Verdict> {
+fn costs(arguments: &CostsArgs, out: &mut dyn Write) -> io::Result<Verdict> {
     let acts = arguments.input.acts().map_err(io::Error::other)?;
-    let (sums, all) = sums(&acts, arguments.by);
+    let (sums, all) = totals_by(&acts, arguments.by);
     if sums.is_empty() {
-        return unusable(out, &nothing("model or tool calls", &acts));
+        return reject_input(out, &not_found("model or tool calls", &acts));
     }
     let is_unpriced =
         |act: &&Act| act.kind == Kind::Model && act.error.is_none() && act.cost.is_none();
@@ -238,7 +238,7 @@ fn costs(arguments: &Spent, out: &mut dyn Write) -> io::Result<Verdict> {
                 "shares": shares.to_json(),
             },
         });
-        return writeln!(out, "{report}").map(|()| Verdict::Held);
+        return writeln!(out, "{report}").map(|()| Verdict::Success);
     }
     let heads = ["", "calls", "failed", "input tokens", "output tokens", "time", "cost"];
     let mut rows = vec![heads.map(str::to_owned).to_vec()];
@@ -246,27 +246,27 @@ fn costs(arguments: &Spent, out: &mut dyn Write) -> io::Result<Verdict> {
     rows.push(all.cells("all"));
     table(&rows, out)?;
     if all.without_usage > 0 {
-        writeln!(out, "No usage is recorded for {}.", counted(all.without_usage, "model call"))?;
+        writeln!(out, "No usage is recorded for {}.", pluralize(all.without_usage, "model call"))?;
     }
     if unpriced > 0 && !all.cost.money.is_empty() {
-        writeln!(out, "No cost is recorded for {}.", counted(unpriced, "model call"))?;
+        writeln!(out, "No cost is recorded for {}.", pluralize(unpriced, "model call"))?;
     }
-    writeln!(out, "{} took {lasted:.1} s: {shares}", counted(requests.len() as u64, "request"))?;
-    Ok(Verdict::Held)
+    writeln!(out, "{} took {lasted:.1} s: {shares}", pluralize(requests.len() as u64, "request"))?;
+    Ok(Verdict::Success)
 }
 
-fn graph(arguments: &Drawn, out: &mut dyn Write) -> io::Result<Verdict> {
+fn graph(arguments: &GraphArgs, out: &mut dyn Write) -> io::Result<Verdict> {
     let acts = arguments.input.acts().map_err(io::Error::other)?;
     let graph = Graph::of(&acts);
     match arguments.format {
         _ if graph.nodes.is_empty() => {
-            return unusable(out, &nothing("agents, models or tools", &acts));
+            return reject_input(out, &not_found("agents, models or tools", &acts));
         }
         _ if arguments.json => writeln!(out, "{}", json::graph(&graph, &Cascades::of(&acts)))?,
-        Form::Mermaid => write!(out, "{}", graph.mermaid())?,
-        Form::Dot => write!(out, "{}", graph.dot())?,
-        Form::Svg => write!(out, "{}", graph.svg())?,
-        Form::Text => {
+        GraphFormat::Mermaid => write!(out, "{}", graph.mermaid())?,
+        GraphFormat::Dot => write!(out, "{}", graph.dot())?,
+        GraphFormat::Svg => write!(out, "{}", graph.svg())?,
+        GraphFormat::Text => {
             let rows = graph.edges.iter().map(|((from, to), edge)| {
                 vec![from.to_string(), "->".to_owned(), to.to_string(), edge.label()]
             });
@@ -283,5 +283,5 @@ fn graph(arguments: &Drawn, out: &mut dyn Write) -> io::Result<Verdict> {
             write!(out, "{}", Cascades::of(&acts))?;
         }
     }
-    Ok(Verdict::Held)
+    Ok(Verdict::Success)
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::input::Input;
 use super::output::stderr;
-use super::{Verdict, unusable};
+use super::{Verdict, reject_input};
 
 /// What to judge.
 #[derive(Debug, Args)]
@@ -17,7 +17,7 @@ pub(crate) struct Check {
     input: Input,
     /// The output format.
     #[arg(long, value_enum, default_value = "text")]
-    format: Told,
+    format: OutputFormat,
     /// Print one JSON object: the same as --format json.
     #[arg(long, conflicts_with = "format")]
     json: bool,
@@ -25,7 +25,7 @@ pub(crate) struct Check {
 
 /// For whom the result is.
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum Told {
+enum OutputFormat {
     /// Plain text.
     Text,
     /// One JSON object.
@@ -51,17 +51,17 @@ pub(crate) struct Who {
 
 pub(crate) fn run(arguments: &Check, out: &mut dyn Write) -> io::Result<Verdict> {
     let (input, strict) = (&arguments.input, arguments.input.strict);
-    let mut told = Ok(());
-    let outcome = Outcome::of(|each| told = input.read(None, each));
-    if let Err(reason) = told {
-        return unusable(out, &reason);
+    let mut read_result = Ok(());
+    let outcome = Outcome::of(|each| read_result = input.read(None, each));
+    if let Err(reason) = read_result {
+        return reject_input(out, &reason);
     }
     let format = match arguments.format {
-        Told::Text if arguments.json => Format::Json,
-        Told::Text => Format::Text,
-        Told::Json => Format::Json,
-        Told::Junit => Format::Junit,
-        Told::Github => Format::Github,
+        OutputFormat::Text if arguments.json => Format::Json,
+        OutputFormat::Text => Format::Text,
+        OutputFormat::Json => Format::Json,
+        OutputFormat::Junit => Format::Junit,
+        OutputFormat::Github => Format::Github,
     };
     let overall = match outcome.overall(strict) {
         Overall::Holds if strict && !input.missing(None).is_empty() => Overall::Unprovable,
@@ -86,16 +86,16 @@ pub(crate) fn run(arguments: &Check, out: &mut dyn Write) -> io::Result<Verdict>
         }
     }
     Ok(match overall {
-        Overall::Holds => Verdict::Held,
+        Overall::Holds => Verdict::Success,
         Overall::Violated => Verdict::Failed,
-        Overall::Unprovable => Verdict::Unproven,
+        Overall::Unprovable => Verdict::Inconclusive,
     })
 }
 
 pub(crate) fn who(arguments: &Who, out: &mut dyn Write) -> io::Result<Verdict> {
     let mut checker = Checker::new();
     if let Err(reason) = arguments.input.records(None, &mut |record| checker.add(&record)) {
-        return unusable(out, &reason);
+        return reject_input(out, &reason);
     }
     let term = arguments.term;
     let ballots = checker.ballots(term);
@@ -106,8 +106,8 @@ pub(crate) fn who(arguments: &Who, out: &mut dyn Write) -> io::Result<Verdict> {
     for ballots in &ballots {
         match arguments.json {
             true => {
-                let of = Some((&*ballots.cluster, &*ballots.group));
-                writeln!(out, "{}", arguments.input.with_missing(of, ballots_json(ballots)))?;
+                let scope = Some((&*ballots.cluster, &*ballots.group));
+                writeln!(out, "{}", arguments.input.with_missing(scope, ballots_json(ballots)))?;
             }
             false => write!(out, "{ballots}")?,
         }
@@ -118,16 +118,16 @@ pub(crate) fn who(arguments: &Who, out: &mut dyn Write) -> io::Result<Verdict> {
         arguments.input.warn_of_missing();
     }
     let leaders = |ballots: &Ballots| match ballots.elected.len() {
-        0 => Verdict::Unproven,
-        1 => Verdict::Held,
+        0 => Verdict::Inconclusive,
+        1 => Verdict::Success,
         _ => Verdict::Failed,
     };
     let verdicts: Vec<Verdict> = ballots.iter().map(leaders).collect();
     let is = |verdict| verdicts.contains(&verdict);
     Ok(match () {
         () if is(Verdict::Failed) => Verdict::Failed,
-        () if is(Verdict::Unproven) || verdicts.is_empty() => Verdict::Unproven,
-        () => Verdict::Held,
+        () if is(Verdict::Inconclusive) || verdicts.is_empty() => Verdict::Inconclusive,
+        () => Verdict::Success,
     })
 }
 

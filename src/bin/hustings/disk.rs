@@ -71,11 +71,11 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
     let done = match command {
         Command::Show(Show { directory, json: false }) => show(&directory, out),
         Command::Show(Show { directory, json: true }) => show_json(&directory, out),
-        Command::Recover(arguments) => go_on_alone(&arguments, out),
+        Command::Recover(arguments) => recover(&arguments, out),
     };
     match done {
         Ok(verdict) => Ok(verdict),
-        Err(Failure::Out(error)) => Err(error),
+        Err(Failure::Output(error)) => Err(error),
         Err(Failure::Disk(error)) => {
             out.flush()?;
             let _ = writeln!(stderr(), "error: {}", printable(&error.to_string()));
@@ -86,7 +86,7 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
 
 enum Failure {
     Disk(StorageError),
-    Out(io::Error),
+    Output(io::Error),
 }
 
 impl From<StorageError> for Failure {
@@ -97,12 +97,12 @@ impl From<StorageError> for Failure {
 
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Failure {
-        Failure::Out(error)
+        Failure::Output(error)
     }
 }
 
 /// A directory without a state belongs to no member.
-fn states(directory: &Path) -> Result<Contents, StorageError> {
+fn read_states(directory: &Path) -> Result<Contents, StorageError> {
     let contents = read(directory)?;
     if contents.states.is_empty() {
         return Err(StorageError::Other(format!(
@@ -114,7 +114,7 @@ fn states(directory: &Path) -> Result<Contents, StorageError> {
 }
 
 fn show(directory: &Path, out: &mut dyn Write) -> Result<Verdict, Failure> {
-    let contents = states(directory)?;
+    let contents = read_states(directory)?;
     let held = if contents.held { "in use by a process" } else { "not in use" };
     writeln!(out, "{}: {held}", printable(&directory.to_string_lossy()))?;
     for Slot { owner, state, .. } in &contents.states {
@@ -124,14 +124,14 @@ fn show(directory: &Path, out: &mut dyn Write) -> Result<Verdict, Failure> {
             .as_ref()
             .map_or("no vote cast".to_owned(), |node| format!("voted for {node}"));
         writeln!(out, "  term     {}, {vote}", state.term.0)?;
-        let may = if state.votes_above.is_some() {
+        let vote_status = if state.votes_above.is_some() {
             "may vote"
         } else {
             "may not vote yet: no committed membership record lists this disk"
         };
         writeln!(
             out,
-            "  disk     {:032x}, start count {}, {may}",
+            "  disk     {:032x}, start count {}, {vote_status}",
             state.disk.0, state.incarnation.0
         )?;
         let Some(record) = &state.record else {
@@ -142,23 +142,23 @@ fn show(directory: &Path, out: &mut dyn Write) -> Result<Verdict, Failure> {
         writeln!(out, "  record   term {term}, index {index}, {len} bytes of proclaimed value")?;
         for member in &record.members {
             let voter = if member.voter { "" } else { ", non-voter" };
-            let this = if member.node == owner.node && member.disk != state.disk {
+            let disk_mismatch = if member.node == owner.node && member.disk != state.disk {
                 ", which is not this disk"
             } else {
                 ""
             };
             writeln!(
                 out,
-                "  member   {} on disk {:032x}{voter}{this}",
+                "  member   {} on disk {:032x}{voter}{disk_mismatch}",
                 member.node, member.disk.0
             )?;
         }
     }
-    Ok(Verdict::Held)
+    Ok(Verdict::Success)
 }
 
 fn show_json(directory: &Path, out: &mut dyn Write) -> Result<Verdict, Failure> {
-    let contents = states(directory)?;
+    let contents = read_states(directory)?;
     let member = |member: &Member| {
         let disk = format!("{:032x}", member.disk.0);
         json!({ "node": member.node, "disk": disk, "voter": member.voter })
@@ -190,12 +190,12 @@ fn show_json(directory: &Path, out: &mut dyn Write) -> Result<Verdict, Failure> 
         "groups": contents.states.iter().map(group).collect::<Value>(),
     });
     writeln!(out, "{shown}")?;
-    Ok(Verdict::Held)
+    Ok(Verdict::Success)
 }
 
-fn go_on_alone(arguments: &Recover, out: &mut dyn Write) -> Result<Verdict, Failure> {
+fn recover(arguments: &Recover, out: &mut dyn Write) -> Result<Verdict, Failure> {
     let Recover { directory, fence_floor, groups, yes, json } = arguments;
-    if states(directory)?.held {
+    if read_states(directory)?.held {
         return Err(StorageError::Locked { path: directory.clone(), by_this_process: false }.into());
     }
     let plan = Plan::new(directory, groups, *fence_floor)?;
@@ -206,15 +206,15 @@ fn go_on_alone(arguments: &Recover, out: &mut dyn Write) -> Result<Verdict, Fail
     let shown = printable(&shown);
     for (slot, after) in plan.changes() {
         let (node, group) = (&slot.owner.node, &slot.owner.group);
-        let others = others(slot).join(", ");
-        let others = if others.is_empty() { "(there were no others)" } else { &others };
+        let removed = removed_members(slot).join(", ");
+        let removed = if removed.is_empty() { "(there were no others)" } else { &removed };
         writeln!(out, "{shown}: {node} becomes the only member of group {group}")?;
         writeln!(
             out,
             "  term {} => {}: every new fencing token is higher",
             slot.state.term.0, after.term.0
         )?;
-        writeln!(out, "  removed: {others}")?;
+        writeln!(out, "  removed: {removed}")?;
     }
     for (group, why) in plan.skipped() {
         writeln!(out, "{shown}: group {group} is skipped: this member {why}")?;
@@ -230,7 +230,7 @@ fn go_on_alone(arguments: &Recover, out: &mut dyn Write) -> Result<Verdict, Fail
     let next = if plan.skipped().is_empty() { NEXT_STEPS } else { NEXT_STEPS_WITH_SKIPPED_GROUPS };
     plan.apply()?;
     writeln!(out, "\n{next}")?;
-    Ok(Verdict::Held)
+    Ok(Verdict::Success)
 }
 
 fn recover_json(arguments: &Recover, plan: Plan, out: &mut dyn Write) -> Result<Verdict, Failure> {
@@ -240,7 +240,7 @@ fn recover_json(arguments: &Recover, plan: Plan, out: &mut dyn Write) -> Result<
             "node": slot.owner.node,
             "term_before": slot.state.term.0,
             "term_after": after.term.0,
-            "removed": others(slot),
+            "removed": removed_members(slot),
         })
     };
     let skipped = |(group, why): &(GroupId, &str)| json!({ "group": group, "reason": format!("this member {why}") });
@@ -255,11 +255,11 @@ fn recover_json(arguments: &Recover, plan: Plan, out: &mut dyn Write) -> Result<
         plan.apply()?;
     }
     writeln!(out, "{report}")?;
-    Ok(if arguments.yes { Verdict::Held } else { Verdict::Failed })
+    Ok(if arguments.yes { Verdict::Success } else { Verdict::Failed })
 }
 
 /// The members that a recovery removes.
-fn others(slot: &Slot) -> Vec<&str> {
+fn removed_members(slot: &Slot) -> Vec<&str> {
     let members = slot.state.record.iter().flat_map(|record| &record.members);
     members.filter(|it| it.node != slot.owner.node).map(|it| it.node.as_str()).collect()
 }

@@ -13,7 +13,7 @@ use hustings::transport::grpc::status::{self, OrderError};
 
 use crate::Verdict;
 use crate::output::stderr;
-use crate::survey::Reach;
+use crate::survey::ConnectionArgs;
 
 /// How long a drain may take beyond the timeout of a call. The member answers within its drain limit.
 const DRAIN_MAX: Duration = Duration::from_secs(3_600);
@@ -43,7 +43,7 @@ pub(crate) struct Target {
     /// The member's name [default: the member at ADDRESS].
     member: Option<NodeId>,
     #[command(flatten)]
-    reach: Reach,
+    reach: ConnectionArgs,
 }
 
 pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> {
@@ -54,10 +54,10 @@ pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Ver
         Command::Undrain { target } => (Order::Undrain { member: target.member.clone() }, target),
     };
     let security = target.reach.security().map_err(io::Error::other)?;
-    match target.give(&order, &security).await {
+    match target.execute(&order, &security).await {
         Ok(done) => {
             writeln!(out, "{}", printable(&done))?;
-            Ok(Verdict::Held)
+            Ok(Verdict::Success)
         }
         Err(reason) => {
             let _ = writeln!(stderr(), "error: {}", printable(&reason));
@@ -67,10 +67,10 @@ pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Ver
 }
 
 impl Target {
-    async fn give(&self, order: &Order, security: &Security) -> Result<String, String> {
-        let address = self.find(security).await?;
-        let limit = self.reach.limit() + DRAIN_MAX;
-        status::order(&address, None, security, order, limit).await.map_err(|error| match error {
+    async fn execute(&self, order: &Order, security: &Security) -> Result<String, String> {
+        let address = self.resolve_address(security).await?;
+        let timeout = self.reach.timeout() + DRAIN_MAX;
+        status::order(&address, None, security, order, timeout).await.map_err(|error| match error {
             OrderError::Refused(reason) if reason.contains("unknown variant") => format!(
                 "{address}: this member runs an older release without drain and undrain. Nothing was changed: \
                  upgrade it, or move leadership with `hustings transfer`"
@@ -83,8 +83,8 @@ impl Target {
     }
 
     /// The address at which the member answers.
-    async fn find(&self, security: &Security) -> Result<String, String> {
-        let ask = async |address| status::ask(address, None, security, self.reach.limit()).await;
+    async fn resolve_address(&self, security: &Security) -> Result<String, String> {
+        let ask = async |address| status::ask(address, None, security, self.reach.timeout()).await;
         let first =
             ask(&self.address).await.map_err(|error| format!("{}: {error}", self.address))?;
         let Some(member) = self.member.as_ref().filter(|member| **member != first.node) else {
@@ -104,12 +104,12 @@ impl Target {
         };
         // From behind a forwarded port, that address may lead anywhere.
         match ask(address).await {
-            Ok(there) if (&there.cluster, &there.node) == (&first.cluster, member) => {
+            Ok(reply) if (&reply.cluster, &reply.node) == (&first.cluster, member) => {
                 Ok(address.clone())
             }
-            Ok(there) => Err(format!(
+            Ok(reply) => Err(format!(
                 "{address} is answered by {} of cluster {}, not by {member}. {remedy}",
-                there.node, there.cluster
+                reply.node, reply.cluster
             )),
             Err(error) => Err(format!("{member} at {address}: {error}. {remedy}")),
         }

@@ -24,18 +24,18 @@ pub(crate) enum Command {
     /// Summarize the state of a group and its newest incident.
     Why(Explain),
     /// List each term's leader, its start and end, and why it ended.
-    Terms(Asked),
+    Terms(ReportArgs),
     /// Print the events of all members in one timeline, corrected for clock skew.
-    Merge(Asked),
+    Merge(ReportArgs),
     /// Show the state of each member and agent at a given time, with deadlocks and livelocks.
     State(State),
     /// Measure failovers, latency, availability and agent tasks, and check SLOs.
-    Stats(Figures),
+    Stats(StatsArgs),
 }
 
 /// What to read, and for whom.
 #[derive(Debug, Args)]
-pub(crate) struct Asked {
+pub(crate) struct ReportArgs {
     #[command(flatten)]
     input: Input,
     /// Print JSON, one line for each group.
@@ -53,7 +53,7 @@ pub(crate) struct Explain {
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
     #[command(flatten)]
-    asked: Asked,
+    asked: ReportArgs,
 }
 
 /// Which moment.
@@ -66,48 +66,48 @@ pub(crate) struct State {
     #[arg(long, value_name = "TIME")]
     diff: Option<String>,
     #[command(flatten)]
-    asked: Asked,
+    asked: ReportArgs,
 }
 
 /// What to judge.
 #[derive(Debug, Args)]
-pub(crate) struct Figures {
+pub(crate) struct StatsArgs {
     /// Check the service level objectives in this TOML file.
     #[arg(long, value_name = "FILE")]
     slo: Option<PathBuf>,
     #[command(flatten)]
-    asked: Asked,
+    asked: ReportArgs,
 }
 
 pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> {
     match command {
         Command::Explain(arguments) => explain(arguments, false, out),
         Command::Why(arguments) => explain(arguments, true, out),
-        Command::Terms(asked) => terms(&asked, out),
-        Command::Merge(asked) => merge(&asked, out),
+        Command::Terms(args) => terms(&args, out),
+        Command::Merge(args) => merge(&args, out),
         Command::State(arguments) => state::run(&arguments, out),
         Command::Stats(arguments) => stats::run(&arguments, out),
     }
 }
 
 /// Reads everything, or says why nothing can be told.
-fn histories(input: &Input, around: Option<u128>) -> Result<Vec<History>, String> {
+fn read_lean_histories(input: &Input, around: Option<u128>) -> Result<Vec<History>, String> {
     let mut histories = Histories::lean();
     // Jaeger gives these only with all heartbeats, and the answer must not depend on the source.
     input.records(around, &mut |record| match record.fact {
         hustings::trace::Fact::HeartbeatGap { .. } => {}
         _ => histories.add(record),
     })?;
-    found(histories)
+    finish_histories(histories)
 }
 
-fn read(input: &Input) -> Result<Vec<History>, String> {
+fn read_full_histories(input: &Input) -> Result<Vec<History>, String> {
     let mut histories = Histories::default();
     input.records(None, &mut |record| histories.add(record))?;
-    found(histories)
+    finish_histories(histories)
 }
 
-fn found(histories: Histories) -> Result<Vec<History>, String> {
+fn finish_histories(histories: Histories) -> Result<Vec<History>, String> {
     let found = histories.finish();
     if found.is_empty() {
         Err("the input has no hustings events with a time: pass the members' journals or spans"
@@ -117,26 +117,26 @@ fn found(histories: Histories) -> Result<Vec<History>, String> {
     }
 }
 
-fn name(history: &History) -> String {
+fn group_name(history: &History) -> String {
     format!("{}/{}", history.cluster, history.group)
 }
 
-fn of(history: &History) -> Option<(&str, &str)> {
+fn group_key(history: &History) -> Option<(&str, &str)> {
     Some((&history.cluster, &history.group))
 }
 
-fn moment(text: &str, histories: &[History]) -> Result<Moment, String> {
+fn parse_moment(text: &str, histories: &[History]) -> Result<Moment, String> {
     let newest = histories.iter().map(|history| history.span().1).max();
     Moment::parse(text, newest.unwrap_or_default())
 }
 
 fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Result<Verdict> {
     let trace = arguments.asked.input.take_trace_id();
-    let explained = histories(&arguments.asked.input, trace).and_then(|histories| {
+    let explained = read_lean_histories(&arguments.asked.input, trace).and_then(|histories| {
         let wanted = match (trace, arguments.term, &arguments.at) {
             (Some(id), ..) => Wanted::Trace(id),
             (_, Some(term), _) => Wanted::Term(term),
-            (.., Some(at)) => Wanted::At(moment(at, &histories)?),
+            (.., Some(at)) => Wanted::At(parse_moment(at, &histories)?),
             _ => Wanted::Newest,
         };
         explain_each(&histories, wanted)
@@ -148,24 +148,24 @@ fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Resu
     for (at, review) in explained.iter_mut().enumerate() {
         review.observed_until(input.observed_until());
         let (cluster, group) = (review.cluster.clone(), review.group.clone());
-        let of = Some((&*cluster, &*group));
+        let scope = Some((&*cluster, &*group));
         if let Some(explanation) = &mut review.explanation {
-            explanation.notes.splice(..0, input.missing(of).iter().map(ToString::to_string));
+            explanation.notes.splice(..0, input.missing(scope).iter().map(ToString::to_string));
         }
         if arguments.asked.json {
-            writeln!(out, "{}", input.with_missing(of, review.to_json()))?;
+            writeln!(out, "{}", input.with_missing(scope, review.to_json()))?;
             continue;
         }
         let gap = if at > 0 { "\n" } else { "" };
         writeln!(out, "{gap}{}", if brief { review.brief() } else { review.to_string() })?;
         if review.explanation.is_none() {
-            input.note_missing(of, out)?;
+            input.note_missing(scope, out)?;
         }
         if let Some(trace) = review.explanation.as_ref().and_then(|explanation| explanation.trace) {
-            writeln!(out, "Trace: {}", input.page_of(trace))?;
+            writeln!(out, "Trace: {}", input.trace_link(trace))?;
         }
     }
-    Ok(Verdict::Held)
+    Ok(Verdict::Success)
 }
 
 /// Fails only if no group has it.
@@ -180,46 +180,47 @@ fn explain_each(histories: &[History], wanted: Wanted) -> Result<Vec<Review>, St
     if explained.is_empty() { Err(reasons.join("\n")) } else { Ok(explained) }
 }
 
-fn merge(asked: &Asked, out: &mut dyn Write) -> io::Result<Verdict> {
-    let histories = read(&asked.input).map_err(io::Error::other)?;
-    let is_alone = histories.len() == 1;
+fn merge(args: &ReportArgs, out: &mut dyn Write) -> io::Result<Verdict> {
+    let histories = read_full_histories(&args.input).map_err(io::Error::other)?;
+    let is_only_group = histories.len() == 1;
     for history in &histories {
-        let group = if is_alone { String::new() } else { format!("{}  ", name(history)) };
+        let group =
+            if is_only_group { String::new() } else { format!("{}  ", group_name(history)) };
         for event in &history.events {
-            match asked.json {
+            match args.json {
                 true => writeln!(out, "{}", event.to_json())?,
                 false => writeln!(out, "{group}{event}")?,
             }
         }
     }
-    match asked.json {
-        true => asked.input.warn_of_missing(),
-        false => asked.input.note_missing(None, out)?,
+    match args.json {
+        true => args.input.warn_of_missing(),
+        false => args.input.note_missing(None, out)?,
     }
-    Ok(Verdict::Held)
+    Ok(Verdict::Success)
 }
 
-fn terms(asked: &Asked, out: &mut dyn Write) -> io::Result<Verdict> {
-    let histories = histories(&asked.input, None).map_err(io::Error::other)?;
+fn terms(args: &ReportArgs, out: &mut dyn Write) -> io::Result<Verdict> {
+    let histories = read_lean_histories(&args.input, None).map_err(io::Error::other)?;
     for (at, history) in histories.iter().enumerate() {
-        if asked.json {
+        if args.json {
             let eras: Vec<Value> = history.eras().iter().map(trace::Era::to_json).collect();
             let intervals: Vec<Value> =
                 history.intervals().iter().map(trace::Interval::to_json).collect();
-            let line = serde_json::json!({ "group": name(history), "terms": eras, "intervals": intervals, "work": history.work_to_json() });
-            writeln!(out, "{}", asked.input.with_missing(of(history), line))?;
+            let line = serde_json::json!({ "group": group_name(history), "terms": eras, "intervals": intervals, "work": history.work_to_json() });
+            writeln!(out, "{}", args.input.with_missing(group_key(history), line))?;
             continue;
         }
-        writeln!(out, "{}{}, in UTC", if at > 0 { "\n" } else { "" }, name(history))?;
+        writeln!(out, "{}{}, in UTC", if at > 0 { "\n" } else { "" }, group_name(history))?;
         let head =
             ["term", "leader", "from", "to", "duration", "exclusive from", "work", "why it ended"];
         let mut rows = term_rows(history);
         rows.sort_by_key(|(from, _)| *from);
         let rows = rows.into_iter().map(|(_, row)| row.to_vec());
         table(&Vec::from_iter([head.map(str::to_owned).to_vec()].into_iter().chain(rows)), out)?;
-        asked.input.note_missing(of(history), out)?;
+        args.input.note_missing(group_key(history), out)?;
     }
-    Ok(Verdict::Held)
+    Ok(Verdict::Success)
 }
 
 /// A row for each term, for unobserved time, and for an outage that is not over.
@@ -259,9 +260,9 @@ mod tests {
     use super::*;
 
     /// Two members, each with what it says at a second of the first minute.
-    fn spans(words: &[(u64, &str, &str)]) -> String {
+    fn spans(states: &[(u64, &str, &str)]) -> String {
         let text = |key: &str, value: &str| serde_json::json!({ "key": key, "value": { "stringValue": value } });
-        let line = |(number, (second, node, says)): (u64, &(u64, &str, &str))| {
+        let line = |(number, (second, node, status)): (u64, &(u64, &str, &str))| {
             let time = (1_797_794_760 + second) * 1_000_000_000;
             let who = [
                 text("raft.cluster.id", "demo"),
@@ -270,7 +271,7 @@ mod tests {
                 text("raft.node.incarnation", "1"),
             ];
             let event = serde_json::json!({ "name": "raft.collective_state", "timeUnixNano": time,
-                "attributes": [text("raft.application.status", says), text("raft.event.sequence", &number.to_string())] });
+                "attributes": [text("raft.application.status", status), text("raft.event.sequence", &number.to_string())] });
             let id = format!("{number:016x}");
             let span = serde_json::json!({ "traceId": id, "spanId": id, "name": "raft.transition",
                 "startTimeUnixNano": time, "endTimeUnixNano": time, "attributes": who, "events": [event] });
@@ -279,26 +280,26 @@ mod tests {
                 serde_json::json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": [span] }] }] })
             )
         };
-        (1..).zip(words).map(line).collect()
+        (1..).zip(states).map(line).collect()
     }
 
     #[test]
-    fn the_state_of_agents_is_shown_with_what_was_different() {
+    fn state_shows_agents_their_deadlock_and_the_diff() {
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("spans.jsonl");
-        let words = [
+        let states = [
             (1, "a", "working queue=1 done=7 goal=book"),
             (2, "b", "waiting queue=1 done=3 for=a"),
             (11, "a", "waiting queue=1 done=7 for=b goal=book"),
             (20, "b", "waiting queue=2 done=3 for=a"),
         ];
-        std::fs::write(&file, spans(&words)).expect("a file");
+        std::fs::write(&file, spans(&states)).expect("a file");
         let shown = |diff: Option<&str>| {
             let input = Input { files: vec![file.clone()], ..Input::default() };
-            let asked = Asked { input, json: false };
+            let asked = ReportArgs { input, json: false };
             let mut out = Vec::new();
             let arguments = State { at: None, diff: diff.map(str::to_owned), asked };
-            assert_eq!(state::run(&arguments, &mut out).expect("it is written"), Verdict::Held);
+            assert_eq!(state::run(&arguments, &mut out).expect("it is written"), Verdict::Success);
             String::from_utf8(out).expect("text")
         };
         let now = shown(None);
@@ -306,9 +307,9 @@ mod tests {
             now.contains("  a      waiting   b          1      7     -        book\n"),
             "{now}"
         );
-        let circle =
+        let deadlock =
             "deadlock since 2026-12-20 19:26:11.000: a waits for b (book), b waits for a\n";
-        assert!(now.ends_with(circle), "{now}");
+        assert!(now.ends_with(deadlock), "{now}");
         let changed = shown(Some("19:26:05"));
         assert!(changed.contains("waiting > working  b > -"), "{changed}");
         assert!(changed.contains("2 > 1"), "the queue of b: {changed}");

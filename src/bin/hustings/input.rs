@@ -5,7 +5,7 @@ mod files;
 mod format;
 mod live;
 mod protobuf;
-mod reading;
+mod scan;
 mod selection;
 mod stream;
 
@@ -21,17 +21,17 @@ use hustings::trace::{Each, Flaw, Reader, Record};
 use serde_json::Value;
 
 use super::output::stderr;
-use super::store::{Client, Range, Store, Subject};
-use super::survey::Reach;
-pub(crate) use agents::{CONVENTIONS, is_named_by};
-use live::{Live, Missing};
-use reading::{Flaws, Reading};
+use super::store::{Client, Range, Store, TraceKind};
+use super::survey::ConnectionArgs;
+pub(crate) use agents::{CONVENTIONS, matches_trace_id};
+use live::{LiveJournals, MissingJournal};
+use scan::{Flaws, Scan};
 use selection::{Selection, Window};
 
 /// How far back a backend is asked without `--since`.
 const SINCE_DEFAULT: Duration = Duration::from_secs(3600);
 /// What belongs to one trace is looked for so long before and after it.
-const AROUND: Duration = Duration::from_secs(600);
+const TRACE_MARGIN: Duration = Duration::from_secs(600);
 
 /// Where the traces are.
 #[derive(Debug, Default, Args)]
@@ -60,26 +60,26 @@ pub(crate) struct Input {
     #[arg(long)]
     pub(crate) strict: bool,
     #[command(flatten)]
-    pub(crate) reach: Reach,
+    pub(crate) reach: ConnectionArgs,
     #[command(flatten)]
-    pub(crate) stores: Stores,
+    pub(crate) stores: StoreArgs,
     /// The members' answers, fetched once.
     #[arg(skip)]
-    pub(crate) fetched: Fetched,
+    pub(crate) fetched: JournalCache,
     /// `since` and `until`, resolved once.
     #[arg(skip)]
-    pub(crate) times: Times,
+    pub(crate) times: WindowCache,
 }
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Times(OnceCell<Result<Window, String>>);
+pub(crate) struct WindowCache(OnceCell<Result<Window, String>>);
 
 #[derive(Debug, Default)]
-pub(crate) struct Fetched(OnceCell<Result<RefCell<Live>, String>>);
+pub(crate) struct JournalCache(OnceCell<Result<RefCell<LiveJournals>, String>>);
 
 /// Backends that are asked over the network.
 #[derive(Debug, Default, Args)]
-pub(crate) struct Stores {
+pub(crate) struct StoreArgs {
     /// Query Jaeger at the URL of its UI, such as http://127.0.0.1:16686.
     #[arg(long, value_name = "URL", help_heading = "Backends")]
     jaeger: Option<String>,
@@ -98,16 +98,16 @@ impl Input {
     /// # Errors
     /// A flag is wrong or selects nothing, or a backend does not answer with everything: what follows
     /// from the rest would look whole.
-    pub(crate) fn read(&self, around: Option<u128>, each: Each<'_>) -> Result<(), String> {
-        let mut reading = Reading::new(self, Reader::new())?;
-        reading.records(around, each)?;
-        if reading.taken == 0 && !reading.has_unopened {
-            if let Some(reason) = reading.selection.why_nothing() {
+    pub(crate) fn read(&self, trace: Option<u128>, each: Each<'_>) -> Result<(), String> {
+        let mut scan = Scan::new(self, Reader::new())?;
+        scan.records(trace, each)?;
+        if scan.selected == 0 && !scan.open_failed {
+            if let Some(reason) = scan.selection.empty_reason() {
                 return Err(reason);
             }
-            let _ = writeln!(stderr(), "error: {}", reading.no_events());
+            let _ = writeln!(stderr(), "error: {}", scan.no_events_error());
         }
-        reading.end(each);
+        scan.report_skipped(each);
         Ok(())
     }
 
@@ -118,14 +118,13 @@ impl Input {
     /// one member the rest would be wrong, and not look so.
     pub(crate) fn records(
         &self,
-        around: Option<u128>,
+        trace: Option<u128>,
         take: &mut dyn FnMut(Record),
     ) -> Result<(), String> {
-        let (mut reading, mut flaws) = (Reading::new(self, Reader::new())?, Flaws::default());
-        reading
-            .records(around, &mut |read| read.map_or_else(|flaw| flaws.note(flaw), &mut *take))?;
-        let nothing = (reading.taken == 0).then(|| reading.no_events());
-        reading.conclude(flaws, nothing)
+        let (mut scan, mut flaws) = (Scan::new(self, Reader::new())?, Flaws::default());
+        scan.records(trace, &mut |read| read.map_or_else(|flaw| flaws.add(flaw), &mut *take))?;
+        let not_found = (scan.selected == 0).then(|| scan.no_events_error());
+        scan.finish(flaws, not_found)
     }
 
     /// Gives away each record, and gives back what agents did in the same time.
@@ -136,17 +135,17 @@ impl Input {
         &self,
         take: &mut dyn FnMut(Record),
     ) -> Result<Vec<Act>, String> {
-        let mut reading = Reading::new(self, Reader::new().with_acts())?;
-        reading.subjects.push(Subject::HeartbeatGaps);
+        let mut scan = Scan::new(self, Reader::new().with_acts())?;
+        scan.subjects.push(TraceKind::HeartbeatGaps);
         let mut flaws = Flaws::default();
-        reading.records(None, &mut |read| read.map_or_else(|flaw| flaws.note(flaw), &mut *take))?;
-        let nothing = (reading.taken == 0).then(|| reading.no_events());
-        let mut note = |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.note(flaw), drop);
-        self.stores.read_acts(self.range()?, &mut reading.reader, &mut note)?;
-        let mut acts = reading.reader.take_acts();
+        scan.records(None, &mut |read| read.map_or_else(|flaw| flaws.add(flaw), &mut *take))?;
+        let not_found = (scan.selected == 0).then(|| scan.no_events_error());
+        let mut note = |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.add(flaw), drop);
+        self.stores.read_acts(self.range()?, &mut scan.reader, &mut note)?;
+        let mut acts = scan.reader.take_acts();
         // A request that no leader took on names no group: the commands place it.
         Selection::new(self.window_of_acts(None)?, None, None).retain(&mut acts);
-        reading.conclude(flaws, nothing).map(|()| acts)
+        scan.finish(flaws, not_found).map(|()| acts)
     }
 
     /// Passes each record to `take`, and returns the states that workers have published. The input
@@ -158,15 +157,15 @@ impl Input {
         &self,
         take: &mut dyn FnMut(Record),
     ) -> Result<WorkerStates, String> {
-        let mut reading = Reading::new(self, Reader::new().with_notes())?;
-        reading.subjects.push(Subject::WorkerStates);
+        let mut scan = Scan::new(self, Reader::new().with_notes())?;
+        scan.subjects.push(TraceKind::WorkerStates);
         let mut flaws = Flaws::default();
-        reading.records(None, &mut |read| read.map_or_else(|flaw| flaws.note(flaw), &mut *take))?;
-        let workers = reading.reader.take_acts_and_notes().1.workers;
-        let is_filtered = reading.selection.why_nothing().is_some();
-        let is_empty = reading.taken == 0 && (workers.end().is_none() || is_filtered);
-        let nothing = is_empty.then(|| reading.no_events());
-        reading.conclude(flaws, nothing).map(|()| workers)
+        scan.records(None, &mut |read| read.map_or_else(|flaw| flaws.add(flaw), &mut *take))?;
+        let workers = scan.reader.take_acts_and_notes().1.workers;
+        let is_filtered = scan.selection.empty_reason().is_some();
+        let is_empty = scan.selected == 0 && (workers.end().is_none() || is_filtered);
+        let not_found = is_empty.then(|| scan.no_events_error());
+        scan.finish(flaws, not_found).map(|()| workers)
     }
 
     /// The value of `--until`.
@@ -184,19 +183,19 @@ impl Input {
 
     /// The members that gave no journal and have no records in another input: of one cluster and
     /// group, or of all. Call it after reading.
-    pub(crate) fn missing(&self, of: Option<(&str, &str)>) -> Vec<Missing> {
+    pub(crate) fn missing(&self, scope: Option<(&str, &str)>) -> Vec<MissingJournal> {
         let mut missing = self.live().map(|live| live.borrow().missing.clone()).unwrap_or_default();
-        missing.retain(|it| of.is_none_or(|(cluster, group)| it.is_of(cluster, group)));
+        missing.retain(|it| scope.is_none_or(|(cluster, group)| it.is_in_group(cluster, group)));
         missing
     }
 
     /// Ends a text report with a line for each [missing](Input::missing) member.
     pub(crate) fn note_missing(
         &self,
-        of: Option<(&str, &str)>,
+        scope: Option<(&str, &str)>,
         out: &mut dyn Write,
     ) -> io::Result<()> {
-        self.missing(of).iter().try_for_each(|missing| writeln!(out, "Note: {missing}."))
+        self.missing(scope).iter().try_for_each(|missing| writeln!(out, "Note: {missing}."))
     }
 
     /// Warns of each [missing](Input::missing) member, for an output format without a place for it.
@@ -205,9 +204,10 @@ impl Input {
     }
 
     /// Adds the [missing](Input::missing) members to a JSON report, if members were asked.
-    pub(crate) fn with_missing(&self, of: Option<(&str, &str)>, mut report: Value) -> Value {
+    pub(crate) fn with_missing(&self, scope: Option<(&str, &str)>, mut report: Value) -> Value {
         if !self.addresses().is_empty() {
-            report["missing_journals"] = self.missing(of).iter().map(Missing::to_json).collect();
+            report["missing_journals"] =
+                self.missing(scope).iter().map(MissingJournal::to_json).collect();
         }
         report
     }
@@ -215,8 +215,8 @@ impl Input {
     /// Takes the id of a trace out of the files: whatever looks like one and is no file.
     pub(crate) fn take_trace_id(&mut self) -> Option<u128> {
         let first =
-            self.files.first().filter(|_| self.files.len() > 1 || self.stores.are_asked())?;
-        let id = first.to_str().filter(|_| !first.exists()).and_then(trace_id)?;
+            self.files.first().filter(|_| self.files.len() > 1 || self.stores.is_any_given())?;
+        let id = first.to_str().filter(|_| !first.exists()).and_then(parse_trace_id)?;
         self.files.remove(0);
         Some(id)
     }
@@ -224,14 +224,14 @@ impl Input {
     /// Takes a name out of the files: the first, if it is none, and others follow.
     pub(crate) fn take_name(&mut self) -> Option<String> {
         let first =
-            self.files.first().filter(|_| self.files.len() > 1 || self.stores.are_asked())?;
+            self.files.first().filter(|_| self.files.len() > 1 || self.stores.is_any_given())?;
         let name = first.to_str().filter(|name| *name != "-" && !first.exists())?.to_owned();
         self.files.remove(0);
         Some(name)
     }
 
     /// Where a person looks at a trace: its page in Jaeger, or what to search for.
-    pub(crate) fn page_of(&self, trace: u128) -> String {
+    pub(crate) fn trace_link(&self, trace: u128) -> String {
         let id = format!("{trace:032x}");
         match self.stores.jaeger.as_deref().map(Store::jaeger) {
             Some(store) => format!("{}/trace/{id}", store.url()),
@@ -247,20 +247,20 @@ impl Input {
         self.files.iter().filter(|file| live::address(file).is_none()).cloned().collect()
     }
 
-    fn live(&self) -> Result<&RefCell<Live>, String> {
+    fn live(&self) -> Result<&RefCell<LiveJournals>, String> {
         self.fetched.0.get_or_init(|| self.fetch().map(RefCell::new)).as_ref().map_err(Clone::clone)
     }
 
-    fn fetch(&self) -> Result<Live, String> {
+    fn fetch(&self) -> Result<LiveJournals, String> {
         let addresses = self.addresses();
         if addresses.is_empty() {
             let unused = |flag| Err(format!("{flag} needs a running member: add its HOST:PORT"));
-            return self.reach.given_flag().map_or_else(|| Ok(Live::default()), unused);
+            return self.reach.given_flag().map_or_else(|| Ok(LiveJournals::default()), unused);
         }
         let (cluster, group) = (self.cluster.as_deref(), self.group.as_deref());
         let selection = Selection::new(Window::default(), cluster, group);
-        let live = Live::fetch(&addresses, &self.reach, &selection)?;
-        if live.journals.is_empty() && self.paths().is_empty() && !self.stores.are_asked() {
+        let live = LiveJournals::fetch(&addresses, &self.reach, &selection)?;
+        if live.journals.is_empty() && self.paths().is_empty() && !self.stores.is_any_given() {
             let lines = live.missing.iter().map(|missing| format!("\n  {missing}"));
             return Err(format!("no member gave a journal:{}", lines.collect::<String>()));
         }
@@ -276,13 +276,13 @@ impl Input {
             Moment::parse(text, base).map_err(|reason| format!("{flag} {reason}"))
         };
         // A time of day is meant on the day of the files, as with --at.
-        let of_members = self.live()?.borrow().now();
-        let (now, newest) = (of_members.unwrap_or_else(now), OnceCell::new());
+        let members_now = self.live()?.borrow().now();
+        let (now, newest) = (members_now.unwrap_or_else(now), OnceCell::new());
         let base = |text: &str| {
-            let is_of_day =
+            let is_time_of_day =
                 text.contains(':') && Moment::parse(text, now) != Moment::parse(text, Moment(0));
-            is_of_day
-                .then(|| *newest.get_or_init(|| of_members.or_else(|| self.newest())))
+            is_time_of_day
+                .then(|| *newest.get_or_init(|| members_now.or_else(|| self.newest())))
                 .flatten()
                 .unwrap_or(now)
         };
@@ -290,7 +290,7 @@ impl Input {
             self.until.as_ref().map(|text| parse("--until", text, base(text))).transpose()?;
         let since = |text: &String| parse("--since", text, until.unwrap_or_else(|| base(text)));
         let since = self.since.as_ref().map(since).transpose()?;
-        match (since, until.or(self.stores.are_asked().then_some(now))) {
+        match (since, until.or(self.stores.is_any_given().then_some(now))) {
             (Some(since), Some(until)) if since >= until => {
                 Err(format!("--since {since} is not before --until {until}"))
             }
@@ -317,27 +317,27 @@ impl Input {
     /// A backend returns whole traces, also beyond the range that it was asked for.
     fn window_of_acts(&self, trace: Option<u128>) -> Result<Window, String> {
         let Range { from, until } = self.range()?;
-        let asked = Window { since: Some(from), until: Some(until) };
-        if self.files.is_empty() && trace.is_none() { Ok(asked) } else { self.window() }
+        let queried = Window { since: Some(from), until: Some(until) };
+        if self.files.is_empty() && trace.is_none() { Ok(queried) } else { self.window() }
     }
 }
 
-impl Stores {
-    fn are_asked(&self) -> bool {
+impl StoreArgs {
+    fn is_any_given(&self) -> bool {
         self.jaeger.is_some() || self.tempo.is_some()
     }
 
     fn read(
         &self,
-        subject: Subject<'_>,
+        subject: TraceKind<'_>,
         range: Range,
         trace: Option<u128>,
         each: &mut dyn FnMut(&str, Range, &[u8]),
     ) -> Result<(), String> {
         let client = Client::new(&self.header)?;
-        for store in self.asked() {
+        for store in self.given_stores() {
             let range = match trace {
-                Some(id) => around(&store.trace(&client, id)?)
+                Some(id) => range_around_trace(&store.trace(&client, id)?)
                     .ok_or_else(|| format!("the trace {id:032x} contains no election events"))?,
                 None => range,
             };
@@ -351,15 +351,15 @@ impl Stores {
     /// Reads what agents did.
     fn read_acts(&self, range: Range, reader: &mut Reader, each: Each<'_>) -> Result<(), String> {
         let client = Client::new(&self.header)?;
-        for store in self.asked() {
-            store.search(&client, Subject::Agents, range, &mut |answer| {
+        for store in self.given_stores() {
+            store.search(&client, TraceKind::Agents, range, &mut |answer| {
                 reader.read(store.url(), answer, each);
             })?;
         }
         Ok(())
     }
 
-    fn asked(&self) -> impl Iterator<Item = Store> + use<> {
+    fn given_stores(&self) -> impl Iterator<Item = Store> + use<> {
         let jaeger = self.jaeger.as_deref().map(Store::jaeger);
         jaeger.into_iter().chain(self.tempo.as_deref().map(Store::tempo))
     }
@@ -374,17 +374,20 @@ fn now() -> Moment {
 }
 
 /// Tempo drops the leading zeros of an id, and some ids have 64 bits only.
-fn trace_id(text: &str) -> Option<u128> {
+fn parse_trace_id(text: &str) -> Option<u128> {
     let is_id = (12..=32).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_hexdigit());
     u128::from_str_radix(text, 16).ok().filter(|_| is_id)
 }
 
 /// The time in which a trace has its neighbours.
-fn around(answer: &[u8]) -> Option<Range> {
+fn range_around_trace(answer: &[u8]) -> Option<Range> {
     let mut walls = Vec::new();
     Reader::new().read("a trace", answer, &mut |read| {
         walls.extend(read.ok().and_then(|record| record.wall));
     });
     let (first, last) = (walls.iter().min()?, walls.iter().max()?);
-    Some(Range { from: Moment(*first).before(AROUND), until: Moment(*last).after(AROUND) })
+    Some(Range {
+        from: Moment(*first).before(TRACE_MARGIN),
+        until: Moment(*last).after(TRACE_MARGIN),
+    })
 }

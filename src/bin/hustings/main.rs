@@ -10,6 +10,7 @@ use std::process::ExitCode;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 
+mod admin;
 mod agents;
 mod check;
 mod disk;
@@ -17,7 +18,6 @@ mod drain;
 mod forensics;
 mod help;
 mod input;
-mod order;
 mod output;
 mod render;
 mod run;
@@ -44,11 +44,11 @@ enum Command {
     /// Run a member, and run a program only while that member leads.
     Run(Box<run::Arguments>),
     /// Show the leader, each member's health, and any problems with their remedies.
-    Status(status::Ask),
+    Status(status::StatusArgs),
     /// Print the current leader and member states, then each change as it happens.
     Watch(watch::Watch),
     #[command(flatten)]
-    Order(order::Command),
+    Order(admin::Command),
     #[command(flatten)]
     Drain(drain::Command),
     /// Verify the safety rules against the votes and events in journals or exported traces.
@@ -78,13 +78,13 @@ enum Command {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Verdict {
     /// Every check passed.
-    Held,
+    Success,
     /// A check failed.
     Failed,
     /// Evidence is missing.
-    Unproven,
+    Inconclusive,
     /// Wrong arguments, or a file that cannot be read. The reason was printed.
-    Unreadable,
+    InvalidInput,
 }
 
 fn main() -> ExitCode {
@@ -103,13 +103,13 @@ fn main() -> ExitCode {
         Err(help) => help.exit(),
     };
     let mut out = io::BufWriter::new(output::Escaped::new(io::stdout()));
-    let done = match arguments.command {
+    let result = match arguments.command {
         Command::Run(arguments) => return run::run(&arguments),
-        Command::Status(arguments) => wait(status::run(arguments, &mut out)),
+        Command::Status(arguments) => block_on(status::run(arguments, &mut out)),
         Command::Watch(arguments) if arguments.tui => screen::watch(&arguments, &mut out),
-        Command::Watch(arguments) => wait(watch::run(arguments, &mut out)),
-        Command::Order(command) => wait(order::run(command, &mut out)),
-        Command::Drain(command) => wait(drain::run(command, &mut out)),
+        Command::Watch(arguments) => block_on(watch::run(arguments, &mut out)),
+        Command::Order(command) => block_on(admin::run(command, &mut out)),
+        Command::Drain(command) => block_on(drain::run(command, &mut out)),
         Command::Check(arguments) => check::run(&arguments, &mut out),
         Command::Who(arguments) => check::who(&arguments, &mut out),
         Command::Forensics(command) => forensics::run(command, &mut out),
@@ -119,11 +119,11 @@ fn main() -> ExitCode {
         Command::Disk(command) => disk::run(command, &mut out),
         Command::Completions { shell } => completions(shell, &mut out),
     };
-    let done = done.and_then(|verdict| out.flush().map(|()| verdict));
-    match done {
-        Ok(Verdict::Held) => ExitCode::SUCCESS,
+    let result = result.and_then(|verdict| out.flush().map(|()| verdict));
+    match result {
+        Ok(Verdict::Success) => ExitCode::SUCCESS,
         Ok(Verdict::Failed) => ExitCode::from(1),
-        Ok(Verdict::Unproven | Verdict::Unreadable) => ExitCode::from(2),
+        Ok(Verdict::Inconclusive | Verdict::InvalidInput) => ExitCode::from(2),
         // Whoever reads has seen enough: `hustings ... | head`.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         // A failed write, or invalid input that a command wrapped with `io::Error::other`.
@@ -142,16 +142,16 @@ fn completions(shell: Shell, out: &mut dyn Write) -> io::Result<Verdict> {
     // `generate` panics if a write fails, as it does on a closed pipe.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command(), "hustings", &mut script);
-    out.write_all(&script).map(|()| Verdict::Held)
+    out.write_all(&script).map(|()| Verdict::Success)
 }
 
-fn wait(done: impl Future<Output = io::Result<Verdict>>) -> io::Result<Verdict> {
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(done)
+fn block_on(result: impl Future<Output = io::Result<Verdict>>) -> io::Result<Verdict> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(result)
 }
 
 /// A file that was named cannot be used.
-fn unusable(out: &mut dyn Write, reason: &str) -> io::Result<Verdict> {
+fn reject_input(out: &mut dyn Write, reason: &str) -> io::Result<Verdict> {
     out.flush()?;
     let _ = writeln!(output::stderr(), "error: {reason}");
-    Ok(Verdict::Unreadable)
+    Ok(Verdict::InvalidInput)
 }

@@ -8,7 +8,7 @@ use clap::Args;
 use hustings::trace::render::{Chart, Part, Timeline, When};
 
 use super::input::Input;
-use super::{Verdict, unusable};
+use super::{Verdict, reject_input};
 
 /// What to draw, and where to.
 #[derive(Debug, Args)]
@@ -36,7 +36,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         let reason = format!(
             "{shown}: unknown output format; use a file name that ends in .html, .svg or .mmd"
         );
-        return unusable(out, &reason);
+        return reject_input(out, &reason);
     };
     let part = match (term, at) {
         (Some(term), _) => Part::Term(*term),
@@ -46,15 +46,15 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
     let mut timeline = Timeline::new(part);
     match input.records_and_acts(&mut |record| timeline.add(record)) {
         Ok(acts) => timeline.add_acts(acts),
-        Err(reason) => return unusable(out, &reason),
+        Err(reason) => return reject_input(out, &reason),
     }
     let chart = match timeline.finish() {
         Ok(chart) => chart,
-        Err(nothing) => return unusable(out, &format!("nothing to draw: {nothing}")),
+        Err(nothing) => return reject_input(out, &format!("nothing to draw: {nothing}")),
     };
     let drawn = draw(&chart);
     if let Err(error) = fs::write(output, &drawn) {
-        return unusable(out, &format!("{shown} cannot be written: {error}"));
+        return reject_input(out, &format!("{shown} cannot be written: {error}"));
     }
     let (elections, size) = (chart.elections(), drawn.len().div_ceil(1000));
     // Only the page shows tasks.
@@ -68,7 +68,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
             "remarks": chart.remarks(),
         });
         writeln!(out, "{}", input.with_missing(None, summary))?;
-        return Ok(Verdict::Held);
+        return Ok(Verdict::Success);
     }
     let elections =
         if elections == 1 { "1 election".to_owned() } else { format!("{elections} elections") };
@@ -78,7 +78,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         writeln!(out, "{remark}")?;
     }
     input.note_missing(None, out)?;
-    Ok(Verdict::Held)
+    Ok(Verdict::Success)
 }
 
 fn format_of(output: &Path) -> Option<fn(&Chart) -> String> {
@@ -112,12 +112,12 @@ mod tests {
     }
 
     #[test]
-    fn the_name_of_the_output_says_what_is_drawn() {
+    fn the_output_extension_selects_the_format() {
         for (name, start) in
             [("a.html", "<!doctype html>"), ("a.svg", "<svg "), ("a.mmd", "sequenceDiagram")]
         {
             let (verdict, drawn) = draw(JOURNAL, name, Some("demo/main"));
-            assert_eq!(verdict, Verdict::Held);
+            assert_eq!(verdict, Verdict::Success);
             assert!(drawn.is_some_and(|drawn| drawn.starts_with(start)), "{name}");
         }
     }
@@ -130,21 +130,21 @@ mod tests {
         let input = Input { files: vec![file], ..Input::default() };
         let arguments = Arguments { input, output, term: None, at: None, json: true };
         let mut out = Vec::new();
-        assert_eq!(run(&arguments, &mut out).expect("a verdict"), Verdict::Held);
+        assert_eq!(run(&arguments, &mut out).expect("a verdict"), Verdict::Success);
         let summary: serde_json::Value = serde_json::from_slice(&out).expect("JSON");
         assert_eq!(summary["bytes"], fs::read(&arguments.output).expect("a picture").len());
         assert_eq!(summary["tasks"], 0);
     }
 
     #[test]
-    fn without_a_picture_no_file_is_written() {
+    fn no_file_is_written_if_nothing_can_be_drawn() {
         for (journal, name, group) in [
             (JOURNAL, "a.pdf", None),
             (JOURNAL, "a", None),
             ("", "a.svg", None),
             (JOURNAL, "a.svg", Some("other")),
         ] {
-            assert_eq!(draw(journal, name, group), (Verdict::Unreadable, None), "{name}");
+            assert_eq!(draw(journal, name, group), (Verdict::InvalidInput, None), "{name}");
         }
     }
 }

@@ -13,7 +13,7 @@ use toml::de::{DeTable, DeValue};
 const FILE_BYTES_MAX: u64 = 1 << 20;
 const DEFAULT_CLUSTER: &str = "demo";
 /// As in the example `node`, a bare number after the flags of these keys is milliseconds.
-const IN_MILLISECONDS: [&str; 3] = ["heartbeat", "fastest_heartbeat", "tolerate_pauses"];
+const MILLISECOND_KEYS: [&str; 3] = ["heartbeat", "fastest_heartbeat", "tolerate_pauses"];
 
 /// `--config FILE`, and a flag for each key of [`Settings`].
 #[derive(Debug, Default)]
@@ -27,13 +27,13 @@ impl Flags {
     /// was written.
     pub(crate) fn resolve(&self) -> Result<Settings, String> {
         let file = self.config.as_deref().map(read).transpose()?;
-        self.over(file.unwrap_or_default()).map_err(|error| error.to_string())
+        self.apply_to(file.unwrap_or_default()).map_err(|error| error.to_string())
     }
 
-    fn over(&self, file: Settings) -> Result<Settings, SettingsError> {
+    fn apply_to(&self, file: Settings) -> Result<Settings, SettingsError> {
         let mut settings = file.with_default_journal().with_env()?;
         for (key, text) in &self.given {
-            let is_bare = IN_MILLISECONDS.contains(&key.name) && text.parse::<u64>().is_ok();
+            let is_bare = MILLISECOND_KEYS.contains(&key.name) && text.parse::<u64>().is_ok();
             let text = if is_bare { &format!("{text}ms") } else { text };
             settings.set(key.name, text, Source::Flag(key.flag()))?;
         }
@@ -112,7 +112,7 @@ fn flag(key: &'static Key) -> Arg {
 }
 
 fn read(path: &Path) -> Result<Settings, String> {
-    let text = text_of(path).map_err(|problem| {
+    let text = read_text(path).map_err(|problem| {
         format!(
             "--config {}: {problem}. Name a TOML file with lines such as single = true",
             path.display()
@@ -142,7 +142,7 @@ fn read(path: &Path) -> Result<Settings, String> {
 }
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark.
-fn text_of(path: &Path) -> Result<String, String> {
+fn read_text(path: &Path) -> Result<String, String> {
     let (mut bytes, mut decoded) = (Vec::new(), Vec::new());
     let read =
         File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));

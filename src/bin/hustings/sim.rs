@@ -9,13 +9,13 @@ use super::Verdict;
 mod graph;
 mod hunt;
 mod progress;
-mod story;
+mod scenario;
 
 /// What to simulate.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Run scripted scenarios, and compare what happens with the expected output.
-    Run(story::Arguments),
+    Run(scenario::Arguments),
     /// Search for property violations in random clusters with random faults.
     Hunt(hunt::Arguments),
     /// Try every combination of broken links, and check that a leader emerges where one can.
@@ -26,10 +26,10 @@ pub(crate) enum Command {
 
 pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> {
     match command {
-        Command::Run(arguments) => story::run(&arguments, out),
+        Command::Run(arguments) => scenario::run(&arguments, out),
         Command::Hunt(arguments) => hunt::run(&arguments, out),
         Command::Graph(arguments) => graph::run(&arguments, out),
-        Command::Watch(arguments) => super::screen::play(&arguments, out),
+        Command::Watch(arguments) => super::screen::watch_sim(&arguments, out),
     }
 }
 

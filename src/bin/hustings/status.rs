@@ -13,12 +13,12 @@ use hustings::trace::printable;
 
 use self::partial::Contact;
 use super::Verdict;
-use super::survey::{Group, Partial, Reach, Survey, Surveyor, age};
+use super::survey::{ConnectionArgs, Group, PartialView, Survey, Surveyor, format_age};
 use super::table::table;
 
 /// Whom to ask.
 #[derive(Debug, Args)]
-pub(crate) struct Ask {
+pub(crate) struct StatusArgs {
     /// The HOST:PORT of one or more members, as in the peer list.
     #[arg(value_name = "ADDRESS", required = true)]
     addresses: Vec<String>,
@@ -32,30 +32,30 @@ pub(crate) struct Ask {
     #[arg(long)]
     alone: bool,
     #[command(flatten)]
-    reach: Reach,
+    reach: ConnectionArgs,
 }
 
-pub(crate) async fn run(arguments: Ask, out: &mut dyn Write) -> io::Result<Verdict> {
-    let Ask { addresses, json, elections, alone, reach } = arguments;
+pub(crate) async fn run(arguments: StatusArgs, out: &mut dyn Write) -> io::Result<Verdict> {
+    let StatusArgs { addresses, json, elections, alone, reach } = arguments;
     let security = reach.security().map_err(io::Error::other)?;
-    let survey = Surveyor::new(&addresses, &security, reach.limit(), alone).survey().await;
+    let survey = Surveyor::new(&addresses, &security, reach.timeout(), alone).survey().await;
     if json {
         print_json(&survey, out)?;
     } else {
         print(&survey, elections, out)?;
     }
-    let worst = |verdict| survey.groups.values().any(|group| judge(group) == verdict);
-    Ok(if !survey.nowhere.is_empty() || worst(Verdict::Failed) {
+    let worst = |verdict| survey.groups.values().any(|group| group_verdict(group) == verdict);
+    Ok(if !survey.unanswered.is_empty() || worst(Verdict::Failed) {
         Verdict::Failed
-    } else if worst(Verdict::Unproven) {
-        Verdict::Unproven
+    } else if worst(Verdict::Inconclusive) {
+        Verdict::Inconclusive
     } else {
-        Verdict::Held
+        Verdict::Success
     })
 }
 
 fn print_json(survey: &Survey, out: &mut dyn Write) -> io::Result<()> {
-    for status in survey.groups.values().flat_map(|group| group.answers.values()) {
+    for status in survey.groups.values().flat_map(|group| group.statuses.values()) {
         writeln!(out, "{}", status.to_json())?;
     }
     for group in survey.groups.values().filter(|group| group.partial.is_some()) {
@@ -64,8 +64,8 @@ fn print_json(survey: &Survey, out: &mut dyn Write) -> io::Result<()> {
         }
     }
     let direct = survey.groups.values().filter(|group| group.partial.is_none());
-    let silent = direct.flat_map(|group| group.silent.values());
-    for (address, error) in silent.chain(&survey.nowhere) {
+    let unreachable = direct.flat_map(|group| group.unreachable.values());
+    for (address, error) in unreachable.chain(&survey.unanswered) {
         let row = BTreeMap::from([("address", address.clone()), ("error", error.to_string())]);
         writeln!(out, "{}", serde_json::to_string(&row)?)?;
     }
@@ -75,27 +75,27 @@ fn print_json(survey: &Survey, out: &mut dyn Write) -> io::Result<()> {
 pub(crate) fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io::Result<()> {
     for (name, group) in &survey.groups {
         writeln!(out, "{}: {}", printable(name), headline(group))?;
-        if let Some(sentence) = last_change(group) {
+        if let Some(sentence) = last_election(group) {
             writeln!(out, "  {sentence}")?;
         }
-        let pace = group.witness().and_then(|status| status.heartbeat_ms.zip(status.promise_ms));
+        let pace = group.reporter().and_then(|status| status.heartbeat_ms.zip(status.promise_ms));
         if let Some((heartbeat, promise)) = pace {
             writeln!(out, "  heartbeats every {heartbeat} ms, lease {promise} ms")?;
         }
-        let answers = group.answers.values();
+        let answers = group.statuses.values();
         let expiries = answers.filter_map(|it| Some((it.certificate_remaining_ms?, &it.node)));
         if let Some((ms, node)) = expiries.min() {
-            writeln!(out, "  first certificate expiry: {node}, {} left", age(ms))?;
+            writeln!(out, "  first certificate expiry: {node}, {} left", format_age(ms))?;
         }
         writeln!(out)?;
         table(&rows(group), out)?;
-        let notes = partial::note(group).into_iter().chain(troubles(group));
-        for trouble in notes.chain(work::notes(group)).chain(missing_traces(group)) {
-            writeln!(out, "\n{trouble}")?;
+        let notes = partial::note(group).into_iter().chain(problems(group));
+        for problem in notes.chain(work::notes(group)).chain(missing_traces(group)) {
+            writeln!(out, "\n{problem}")?;
         }
-        if elections && let Some(status) = group.witness() {
+        if elections && let Some(status) = group.reporter() {
             for election in &status.elections {
-                write!(out, "\n{} ago, seen by {}: ", age(election.ago_ms), status.node)?;
+                write!(out, "\n{} ago, seen by {}: ", format_age(election.ago_ms), status.node)?;
                 for line in election.told.trim_end().lines() {
                     writeln!(out, "{}", printable(line))?;
                 }
@@ -103,19 +103,19 @@ pub(crate) fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io
         }
         writeln!(out)?;
     }
-    for (address, error) in &survey.nowhere {
+    for (address, error) in &survey.unanswered {
         writeln!(out, "{}", printable(&format!("{address}: {error}")))?;
     }
     Ok(())
 }
 
 /// How the leader was elected, as it told it itself; or else what became of the newest election.
-pub(crate) fn last_change(group: &Group) -> Option<String> {
-    let status = group.witness()?;
+pub(crate) fn last_election(group: &Group) -> Option<String> {
+    let status = group.reporter()?;
     let own = status.elections.iter().rev().find(|election| election.candidate == status.node);
     let election = own.or(status.elections.last())?;
     let sentence = printable(election.told.lines().next()?);
-    Some(format!("{sentence}, {} ago", age(election.ago_ms)))
+    Some(format!("{sentence}, {} ago", format_age(election.ago_ms)))
 }
 
 pub(crate) fn headline(group: &Group) -> String {
@@ -124,10 +124,10 @@ pub(crate) fn headline(group: &Group) -> String {
     }
     let Some((leader, term)) = group.leader() else { return "no leader".to_owned() };
     let mut line = format!("{leader} leads term {term}");
-    match group.answers.get(leader) {
+    match group.statuses.get(leader) {
         Some(status) => {
             if let Some(ms) = status.leader_ms {
-                line += &format!(" for {}", age(ms));
+                line += &format!(" for {}", format_age(ms));
             }
             line += &format!(", {}", work::headline(group, status));
         }
@@ -136,7 +136,7 @@ pub(crate) fn headline(group: &Group) -> String {
         }
         None => line += " according to other members, but does not answer",
     }
-    let advertised = group.witness().and_then(|status| status.advertised.as_deref());
+    let advertised = group.reporter().and_then(|status| status.advertised.as_deref());
     line + &advertised.map(|text| format!(", at {}", printable(text))).unwrap_or_default()
 }
 
@@ -155,7 +155,7 @@ const HEADER: [&str; 9] =
 /// them makes a cluster unhealthy.
 fn missing_traces(group: &Group) -> Vec<String> {
     let mut members: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for status in group.answers.values() {
+    for status in group.statuses.values() {
         if let Some(telemetry) = status.telemetry.as_ref().filter(|it| it.exported == Some(false)) {
             members.entry(&telemetry.message).or_default().push(status.node.as_str());
         }
@@ -172,18 +172,18 @@ fn rows(group: &Group) -> Vec<Vec<String>> {
     let mut rows = vec![HEADER.map(str::to_owned).to_vec()];
     for node in group.members() {
         let address = or_dash(group.address_of(node));
-        let Some(status) = group.answers.get(node) else {
+        let Some(status) = group.statuses.get(node) else {
             if group.partial.is_some() {
                 rows.push([vec![node.to_string(), address], partial::cells(group, node)].concat());
                 continue;
             }
-            let says = match group.silent.get(node) {
+            let note_text = match group.unreachable.get(node) {
                 Some((_, error)) => format!("does not answer: {error}"),
                 None => "address unknown".to_owned(),
             };
             let unknown = std::iter::repeat_n("-".to_owned(), HEADER.len() - 3);
             rows.push(
-                [node.to_string(), address].into_iter().chain(unknown).chain([says]).collect(),
+                [node.to_string(), address].into_iter().chain(unknown).chain([note_text]).collect(),
             );
             continue;
         };
@@ -210,45 +210,45 @@ fn rows(group: &Group) -> Vec<Vec<String>> {
 }
 
 /// What is wrong, each with what to do.
-pub(crate) fn troubles(group: &Group) -> Vec<String> {
+pub(crate) fn problems(group: &Group) -> Vec<String> {
     [faults(group), mismatches(group)].concat()
 }
 
 /// The troubles that make the command fail.
 fn faults(group: &Group) -> Vec<String> {
-    let mut troubles = Vec::new();
+    let mut problems = Vec::new();
     let (leader, several) = (group.leader(), several_leaders(group));
     if let Some(several) = &several {
-        troubles.push(format!(
+        problems.push(format!(
             "{several}\n  Run the command again: leadership may have changed during the query. If this persists, these are separate \
              clusters with the same name. Keep the one with the highest term; stop the other clusters' members, empty their data directories, and add them again."
         ));
     }
-    for status in group.answers.values() {
+    for status in group.statuses.values() {
         let node = &status.node;
         let follows_another = status.leader.as_ref().map(|named| (named, status.term)) != leader;
         if leader.is_some() && several.is_none() && follows_another {
-            troubles.push(format!("{node} {}", follows(status)));
+            problems.push(format!("{node} {}", describe_leader(status)));
         }
         if let Some(reason) = &status.unready {
-            troubles.push(format!("{node} is not ready: {}", printable(reason)));
+            problems.push(format!("{node} is not ready: {}", printable(reason)));
         }
         let conditions = status.conditions.iter().filter(|it| it.kind != OTHER_TIMING);
-        troubles.extend(conditions.map(|condition| described(node, condition)));
+        problems.extend(conditions.map(|condition| describe_condition(node, condition)));
     }
-    troubles.extend(partial::troubles(group));
-    troubles
+    problems.extend(partial::problems(group));
+    problems
 }
 
 /// Differences between members. They are no fault, because a rolling restart passes through them.
 fn mismatches(group: &Group) -> Vec<String> {
     let mut differences = Vec::new();
-    for status in group.answers.values() {
+    for status in group.statuses.values() {
         let conditions = status.conditions.iter().filter(|it| it.kind == OTHER_TIMING);
-        differences.extend(conditions.map(|condition| described(&status.node, condition)));
+        differences.extend(conditions.map(|condition| describe_condition(&status.node, condition)));
     }
     let versions: BTreeMap<&str, &NodeId> =
-        group.answers.values().map(|status| (status.version.as_str(), &status.node)).collect();
+        group.statuses.values().map(|status| (status.version.as_str(), &status.node)).collect();
     if versions.len() > 1 {
         let each: Vec<_> =
             versions.iter().map(|(version, node)| format!("{node} {version}")).collect();
@@ -258,23 +258,23 @@ fn mismatches(group: &Group) -> Vec<String> {
     differences
 }
 
-fn described(node: &NodeId, condition: &ConditionStatus) -> String {
+fn describe_condition(node: &NodeId, condition: &ConditionStatus) -> String {
     let (message, advice) = (printable(&condition.message), printable(&condition.advice));
-    format!("{node}, for {}: {message}\n  {advice}", age(condition.for_ms))
+    format!("{node}, for {}: {message}\n  {advice}", format_age(condition.for_ms))
 }
 
-fn judge(group: &Group) -> Verdict {
+fn group_verdict(group: &Group) -> Verdict {
     let absent = group.absent();
     let is_unknown = |node: &&NodeId| partial::contact(group, node) == Contact::Unknown;
     match group.partial {
         _ if group.leader().is_none() || !faults(group).is_empty() => Verdict::Failed,
         None if !absent.is_empty() => Verdict::Failed,
-        Some(Partial::Forwarded) if absent.iter().any(is_unknown) => Verdict::Unproven,
-        _ => Verdict::Held,
+        Some(PartialView::Forwarded) if absent.iter().any(is_unknown) => Verdict::Inconclusive,
+        _ => Verdict::Success,
     }
 }
 
-fn follows(status: &Status) -> String {
+fn describe_leader(status: &Status) -> String {
     match &status.leader {
         Some(leader) => format!("follows {leader} in term {}", status.term),
         None => format!("knows no leader in term {}", status.term),

@@ -18,7 +18,7 @@ use address::Address;
 pub(crate) use client::Client;
 
 /// The span that each member exports every few seconds.
-const SIGN_OF_LIFE: &str = "raft.alive";
+const ALIVE_SPAN: &str = "raft.alive";
 /// A sampled round of heartbeats, or one heartbeat as a follower received it.
 const HEARTBEAT: &str = "raft.heartbeat";
 /// The state that a worker has published.
@@ -40,14 +40,14 @@ impl Range {
 
 /// The spans that start in a range and last at least so long.
 #[derive(Debug, Clone, Copy)]
-struct Starts {
+struct StartFilter {
     range: Range,
-    lasting: Option<Duration>,
+    min_duration: Option<Duration>,
 }
 
 /// Which traces to look for.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Subject<'a> {
+pub(crate) enum TraceKind<'a> {
     /// What members export, perhaps of one cluster. Sampled heartbeats are left out.
     Elections(Option<&'a str>),
     /// The heartbeats that ended a gap, where `Elections` lacks them: Jaeger cannot search for them,
@@ -59,27 +59,28 @@ pub(crate) enum Subject<'a> {
     WorkerStates,
 }
 
-impl Subject<'_> {
+impl TraceKind<'_> {
     /// The searches for all spans that overlap `range`. A backend selects spans by their start, and
     /// an earlier span reaches the range only if it is long: so further back, only long spans are
     /// asked for.
     ///
     /// A day is far more than members need. Every release backdates the span of a leadership or of a
     /// leaderless period by at most an hour, and ends any other after ten minutes without an event.
-    fn overlapping(self, range: Range) -> Vec<Starts> {
+    fn overlapping(self, range: Range) -> Vec<StartFilter> {
         const DAY: u64 = 24 * 60;
         let minutes: &[u64] = match self {
-            Subject::Elections(_) | Subject::HeartbeatGaps => &[1, DAY],
-            Subject::WorkerStates => &[0],
+            TraceKind::Elections(_) | TraceKind::HeartbeatGaps => &[1, DAY],
+            TraceKind::WorkerStates => &[0],
             // Long tasks are common, and their traces large.
-            Subject::Agents => &[5, 60, DAY],
+            TraceKind::Agents => &[5, 60, DAY],
         };
         let length = |minutes: u64| Duration::from_secs(minutes * 60);
         let before = |minutes| range.from.before(length(minutes));
-        let all = Starts { range: Range { from: before(minutes[0]), ..range }, lasting: None };
-        let long = minutes.windows(2).map(|pair| Starts {
+        let all =
+            StartFilter { range: Range { from: before(minutes[0]), ..range }, min_duration: None };
+        let long = minutes.windows(2).map(|pair| StartFilter {
             range: Range { from: before(pair[1]), until: before(pair[0]) },
-            lasting: Some(length(pair[0])),
+            min_duration: Some(length(pair[0])),
         });
         [all].into_iter().chain(long).filter(|it| it.range.from < it.range.until).collect()
     }
@@ -120,7 +121,7 @@ impl Store {
     pub(crate) fn search(
         &self,
         client: &Client,
-        subject: Subject<'_>,
+        subject: TraceKind<'_>,
         range: Range,
         each: &mut dyn FnMut(&[u8]),
     ) -> Result<(), String> {

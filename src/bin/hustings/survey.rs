@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 
 /// How members are reached.
 #[derive(Debug, Clone, Default, Args)]
-pub(crate) struct Reach {
+pub(crate) struct ConnectionArgs {
     /// How long to wait for a member's answer, in milliseconds [default: 2000]
     #[arg(long, value_name = "MS", help_heading = "Connection")]
     timeout: Option<u64>,
@@ -28,8 +28,8 @@ pub(crate) struct Reach {
     tls: Option<PathBuf>,
 }
 
-impl Reach {
-    pub(crate) fn limit(&self) -> Duration {
+impl ConnectionArgs {
+    pub(crate) fn timeout(&self) -> Duration {
         Duration::from_millis(self.timeout.unwrap_or(2_000))
     }
 
@@ -62,105 +62,105 @@ pub(crate) struct Survey {
     /// By `<cluster>/<group>`.
     pub(crate) groups: BTreeMap<String, Group>,
     /// Addresses where nobody answered, of whom nothing else is known.
-    pub(crate) nowhere: Vec<(String, CallError)>,
+    pub(crate) unanswered: Vec<(String, CallError)>,
 }
 
 /// One group as its members see it.
 #[derive(Debug, Default)]
 pub(crate) struct Group {
     /// Those that answered.
-    pub(crate) answers: BTreeMap<NodeId, Status>,
+    pub(crate) statuses: BTreeMap<NodeId, Status>,
     /// Where they answered: at their own address, if that works from here.
-    pub(crate) reached: BTreeMap<NodeId, String>,
+    pub(crate) reached_at: BTreeMap<NodeId, String>,
     /// Those that did not, and what came of it.
-    pub(crate) silent: BTreeMap<NodeId, (String, CallError)>,
+    pub(crate) unreachable: BTreeMap<NodeId, (String, CallError)>,
     /// Why the lack of an answer says nothing about a member, if that is so.
-    pub(crate) partial: Option<Partial>,
+    pub(crate) partial: Option<PartialView>,
 }
 
 /// Why only the members at the given addresses have answered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Partial {
+pub(crate) enum PartialView {
     /// The members' addresses do not work from here, as behind a forwarded port.
     Forwarded,
     /// The others were not asked.
-    Alone,
+    NotQueried,
 }
 
 /// Whom to ask, about which group; and who should answer there, by cluster and name.
-type Question = (String, Option<GroupId>);
-type Expected = Option<(ClusterId, NodeId)>;
+type Query = (String, Option<GroupId>);
+type ExpectedMember = Option<(ClusterId, NodeId)>;
 
 /// Asks at these addresses, and then whoever is named in the answers.
-pub(crate) async fn survey(addresses: &[String], security: &Security, limit: Duration) -> Survey {
-    Surveyor::new(addresses, security, limit, false).survey().await
+pub(crate) async fn survey(addresses: &[String], security: &Security, timeout: Duration) -> Survey {
+    Surveyor::new(addresses, security, timeout, false).survey().await
 }
 
 /// Asks again and again, also once the members at the given addresses are gone.
 pub(crate) struct Surveyor<'a> {
     addresses: &'a [String],
     security: &'a Security,
-    limit: Duration,
+    timeout: Duration,
     /// Asks at the given addresses only.
-    is_alone: bool,
+    is_given_only: bool,
     /// The members that the last answers listed.
-    found: Vec<(Question, Expected)>,
+    found: Vec<(Query, ExpectedMember)>,
 }
 
 impl<'a> Surveyor<'a> {
     pub(crate) fn new(
         addresses: &'a [String],
         security: &'a Security,
-        limit: Duration,
-        is_alone: bool,
+        timeout: Duration,
+        is_given_only: bool,
     ) -> Surveyor<'a> {
-        Surveyor { addresses, security, limit, is_alone, found: Vec::new() }
+        Surveyor { addresses, security, timeout, is_given_only, found: Vec::new() }
     }
 
     pub(crate) async fn survey(&mut self) -> Survey {
-        let (mut survey, answered) = self.ask().await;
-        survey.groups.retain(|_, group| !group.answers.is_empty());
+        let (mut survey, answered) = self.query_all().await;
+        survey.groups.retain(|_, group| !group.statuses.is_empty());
         for group in survey.groups.values_mut() {
-            group.partial = match self.is_alone {
-                true => Some(Partial::Alone),
-                false => group.is_forwarded(&answered).then_some(Partial::Forwarded),
+            group.partial = match self.is_given_only {
+                true => Some(PartialView::NotQueried),
+                false => group.is_forwarded(&answered).then_some(PartialView::Forwarded),
             };
-            let Group { answers, silent, .. } = group;
-            let is_listed = |node: &NodeId| answers.values().any(|it| it.member(node).is_some());
+            let Group { statuses, unreachable, .. } = group;
+            let is_listed = |node: &NodeId| statuses.values().any(|it| it.member(node).is_some());
             // Reached elsewhere: an address that members have of each other need not lead there
             // from here.
-            silent.retain(|node, _| !answers.contains_key(node) && is_listed(node));
+            unreachable.retain(|node, _| !statuses.contains_key(node) && is_listed(node));
             group.partial = group.partial.filter(|_| !group.absent().is_empty());
         }
-        survey.nowhere.retain(|(address, _)| {
+        survey.unanswered.retain(|(address, _)| {
             let port = |address: &str| address.rsplit(':').next().map(str::to_owned);
             let direct = survey.groups.values().filter(|group| group.partial.is_none());
-            let mut named = direct.flat_map(|group| group.silent.values());
+            let mut named = direct.flat_map(|group| group.unreachable.values());
             !named.any(|(known, _)| port(known) == port(address))
         });
-        let witnesses = survey.groups.values().filter_map(Group::witness);
-        let found: Vec<_> = witnesses.flat_map(listed).collect();
-        if !self.is_alone && !found.is_empty() {
+        let reporters = survey.groups.values().filter_map(Group::reporter);
+        let found: Vec<_> = reporters.flat_map(member_queries).collect();
+        if !self.is_given_only && !found.is_empty() {
             self.found = found;
         }
         survey
     }
 
     /// Also returns who has answered at which address.
-    async fn ask(&self) -> (Survey, BTreeSet<(String, NodeId)>) {
+    async fn query_all(&self) -> (Survey, BTreeSet<(String, NodeId)>) {
         let (mut survey, mut answered) = (Survey::default(), BTreeSet::new());
-        let mut asked: BTreeSet<Question> = BTreeSet::new();
+        let mut queried: BTreeSet<Query> = BTreeSet::new();
         let mut calls = JoinSet::new();
         let given = self.addresses.iter().map(|address| ((address.clone(), None), None));
-        let mut next: Vec<(Question, Expected)> = given.chain(self.found.clone()).collect();
+        let mut next: Vec<(Query, ExpectedMember)> = given.chain(self.found.clone()).collect();
         loop {
-            for (question, expected) in next.drain(..) {
-                if asked.insert(question.clone()) {
-                    let (security, limit) = (self.security.clone(), self.limit);
+            for (query, expected) in next.drain(..) {
+                if queried.insert(query.clone()) {
+                    let (security, timeout) = (self.security.clone(), self.timeout);
                     calls.spawn(async move {
-                        let (address, group) = &question;
-                        let answer = status::ask(address, group.as_ref(), &security, limit).await;
-                        (question, expected, answer)
+                        let (address, group) = &query;
+                        let answer = status::ask(address, group.as_ref(), &security, timeout).await;
+                        (query, expected, answer)
                     });
                 }
             }
@@ -170,30 +170,31 @@ impl<'a> Surveyor<'a> {
                 && let Err(error) = check_identity(&answer, cluster, node)
             {
                 let group = survey.groups.entry(format!("{cluster}/{group}")).or_default();
-                group.silent.insert(node.clone(), (address.clone(), error));
+                group.unreachable.insert(node.clone(), (address.clone(), error));
             }
             match (answer, expected) {
                 (Ok(status), Some((cluster, _))) if status.cluster != cluster => {}
                 (Ok(status), expected) => {
-                    if !self.is_alone {
-                        next.extend(listed(&status));
-                        let apart = status.other_clusters.iter().cloned();
-                        next.extend(apart.map(|at| ((at, Some(status.group.clone())), None)));
+                    if !self.is_given_only {
+                        next.extend(member_queries(&status));
+                        let foreign = status.other_clusters.iter().cloned();
+                        next.extend(foreign.map(|at| ((at, Some(status.group.clone())), None)));
                     }
                     let others = status.groups.iter().filter(|other| **other != status.group);
                     next.extend(others.map(|other| ((address.clone(), Some(other.clone())), None)));
                     answered.insert((address.clone(), status.node.clone()));
                     let group = format!("{}/{}", status.cluster, status.group);
-                    let Group { answers, reached, .. } = survey.groups.entry(group).or_default();
+                    let Group { statuses, reached_at, .. } =
+                        survey.groups.entry(group).or_default();
                     // A given address may be that of a load balancer.
                     if expected.is_some_and(|(_, node)| node == status.node)
-                        || !reached.contains_key(&status.node)
+                        || !reached_at.contains_key(&status.node)
                     {
-                        reached.insert(status.node.clone(), address);
+                        reached_at.insert(status.node.clone(), address);
                     }
-                    answers.entry(status.node.clone()).or_insert(status);
+                    statuses.entry(status.node.clone()).or_insert(status);
                 }
-                (Err(error), None) => survey.nowhere.push((address, error)),
+                (Err(error), None) => survey.unanswered.push((address, error)),
                 (Err(_), Some(_)) => {}
             }
         }
@@ -202,10 +203,10 @@ impl<'a> Surveyor<'a> {
 }
 
 /// A question to each member that this one lists.
-fn listed(status: &Status) -> impl Iterator<Item = (Question, Expected)> {
+fn member_queries(status: &Status) -> impl Iterator<Item = (Query, ExpectedMember)> {
     status.members.iter().filter_map(|member| {
-        let question = (member.address.clone()?, Some(status.group.clone()));
-        Some((question, Some((status.cluster.clone(), member.node.clone()))))
+        let query = (member.address.clone()?, Some(status.group.clone()));
+        Some((query, Some((status.cluster.clone(), member.node.clone()))))
     })
 }
 
@@ -241,9 +242,9 @@ impl Group {
         // A port that is forwarded under its own number also answers at a local address. Without a
         // leader, the others may well be down.
         let may_be_same_port = self.leader().is_some()
-            && !self.silent.is_empty()
-            && self.silent.values().all(|(address, _)| !is_local(address));
-        let mut listed = self.answers.values().flat_map(|status| &status.members);
+            && !self.unreachable.is_empty()
+            && self.unreachable.values().all(|(address, _)| !is_local(address));
+        let mut listed = self.statuses.values().flat_map(|status| &status.members);
         !listed.any(|member| {
             member.address.as_ref().is_some_and(|address| {
                 answered.contains(&(address.clone(), member.node.clone()))
@@ -254,51 +255,53 @@ impl Group {
 
     /// The members that have not answered.
     pub(crate) fn absent(&self) -> Vec<&NodeId> {
-        self.members().into_iter().filter(|node| !self.answers.contains_key(*node)).collect()
+        self.members().into_iter().filter(|node| !self.statuses.contains_key(*node)).collect()
     }
 
     /// The leader of the newest term that any of them names, and who names it.
     pub(crate) fn leader(&self) -> Option<(&NodeId, u64)> {
-        let named =
-            self.answers.values().filter_map(|status| Some((status.leader.as_ref()?, status.term)));
+        let named = self
+            .statuses
+            .values()
+            .filter_map(|status| Some((status.leader.as_ref()?, status.term)));
         named.max_by_key(|(_, term)| *term)
     }
 
     /// Those that say that they lead.
     pub(crate) fn leaders(&self) -> Vec<&Status> {
-        self.answers
+        self.statuses
             .values()
             .filter(|status| status.leader.as_ref() == Some(&status.node))
             .collect()
     }
 
     /// What the leader says, if it answers; otherwise what somebody says who knows it.
-    pub(crate) fn witness(&self) -> Option<&Status> {
+    pub(crate) fn reporter(&self) -> Option<&Status> {
         let leader = self.leader().map(|(leader, _)| leader);
         leader
-            .and_then(|leader| self.answers.get(leader))
-            .or_else(|| self.answers.values().find(|status| status.leader.as_ref() == leader))
+            .and_then(|leader| self.statuses.get(leader))
+            .or_else(|| self.statuses.values().find(|status| status.leader.as_ref() == leader))
     }
 
     /// Where a member is reached, as the others say.
     pub(crate) fn address_of(&self, node: &NodeId) -> Option<&str> {
-        let known = self.answers.values().filter_map(|status| status.member(node));
+        let known = self.statuses.values().filter_map(|status| status.member(node));
         known.filter_map(|member| member.address.as_deref()).next()
     }
 
     /// Every member that answers or is listed.
     pub(crate) fn members(&self) -> BTreeSet<&NodeId> {
-        let listed = self.answers.values().flat_map(|status| &status.members);
+        let listed = self.statuses.values().flat_map(|status| &status.members);
         listed
             .map(|member| &member.node)
-            .chain(self.answers.keys())
-            .chain(self.silent.keys())
+            .chain(self.statuses.keys())
+            .chain(self.unreachable.keys())
             .collect()
     }
 }
 
 /// `12s`, `3m 12s`, `5h 2m`, `3d 4h`.
-pub(crate) fn age(ms: u64) -> String {
+pub(crate) fn format_age(ms: u64) -> String {
     let s = ms / 1_000;
     match s {
         0 => format!("{ms}ms"),

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::Verdict;
 use super::status::{partial, several_leaders};
-use super::survey::{Group, Reach, Survey, Surveyor};
+use super::survey::{ConnectionArgs, Group, Survey, Surveyor};
 
 /// Whom to watch.
 #[derive(Debug, Args)]
@@ -29,27 +29,27 @@ pub(crate) struct Watch {
     #[arg(long, conflicts_with = "tui")]
     alone: bool,
     #[command(flatten)]
-    pub(crate) reach: Reach,
+    pub(crate) reach: ConnectionArgs,
 }
 
 /// Between two questions to the members.
-pub(crate) const PAUSE: Duration = Duration::from_millis(250);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Prints each change, until it is interrupted.
 pub(crate) async fn run(arguments: Watch, out: &mut dyn Write) -> io::Result<Verdict> {
     let Watch { addresses, reach, json, alone, .. } = arguments;
     let security = reach.security().map_err(io::Error::other)?;
-    let mut surveyor = Surveyor::new(&addresses, &security, reach.limit(), alone);
-    let mut known = Facts::new();
+    let mut surveyor = Surveyor::new(&addresses, &security, reach.timeout(), alone);
+    let mut previous = Facts::new();
     loop {
         let facts = facts(&surveyor.survey().await);
-        let lines = if json { changes_json(&known, &facts) } else { changes(&known, &facts) };
+        let lines = if json { changes_json(&previous, &facts) } else { changes(&previous, &facts) };
         for change in lines {
             writeln!(out, "{change}")?;
         }
         out.flush()?;
-        known = facts;
-        tokio::time::sleep(PAUSE).await;
+        previous = facts;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -70,19 +70,19 @@ impl From<String> for Fact {
 }
 
 /// What is new and what is over, each as a line with the time of day.
-pub(crate) fn changes(known: &Facts, facts: &Facts) -> Vec<String> {
+pub(crate) fn changes(previous: &Facts, facts: &Facts) -> Vec<String> {
     let time = time_of_day(SystemTime::now());
-    let is_news = |(subject, fact): &(&str, Option<&Fact>)| {
-        known.get(*subject).map(|fact| &fact.state) != fact.map(|fact| &fact.state)
+    let has_changed = |(subject, fact): &(&str, Option<&Fact>)| {
+        previous.get(*subject).map(|fact| &fact.state) != fact.map(|fact| &fact.state)
     };
     let line = |(subject, fact): (&str, Option<&Fact>)| {
         let state = fact.map_or("no longer reported", |fact| &fact.state);
         format!("{time}  {}: {}", printable(subject), printable(state))
     };
-    differences(known, facts).filter(is_news).map(line).collect()
+    differences(previous, facts).filter(has_changed).map(line).collect()
 }
 
-fn changes_json(known: &Facts, facts: &Facts) -> Vec<String> {
+fn changes_json(previous: &Facts, facts: &Facts) -> Vec<String> {
     #[derive(Serialize)]
     struct Line<'a> {
         at_unix_ms: u128,
@@ -98,27 +98,27 @@ fn changes_json(known: &Facts, facts: &Facts) -> Vec<String> {
         // Texts and numbers: nothing in it can fail to be JSON.
         serde_json::to_string(&Line { at_unix_ms, fields, state, subject }).unwrap_or_default()
     };
-    differences(known, facts).map(line).collect()
+    differences(previous, facts).map(line).collect()
 }
 
 /// Each subject that has changed, with `None` if it is over.
 fn differences<'f>(
-    known: &'f Facts,
+    previous: &'f Facts,
     facts: &'f Facts,
 ) -> impl Iterator<Item = (&'f str, Option<&'f Fact>)> {
-    let news = facts.iter().filter(|(subject, fact)| known.get(*subject) != Some(fact));
-    let over = known.keys().filter(|subject| !facts.contains_key(*subject));
-    let news = news.map(|(subject, fact)| (subject.as_str(), Some(fact)));
-    news.chain(over.map(|subject| (subject.as_str(), None)))
+    let changed = facts.iter().filter(|(subject, fact)| previous.get(*subject) != Some(fact));
+    let removed = previous.keys().filter(|subject| !facts.contains_key(*subject));
+    let changed = changed.map(|(subject, fact)| (subject.as_str(), Some(fact)));
+    changed.chain(removed.map(|subject| (subject.as_str(), None)))
 }
 
 /// What is worth a line when it changes.
 pub(crate) fn facts(survey: &Survey) -> Facts {
     let mut facts = Facts::new();
     for (name, group) in &survey.groups {
-        facts.insert(name.clone(), who_leads(group));
+        facts.insert(name.clone(), leader_fact(group));
         let mut add = |subject: String, state: String| facts.insert(subject, state.into());
-        for (node, status) in &group.answers {
+        for (node, status) in &group.statuses {
             let ready = if status.ready { "ready" } else { "not ready" };
             let works = if status.working == "yes" { ", work is running" } else { "" };
             add(format!("{name} {node}"), format!("{}, {ready}{works}", status.role));
@@ -127,7 +127,7 @@ pub(crate) fn facts(survey: &Survey) -> Facts {
             }
         }
         for node in group.absent() {
-            let state = match (group.partial, group.silent.get(node)) {
+            let state = match (group.partial, group.unreachable.get(node)) {
                 (Some(_), _) => partial::state(group, node),
                 (None, Some((_, error))) => format!("does not answer: {error}"),
                 (None, None) => continue,
@@ -135,25 +135,25 @@ pub(crate) fn facts(survey: &Survey) -> Facts {
             add(format!("{name} {node}"), state);
         }
     }
-    for (address, error) in &survey.nowhere {
+    for (address, error) in &survey.unanswered {
         facts.insert(address.clone(), error.to_string().into());
     }
     facts
 }
 
-fn who_leads(group: &Group) -> Fact {
-    let (leader, witness) = (group.leader(), group.witness());
+fn leader_fact(group: &Group) -> Fact {
+    let (leader, reporter) = (group.leader(), group.reporter());
     let leads = leader.map(|(leader, term)| format!("{leader} leads term {term}"));
     let state = several_leaders(group).or(leads).unwrap_or_else(|| "no leader".to_owned());
     let term = leader.map(|(_, term)| term);
     let fields = json!({
-        "cluster": witness.map(|status| &status.cluster),
-        "group": witness.map(|status| &status.group),
+        "cluster": reporter.map(|status| &status.cluster),
+        "group": reporter.map(|status| &status.group),
         "leader": leader.map(|(leader, _)| leader),
         "term": term,
         "fence": term,
-        "exclusive": leader.and_then(|(leader, _)| group.answers.get(leader)?.exclusive),
-        "advertised": leader.and(witness).and_then(|status| status.advertised.as_deref()),
+        "exclusive": leader.and_then(|(leader, _)| group.statuses.get(leader)?.exclusive),
+        "advertised": leader.and(reporter).and_then(|status| status.advertised.as_deref()),
     });
     Fact { state, fields }
 }

@@ -8,17 +8,17 @@ use hustings::trace::agents::{
 };
 use serde_json::{Value, json};
 
-use super::Sum;
+use super::CallTotals;
 
-pub(super) fn row(name: Option<&Name>, of: &Sum) -> Value {
-    let mut row = sum(of);
+pub(super) fn row(name: Option<&Name>, totals: &CallTotals) -> Value {
+    let mut row = sum(totals);
     row["name"] = json!(name.map(|name| &**name));
     row
 }
 
 /// The tokens are a lower bound if there are calls without usage.
-pub(super) fn sum(Sum { cost, without_usage }: &Sum) -> Value {
-    let [input, output] = stated(cost.tokens);
+pub(super) fn sum(CallTotals { cost, without_usage }: &CallTotals) -> Value {
+    let [input, output] = known_tokens(cost.tokens);
     let money = cost.money.iter().map(|(currency, amount)| (&**currency, amount));
     json!({
         "calls": cost.calls,
@@ -32,17 +32,17 @@ pub(super) fn sum(Sum { cost, without_usage }: &Sum) -> Value {
 }
 
 /// No call has 0 input tokens, but an embedding has 0 output tokens.
-fn stated([input, output]: [u64; 2]) -> [Option<u64>; 2] {
+fn known_tokens([input, output]: [u64; 2]) -> [Option<u64>; 2] {
     [(input > 0).then_some(input), (input > 0 || output > 0).then_some(output)]
 }
 
-pub(super) fn details(of: &Request, details: &RequestDetails<'_>) -> Value {
+pub(super) fn details(found: &Request, details: &RequestDetails<'_>) -> Value {
     let triggered: Vec<Value> = details.triggered().iter().copied().map(request).collect();
-    joined(joined(request(of), details.to_json()), json!({ "triggered": triggered }))
+    merge(merge(request(found), details.to_json()), json!({ "triggered": triggered }))
 }
 
 /// Returns one object with the fields of both.
-fn joined(mut object: Value, more: Value) -> Value {
+fn merge(mut object: Value, more: Value) -> Value {
     if let (Value::Object(fields), Value::Object(more)) = (&mut object, more) {
         fields.extend(more);
     }
@@ -60,15 +60,15 @@ fn request(request: &Request) -> Value {
         "worked_s": request.worked.as_secs_f64(),
         "shares": request.shares().to_json(),
         "resumed": request.resumed,
-        "repeated_steps": request.repeated_steps().iter().map(repeated).collect::<Vec<_>>(),
+        "repeated_steps": request.repeated_steps().iter().map(repeated_step).collect::<Vec<_>>(),
         "outcome": request.outcome().map(|outcome| &**outcome),
         "error": request.error().map(|error| &**error),
-        "total": sum(&Sum::of(&request.acts)),
+        "total": sum(&CallTotals::of(&request.acts)),
         "acts": request.acts.iter().map(|each| act(each, request.from.0)).collect::<Vec<_>>(),
     })
 }
 
-fn repeated(step: &RepeatedStep) -> Value {
+fn repeated_step(step: &RepeatedStep) -> Value {
     json!({
         "step": &*step.step,
         "worker": &*step.worker,
@@ -89,7 +89,7 @@ fn act(act: &Act, from: u64) -> Value {
         Kind::Model => "model",
         Kind::Tool => "tool",
     };
-    let [input, output] = stated(act.tokens);
+    let [input, output] = known_tokens(act.tokens);
     let money = act.cost.iter().map(|(amount, currency)| (&**currency, amount));
     json!({
         "kind": kind,
@@ -140,5 +140,5 @@ pub(super) fn graph(graph: &Graph, cascades: &Cascades) -> Value {
         "bottleneck": bottleneck
             .map(|((from, to), share)| json!({ "from": &**from, "to": &**to, "share": share })),
     });
-    joined(graph, cascades.to_json())
+    merge(graph, cascades.to_json())
 }

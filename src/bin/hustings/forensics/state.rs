@@ -9,7 +9,7 @@ use hustings::trace::explain::{
 };
 use serde_json::{Value, json};
 
-use super::{State, found, name, of};
+use super::{State, finish_histories, group_key, group_name};
 use crate::Verdict;
 use crate::table::table;
 
@@ -32,8 +32,8 @@ struct Evidence {
 pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict> {
     let Evidence { histories, workers, at, diff } = read(arguments).map_err(io::Error::other)?;
     let input = &arguments.asked.input;
-    let workers_alone = histories.is_empty().then_some(None);
-    for history in histories.iter().map(Some).chain(workers_alone) {
+    let workers_only = histories.is_empty().then_some(None);
+    for history in histories.iter().map(Some).chain(workers_only) {
         let workers_end = workers.end().map(|end| input.until().map_or(end, |it| it.min(end)));
         let end = history.map(|history| history.span().1).max(workers_end).unwrap_or_default();
         let snapshot = |at| Snapshot {
@@ -42,10 +42,10 @@ pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict>
         };
         let at = at.unwrap_or(end);
         let (now, then) = (snapshot(at), diff.map(snapshot));
-        let (impasses, group) = (workers.impasses(history, at, end), history.and_then(of));
+        let (impasses, group) = (workers.impasses(history, at, end), history.and_then(group_key));
         if arguments.asked.json {
             let line = json!({
-                "group": history.map(name),
+                "group": history.map(group_name),
                 "at": at.to_string(),
                 "members": now.members_json(),
                 "workers": now.workers_json(),
@@ -56,14 +56,14 @@ pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict>
             writeln!(out, "{}", input.with_missing(group, line))?;
             continue;
         }
-        writeln!(out, "{} at {at} UTC", history.map_or("workers".to_owned(), name))?;
+        writeln!(out, "{} at {at} UTC", history.map_or("workers".to_owned(), group_name))?;
         if let Some(diff) = diff {
             writeln!(out, "compared with {diff} UTC (first > second, = unchanged)")?;
         }
-        let rows = |columns: &[&str], of: fn(&Snapshot) -> Rows| {
+        let rows = |columns: &[&str], rows_of: fn(&Snapshot) -> Rows| {
             let rows = match &then {
-                Some(then) => differences(&of(&now), &of(then), columns),
-                None => of(&now).into_values().collect(),
+                Some(then) => differences(&rows_of(&now), &rows_of(then), columns),
+                None => rows_of(&now).into_values().collect(),
             };
             [vec![columns.iter().map(|column| (*column).to_owned()).collect()], rows].concat()
         };
@@ -78,13 +78,14 @@ pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict>
         impasses.iter().try_for_each(|impasse| writeln!(out, "  {impasse}"))?;
         input.note_missing(group, out)?;
     }
-    Ok(Verdict::Held)
+    Ok(Verdict::Success)
 }
 
 fn read(arguments: &State) -> Result<Evidence, String> {
     let mut histories = Histories::default();
     let workers = arguments.asked.input.records_and_workers(&mut |record| histories.add(record))?;
-    let histories = if workers.end().is_some() { histories.finish() } else { found(histories)? };
+    let histories =
+        if workers.end().is_some() { histories.finish() } else { finish_histories(histories)? };
     let newest = histories.iter().map(|history| history.span().1).chain(workers.end()).max();
     let parse = |text: &Option<String>| {
         text.as_ref().map(|text| Moment::parse(text, newest.unwrap_or_default())).transpose()
@@ -124,13 +125,13 @@ impl Snapshot {
 /// A row for each member that differs: `follower > leader`, and `=` for what does not.
 fn differences(now: &Rows, then: &Rows, columns: &[&str]) -> Vec<Vec<String>> {
     // When somebody spoke last differs always.
-    let counts = |at: &usize| columns.get(*at) != Some(&"last record");
+    let is_compared = |at: &usize| columns.get(*at) != Some(&"last record");
     let absent: Vec<String> = columns.iter().map(|_| "-".to_owned()).collect();
     let names: std::collections::BTreeSet<&String> = now.keys().chain(then.keys()).collect();
     let mut found = Vec::new();
     for name in names {
         let (one, other) = (now.get(name).unwrap_or(&absent), then.get(name).unwrap_or(&absent));
-        if (0..columns.len()).filter(counts).all(|at| one.get(at) == other.get(at)) {
+        if (0..columns.len()).filter(is_compared).all(|at| one.get(at) == other.get(at)) {
             continue;
         }
         let pairs =

@@ -7,43 +7,45 @@ use hustings::trace::Name;
 use hustings::trace::agents::{Request, TaskStats, requests};
 use hustings::trace::explain::{self as trace, Histories, Objective, ObjectiveVerdict, Stats};
 
-use super::{Figures, found, name, of};
+use super::{StatsArgs, finish_histories, group_key, group_name};
 use crate::Verdict;
 use crate::table::table;
 
-const OBJECTIVES_MAX: u64 = 1_000_000;
+const SLO_FILE_BYTES_MAX: u64 = 1_000_000;
 
-pub(super) fn run(arguments: &Figures, out: &mut dyn Write) -> io::Result<Verdict> {
-    let read = objectives(arguments.slo.as_deref()).and_then(|objectives| {
+pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verdict> {
+    let read = read_objectives(arguments.slo.as_deref()).and_then(|objectives| {
         let mut histories = Histories::lean();
         let acts = arguments.asked.input.records_and_acts(&mut |record| histories.add(record))?;
-        Ok((objectives, found(histories)?, requests(&acts)))
+        Ok((objectives, finish_histories(histories)?, requests(&acts)))
     });
     let (objectives, histories, requests) = read.map_err(io::Error::other)?;
-    let mut verdict = Verdict::Held;
+    let mut verdict = Verdict::Success;
     for (at, history) in histories.iter().enumerate() {
         let mut stats = trace::stats(history);
-        let group = name(history);
+        let group = group_name(history);
         // What no leader took on is of the only group.
-        let is_of = |request: &&Request| match request.group() {
+        let is_in_group = |request: &&Request| match request.group() {
             Some(name) => name == group,
             None => histories.len() == 1,
         };
         stats.tasks =
-            TaskStats::during(&requests.iter().filter(is_of).collect::<Vec<_>>(), history);
+            TaskStats::during(&requests.iter().filter(is_in_group).collect::<Vec<_>>(), history);
         let judged: Vec<_> = objectives.iter().map(|objective| objective.judge(&stats)).collect();
         for judged in &judged {
             verdict = match (judged.verdict(), verdict) {
                 (ObjectiveVerdict::Fail, _) | (_, Verdict::Failed) => Verdict::Failed,
-                (ObjectiveVerdict::Undecided, _) => Verdict::Unproven,
-                (ObjectiveVerdict::NoData, _) if arguments.asked.input.strict => Verdict::Unproven,
+                (ObjectiveVerdict::Undecided, _) => Verdict::Inconclusive,
+                (ObjectiveVerdict::NoData, _) if arguments.asked.input.strict => {
+                    Verdict::Inconclusive
+                }
                 (_, verdict) => verdict,
             };
         }
         if arguments.asked.json {
             let mut json = stats.to_json();
             json["slo"] = judged.iter().map(trace::Judged::to_json).collect();
-            writeln!(out, "{}", arguments.asked.input.with_missing(of(history), json))?;
+            writeln!(out, "{}", arguments.asked.input.with_missing(group_key(history), json))?;
             continue;
         }
         if at > 0 {
@@ -51,22 +53,22 @@ pub(super) fn run(arguments: &Figures, out: &mut dyn Write) -> io::Result<Verdic
         }
         print(&stats, out)?;
         judged.iter().try_for_each(|judged| writeln!(out, "  {}", judged.told()))?;
-        arguments.asked.input.note_missing(of(history), out)?;
+        arguments.asked.input.note_missing(group_key(history), out)?;
     }
     Ok(verdict)
 }
 
-fn objectives(file: Option<&Path>) -> Result<Vec<Objective>, String> {
+fn read_objectives(file: Option<&Path>) -> Result<Vec<Objective>, String> {
     let Some(file) = file else { return Ok(Vec::new()) };
     let mut text = String::new();
     let read = std::fs::File::open(file).and_then(|file| {
         // Windows PowerShell saves text as UTF-16.
         encoding_rs_io::DecodeReaderBytes::new(file)
-            .take(OBJECTIVES_MAX + 1)
+            .take(SLO_FILE_BYTES_MAX + 1)
             .read_to_string(&mut text)
     });
     match read {
-        Ok(_) if text.len() as u64 > OBJECTIVES_MAX => {
+        Ok(_) if text.len() as u64 > SLO_FILE_BYTES_MAX => {
             Err("is larger than 1 MB: --slo takes a TOML file".to_owned())
         }
         Ok(_) => Objective::parse(&text),
@@ -145,10 +147,10 @@ fn print_tasks(tasks: &TaskStats, out: &mut dyn Write) -> io::Result<()> {
     let open = open.into_iter().filter(|(count, _)| *count > 0);
     let ends = outcomes.chain(open.map(|(count, what)| format!("{count} {what}")));
     writeln!(out, "  tasks: {}", ends.collect::<Vec<_>>().join(", "))?;
-    let half = |spread: &trace::Spread<f64>| spread.percentile(50).unwrap_or_default();
+    let median = |spread: &trace::Spread<f64>| spread.percentile(50).unwrap_or_default();
     let tokens = tasks.tokens.percentile(50).map(|tokens| format!("{tokens} tokens"));
-    let money = tasks.cost.iter().map(|(currency, cost)| format!("{:.6} {currency}", half(cost)));
-    let idle = format!("no agent working for {:.0} % of its time", half(&tasks.overhead) * 100.0);
+    let money = tasks.cost.iter().map(|(currency, cost)| format!("{:.6} {currency}", median(cost)));
+    let idle = format!("no agent working for {:.0} % of its time", median(&tasks.overhead) * 100.0);
     let costs: Vec<String> = tokens.into_iter().chain(money).chain([idle]).collect();
     writeln!(out, "  median task: {}", costs.join(", "))
 }

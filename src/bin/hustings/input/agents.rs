@@ -4,8 +4,8 @@ use hustings::trace::agents::{Act, Notes};
 use hustings::trace::explain::Moment;
 use hustings::trace::{Each, Flaw, Reader, Record};
 
-use super::reading::{Flaws, Reading};
-use super::{AROUND, Input, files, trace_id, warn};
+use super::scan::{Flaws, Scan};
+use super::{Input, TRACE_MARGIN, files, parse_trace_id, warn};
 use crate::store::{Client, Range};
 
 /// The spans that these commands read.
@@ -37,31 +37,32 @@ impl Input {
                  --jaeger or --tempo"
             ));
         }
-        let mut reading = Reading::new(self, reader)?;
+        let mut scan = Scan::new(self, reader)?;
         let mut flaws = Flaws::default();
-        let mut note = |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.note(flaw), drop);
-        let Reading { reader, seen, selection, .. } = &mut reading;
-        *seen = files::read(&self.files, reader, &mut note);
+        let mut on_read =
+            |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.add(flaw), drop);
+        let Scan { reader, visited, selection, .. } = &mut scan;
+        *visited = files::read(&self.files, reader, &mut on_read);
         match trace {
-            Some(id) => self.read_trace_and_later_ones(id, reader, &mut note)?,
-            None => self.stores.read_acts(self.range()?, reader, &mut note)?,
+            Some(id) => self.read_trace_and_later_ones(id, reader, &mut on_read)?,
+            None => self.stores.read_acts(self.range()?, reader, &mut on_read)?,
         }
         let (mut acts, notes) = reader.take_acts_and_notes();
         let had_acts = !acts.is_empty();
-        let is_wanted = |act: &Act| trace.is_none_or(|id| is_named_by(act, id));
+        let is_wanted = |act: &Act| trace.is_none_or(|id| matches_trace_id(act, id));
         if !acts.iter().any(is_wanted) {
             acts.clear();
         }
         selection.window = self.window_of_acts(trace)?;
         selection.retain(&mut acts);
-        let nothing = (!acts.iter().any(is_wanted)).then(|| match trace.filter(|_| had_acts) {
-            Some(id) => reading.nothing(&format!("trace {id:032x}"), "it has other traces"),
+        let not_found = (!acts.iter().any(is_wanted)).then(|| match trace.filter(|_| had_acts) {
+            Some(id) => scan.not_found_error(&format!("trace {id:032x}"), "it has other traces"),
             None => {
-                let others = format!("{} other spans or events", reading.reader.recognised());
-                format!("{}; {CONVENTIONS}", reading.nothing("agent spans", &others))
+                let others = format!("{} other spans or events", scan.reader.recognised());
+                format!("{}; {CONVENTIONS}", scan.not_found_error("agent spans", &others))
             }
         });
-        reading.conclude(flaws, nothing).map(|()| (acts, notes))
+        scan.finish(flaws, not_found).map(|()| (acts, notes))
     }
 
     /// Fetches a trace, and the traces that it may have triggered: a backend cannot search by link.
@@ -71,18 +72,19 @@ impl Input {
         reader: &mut Reader,
         each: Each<'_>,
     ) -> Result<(), String> {
-        let (client, mut alone) = (Client::new(&self.stores.header)?, Reader::new().with_acts());
-        for store in self.stores.asked() {
+        let (client, mut trace_reader) =
+            (Client::new(&self.stores.header)?, Reader::new().with_acts());
+        for store in self.stores.given_stores() {
             let answer = store.trace(&client, id)?;
             reader.read(store.url(), &answer[..], each);
-            alone.read(store.url(), &answer[..], &mut drop);
+            trace_reader.read(store.url(), &answer[..], &mut drop);
         }
-        let acts = alone.take_acts();
+        let acts = trace_reader.take_acts();
         let start = acts.iter().map(|act| act.start).min();
         let Some((start, end)) = start.zip(acts.iter().map(|act| act.end).max()) else {
             return Ok(());
         };
-        let range = Range { from: Moment(start), until: Moment(end).after(AROUND) };
+        let range = Range { from: Moment(start), until: Moment(end).after(TRACE_MARGIN) };
         if let Err(error) = self.stores.read_acts(range, reader, each) {
             warn(&format!("work that this request triggered may be missing: {error}"));
         }
@@ -91,6 +93,6 @@ impl Input {
 }
 
 /// Whether the act is in that trace, or its task has a name that looks like that trace id.
-pub(crate) fn is_named_by(act: &Act, id: u128) -> bool {
-    act.trace == id || act.task.as_deref().and_then(trace_id) == Some(id)
+pub(crate) fn matches_trace_id(act: &Act, id: u128) -> bool {
+    act.trace == id || act.task.as_deref().and_then(parse_trace_id) == Some(id)
 }

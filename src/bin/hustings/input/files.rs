@@ -11,7 +11,7 @@ use hustings::trace::{Each, Flaw, Reader, printable};
 
 use super::format::{self, Format};
 use super::protobuf::Protobuf;
-use super::stream::{Expansion, Peeked, Zstd};
+use super::stream::{ExpansionLimit, Peeked, Zstd};
 
 /// More layers than a compressed archive of compressed protobuf files has.
 const LAYERS_MAX: usize = 6;
@@ -22,19 +22,19 @@ const NAMES_MAX: usize = 12;
 
 /// A file that was read, or a member of an archive.
 #[derive(Debug)]
-pub(super) struct Seen {
+pub(super) struct Visit {
     pub(super) name: String,
     /// What it is, if it has neither spans nor lines of a journal.
-    pub(super) instead: Option<String>,
+    pub(super) skip_reason: Option<String>,
     /// Whether the user gave it as evidence, or it is evidence that is damaged.
-    pub(super) is_missed: bool,
+    pub(super) is_required: bool,
 }
 
 /// Reads everything under these paths; `-` is the standard input.
-pub(super) fn read(paths: &[PathBuf], reader: &mut Reader, each: Each<'_>) -> Vec<Seen> {
-    let mut files = Files { reader, each, seen: Vec::new(), directories: HashSet::new() };
+pub(super) fn read(paths: &[PathBuf], reader: &mut Reader, each: Each<'_>) -> Vec<Visit> {
+    let mut files = Walker { reader, each, visited: Vec::new(), directories: HashSet::new() };
     paths.iter().for_each(|path| files.path(path, true));
-    files.seen
+    files.visited
 }
 
 /// Reads downloaded journals, and frees each before the next.
@@ -42,10 +42,10 @@ pub(super) fn read_fetched(
     journals: Vec<(String, Vec<u8>)>,
     reader: &mut Reader,
     each: Each<'_>,
-) -> Vec<Seen> {
-    let mut files = Files { reader, each, seen: Vec::new(), directories: HashSet::new() };
+) -> Vec<Visit> {
+    let mut files = Walker { reader, each, visited: Vec::new(), directories: HashSet::new() };
     journals.into_iter().for_each(|(name, lines)| files.file(&name, &lines[..], true));
-    files.seen
+    files.visited
 }
 
 /// Whether a data directory has a file of this name beside its journal.
@@ -64,10 +64,10 @@ fn is_state_file(name: &str) -> bool {
 }
 
 /// Names files, and what they are: ``"`a`, `b` (it looks like ...); `c` (it is empty)"``.
-pub(super) fn list<'s>(seen: impl Iterator<Item = &'s Seen>, otherwise: &str) -> String {
+pub(super) fn describe<'s>(visited: impl Iterator<Item = &'s Visit>, otherwise: &str) -> String {
     let mut kinds: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for Seen { name, instead, .. } in seen {
-        let names = kinds.entry(instead.as_deref().unwrap_or(otherwise)).or_default();
+    for Visit { name, skip_reason, .. } in visited {
+        let names = kinds.entry(skip_reason.as_deref().unwrap_or(otherwise)).or_default();
         names.push(format!("`{}`", printable(name)));
     }
     let kind = |(what, mut names): (&str, Vec<String>)| {
@@ -79,10 +79,10 @@ pub(super) fn list<'s>(seen: impl Iterator<Item = &'s Seen>, otherwise: &str) ->
     kinds.into_iter().map(kind).collect::<Vec<_>>().join("; ")
 }
 
-struct Files<'f> {
+struct Walker<'f> {
     reader: &'f mut Reader,
     each: Each<'f>,
-    seen: Vec<Seen>,
+    visited: Vec<Visit>,
     /// Links may lead in a circle.
     directories: HashSet<PathBuf>,
 }
@@ -92,22 +92,22 @@ struct Files<'f> {
 struct Origin<'o> {
     name: &'o str,
     /// Whether it is an argument, and not in a directory or an archive.
-    is_named: bool,
+    is_argument: bool,
     layers: usize,
-    expansion: &'o Expansion,
+    expansion: &'o ExpansionLimit,
 }
 
-impl Files<'_> {
-    fn path(&mut self, path: &Path, is_named: bool) {
+impl Walker<'_> {
+    fn path(&mut self, path: &Path, is_argument: bool) {
         let name = path.display().to_string();
         let opened = if path.as_os_str() == "-" {
             return self.file("(standard input)", io::stdin().lock(), true);
         } else if path.is_dir() {
             self.directory(path)
-        } else if is_named || path.is_file() {
-            File::open(path).map(|file| self.file(&name, file, is_named))
+        } else if is_argument || path.is_file() {
+            File::open(path).map(|file| self.file(&name, file, is_argument))
         } else {
-            return self.pass_over(&name, "it is not a regular file", false);
+            return self.skip_file(&name, "it is not a regular file", false);
         };
         if let Err(error) = opened {
             self.flaw(&name, 0, format!("cannot be opened: {error}"));
@@ -121,14 +121,14 @@ impl Files<'_> {
         let entries = fs::read_dir(path)?.map(|entry| Ok(entry?.path()));
         let mut entries = entries.collect::<io::Result<Vec<_>>>()?;
         if entries.is_empty() {
-            self.pass_over(&path.display().to_string(), "it is an empty directory", false);
+            self.skip_file(&path.display().to_string(), "it is an empty directory", false);
         }
         if entries.iter().filter_map(|entry| entry.file_name()?.to_str()).any(is_state_file) {
             // Not opened: some are private, and a running member deletes others.
             entries.retain(|entry| !is_member_file(entry));
             if entries.is_empty() {
                 let what = "it is a data directory without a journal; `hustings disk show` reads its state";
-                self.pass_over(&path.display().to_string(), what, false);
+                self.skip_file(&path.display().to_string(), what, false);
             }
         }
         entries.sort_by_cached_key(|entry| oldest_first(entry));
@@ -136,20 +136,20 @@ impl Files<'_> {
         Ok(())
     }
 
-    fn file(&mut self, name: &str, from: impl Read, is_named: bool) {
-        let expansion = &Expansion::default();
-        self.unpack(Origin { name, is_named, layers: 0, expansion }, &mut expansion.input(from));
+    fn file(&mut self, name: &str, from: impl Read, is_argument: bool) {
+        let expansion = &ExpansionLimit::default();
+        self.unpack(Origin { name, is_argument, layers: 0, expansion }, &mut expansion.input(from));
     }
 
     fn unpack(&mut self, origin: Origin<'_>, from: &mut dyn Read) {
-        let Origin { name, is_named, layers, expansion } = origin;
+        let Origin { name, is_argument, layers, expansion } = origin;
         let inner = Origin { layers: layers + 1, ..origin };
         let mut from = Peeked::new(from);
         match Format::of(from.head()) {
             Format::Text => self.text(origin, &mut from),
-            Format::Other(what) => self.pass_over(name, what, is_named),
+            Format::Other(what) => self.skip_file(name, what, is_argument),
             _ if layers >= LAYERS_MAX => {
-                self.pass_over(name, "it has too many nested archives; unpack it first", true);
+                self.skip_file(name, "it has too many nested archives; unpack it first", true);
             }
             Format::Gzip => self.unpack(inner, &mut expansion.output(MultiGzDecoder::new(from))),
             Format::Zstd => {
@@ -158,9 +158,9 @@ impl Files<'_> {
             Format::Protobuf => {
                 self.unpack(inner, &mut expansion.output(Protobuf::new(BufReader::new(from))));
             }
-            Format::Utf16 { missing_mark } => {
+            Format::Utf16 { missing_bom } => {
                 let mut decoder = DecodeReaderBytesBuilder::new();
-                self.unpack(inner, &mut decoder.strip_bom(true).build(missing_mark.chain(from)));
+                self.unpack(inner, &mut decoder.strip_bom(true).build(missing_bom.chain(from)));
             }
             Format::Tar => {
                 if let Err(error) = self.archive(inner, &mut from) {
@@ -171,26 +171,26 @@ impl Files<'_> {
     }
 
     fn archive(&mut self, origin: Origin<'_>, from: &mut dyn Read) -> io::Result<()> {
-        let before = self.seen.len();
+        let before = self.visited.len();
         for entry in tar::Archive::new(from).entries()? {
             let entry = entry?;
             let kind = entry.header().entry_type();
             let name = &format!("{}/{}", origin.name, String::from_utf8_lossy(&entry.path_bytes()));
             if kind.is_file() || kind.is_gnu_sparse() {
-                let member = Origin { name, is_named: false, ..origin };
+                let member = Origin { name, is_argument: false, ..origin };
                 self.unpack(member, &mut origin.expansion.output(entry));
             } else if kind.is_symlink() {
-                self.pass_over(name, "it is a link; pack its target with `tar -h`", false);
+                self.skip_file(name, "it is a link; pack its target with `tar -h`", false);
             }
         }
-        if self.seen.len() == before {
-            self.pass_over(origin.name, "it is an archive without files", false);
+        if self.visited.len() == before {
+            self.skip_file(origin.name, "it is an archive without files", false);
         }
         Ok(())
     }
 
     fn text(&mut self, origin: Origin<'_>, from: &mut Peeked<'_>) {
-        let Files { reader, each, .. } = self;
+        let Walker { reader, each, .. } = self;
         let (before, mut flaws, mut more) = (reader.recognised(), Vec::new(), 0);
         reader.read(origin.name, &mut *from, &mut |read| match read {
             Ok(record) => each(Ok(record)),
@@ -204,33 +204,37 @@ impl Files<'_> {
                 self.flaw(origin.name, line, format!("{more} more lines cannot be used"));
             }
             let name = origin.name.to_owned();
-            return self.seen.push(Seen { name, instead: None, is_missed: false });
+            return self.visited.push(Visit { name, skip_reason: None, is_required: false });
         }
-        let (looks, damage) =
-            (format::looks(from.head()), flaws.iter().find(|it| !it.is_foreign()));
-        match (from.failure(), looks, damage) {
+        let (guess, damage) =
+            (format::guess(from.head()), flaws.iter().find(|it| !it.is_foreign()));
+        match (from.failure(), guess, damage) {
             (Some(error), ..) => {
-                self.pass_over(
+                self.skip_file(
                     origin.name,
                     &format!("it cannot be read: {}", printable(error)),
                     true,
                 );
             }
             (None, None, Some(Flaw { line, reason, torn, .. })) => {
-                self.pass_over(origin.name, &format!("line {line} {reason}"), !torn);
+                self.skip_file(origin.name, &format!("line {line} {reason}"), !torn);
             }
-            (None, looks, _) => {
+            (None, guess, _) => {
                 let fragment = "it looks like a fragment of JSON, or indented JSON with a prefix on \
                     each line; save it whole, or with `jq -c`";
                 let empty = "it is an export without spans";
-                let looks = looks.unwrap_or(if flaws.is_empty() { empty } else { fragment });
-                self.pass_over(origin.name, looks, origin.is_named && !flaws.is_empty());
+                let guess = guess.unwrap_or(if flaws.is_empty() { empty } else { fragment });
+                self.skip_file(origin.name, guess, origin.is_argument && !flaws.is_empty());
             }
         }
     }
 
-    fn pass_over(&mut self, name: &str, what: &str, is_missed: bool) {
-        self.seen.push(Seen { name: name.to_owned(), instead: Some(what.to_owned()), is_missed });
+    fn skip_file(&mut self, name: &str, what: &str, is_required: bool) {
+        self.visited.push(Visit {
+            name: name.to_owned(),
+            skip_reason: Some(what.to_owned()),
+            is_required,
+        });
     }
 
     fn flaw(&mut self, name: &str, line: u64, mut reason: String) {

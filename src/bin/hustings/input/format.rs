@@ -24,7 +24,7 @@ const SIGNATURES: &[(&[u8], &str)] = &[
 ];
 
 /// Text formats by something near their beginning. The first match counts.
-const MARKS: &[(&[&str], &str)] = &[
+const TEXT_MARKERS: &[(&[&str], &str)] = &[
     (
         &["\"localEndpoint\"", "\"binaryAnnotations\""],
         "it looks like Zipkin JSON; export OTLP JSON instead",
@@ -64,7 +64,7 @@ pub(super) enum Format {
     Protobuf,
     Utf16 {
         /// The byte order mark, if the file has none.
-        missing_mark: &'static [u8],
+        missing_bom: &'static [u8],
     },
     /// What it looks like, and the remedy.
     Other(&'static str),
@@ -87,12 +87,12 @@ impl Format {
         } else if let Some((_, what)) = SIGNATURES.iter().find(|(bytes, _)| has(0, bytes)) {
             Format::Other(what)
         } else if has(0, b"\xff\xfe") || has(0, b"\xfe\xff") {
-            Format::Utf16 { missing_mark: b"" }
+            Format::Utf16 { missing_bom: b"" }
         } else if is_wide(1) {
-            Format::Utf16 { missing_mark: b"\xff\xfe" }
+            Format::Utf16 { missing_bom: b"\xff\xfe" }
         } else if is_wide(0) {
-            Format::Utf16 { missing_mark: b"\xfe\xff" }
-        } else if is_binary(head) && protobuf::begins(head) {
+            Format::Utf16 { missing_bom: b"\xfe\xff" }
+        } else if is_binary(head) && protobuf::is_export_start(head) {
             Format::Protobuf
         } else {
             Format::Text
@@ -101,12 +101,12 @@ impl Format {
 }
 
 /// What a file without evidence looks like, and the remedy. `None` if it does look like evidence.
-pub(super) fn looks(head: &[u8]) -> Option<&'static str> {
+pub(super) fn guess(head: &[u8]) -> Option<&'static str> {
     let text = String::from_utf8_lossy(head);
     let text = text.trim_start_matches('\u{feff}').trim();
     let has = |marks: &[&str]| marks.iter().any(|mark| text.contains(mark));
     let columns = |mark: char| text.lines().take(2).all(|line| line.matches(mark).count() > 1);
-    Some(if let Some((_, what)) = MARKS.iter().find(|(marks, _)| has(marks)) {
+    Some(if let Some((_, what)) = TEXT_MARKERS.iter().find(|(marks, _)| has(marks)) {
         what
     } else if text.is_empty() {
         "it is empty"

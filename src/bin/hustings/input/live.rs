@@ -13,23 +13,23 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::selection::Selection;
-use crate::survey::{Group, Partial, Reach, Survey, survey};
+use crate::survey::{ConnectionArgs, Group, PartialView, Survey, survey};
 
-const COPY: &str = "copy its journal from its host, and pass that file too";
+const COPY_REMEDY: &str = "copy its journal from its host, and pass that file too";
 
 /// The outcome of asking the members.
 #[derive(Debug, Default)]
-pub(super) struct Live {
+pub(super) struct LiveJournals {
     /// Each journal, and its name in messages.
     pub(super) journals: Vec<(String, Vec<u8>)>,
-    pub(super) missing: Vec<Missing>,
+    pub(super) missing: Vec<MissingJournal>,
     /// The wall clocks of the members that gave a journal, in ascending order.
     clocks: Vec<Moment>,
 }
 
 /// A member that gave no journal, or only an outdated one.
 #[derive(Debug, Clone)]
-pub(crate) struct Missing {
+pub(crate) struct MissingJournal {
     member: Member,
     /// A stable name for programs.
     code: &'static str,
@@ -58,22 +58,23 @@ pub(super) fn address(argument: &Path) -> Option<&str> {
     (is_address && argument.symlink_metadata().is_err()).then_some(text)
 }
 
-impl Live {
+impl LiveJournals {
     /// Finds the members of the selected groups, and downloads their journals in parallel.
     pub(super) fn fetch(
         addresses: &[String],
-        reach: &Reach,
+        reach: &ConnectionArgs,
         selection: &Selection<'_>,
-    ) -> Result<Live, String> {
-        let (security, limit, mut live) = (reach.security()?, reach.limit(), Live::default());
+    ) -> Result<LiveJournals, String> {
+        let (security, timeout, mut live) =
+            (reach.security()?, reach.timeout(), LiveJournals::default());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.map_err(|error| format!("cannot start a runtime: {error}"))?.block_on(async {
             let mut downloads = JoinSet::new();
-            for member in live.members(survey(addresses, &security, limit).await, selection) {
+            for member in live.members(survey(addresses, &security, timeout).await, selection) {
                 let security = security.clone();
                 downloads.spawn(async move {
                     let address = member.address.as_deref().unwrap_or_default();
-                    (download::journal(address, &security, limit).await, member)
+                    (download::journal(address, &security, timeout).await, member)
                 });
             }
             let mut downloads = downloads.join_all().await;
@@ -98,14 +99,14 @@ impl Live {
     /// Returns the members that answered, and notes the others as missing.
     fn members(&mut self, survey: Survey, selection: &Selection<'_>) -> Vec<Member> {
         let is_selected = |group: &Group| {
-            let mut answers = group.answers.values();
+            let mut answers = group.statuses.values();
             answers.any(|it| selection.is_group(it.cluster.as_str(), it.group.as_str()))
         };
         // The journals may still hold a group that no longer runs.
         let takes_all = !survey.groups.values().any(is_selected);
-        let (mut reached, mut silent) = (BTreeMap::new(), BTreeMap::new());
+        let (mut reached_at, mut unreachable) = (BTreeMap::new(), BTreeMap::new());
         for (key, group) in survey.groups.iter().filter(|(_, it)| takes_all || is_selected(it)) {
-            let Some(any) = group.answers.values().next() else { continue };
+            let Some(any) = group.statuses.values().next() else { continue };
             for node in group.members() {
                 let name = (any.cluster.to_string(), node.to_string());
                 let member = |address: Option<&str>| Member {
@@ -113,26 +114,27 @@ impl Live {
                     address: address.map(str::to_owned),
                     groups: BTreeSet::new(),
                 };
-                let member = match group.reached.get(node) {
-                    Some(at) => reached.entry(name.clone()).or_insert(member(Some(at))),
+                let member = match group.reached_at.get(node) {
+                    Some(at) => reached_at.entry(name.clone()).or_insert(member(Some(at))),
                     None => {
-                        let error = group.silent.get(node).map(|(_, error)| error);
-                        let missing = member(group.address_of(node)).silent(error, group.partial);
-                        &mut silent.entry(name.clone()).or_insert(missing).member
+                        let error = group.unreachable.get(node).map(|(_, error)| error);
+                        let missing =
+                            member(group.address_of(node)).unreachable(error, group.partial);
+                        &mut unreachable.entry(name.clone()).or_insert(missing).member
                     }
                 };
                 member.groups.insert(key.clone());
             }
         }
-        silent.retain(|name, _| !reached.contains_key(name));
-        self.missing.extend(silent.into_values());
-        for (address, error) in survey.nowhere {
+        unreachable.retain(|name, _| !reached_at.contains_key(name));
+        self.missing.extend(unreachable.into_values());
+        for (address, error) in survey.unanswered {
             let remedy =
                 "check the address, pass --tls DIR if the members use TLS, or try another member";
             let member = Member { address: Some(address), ..Member::default() };
             self.missing.push(member.missing("unreachable", reason(&error), remedy));
         }
-        reached.into_values().collect()
+        reached_at.into_values().collect()
     }
 
     fn add(&mut self, member: Member, download: Result<Download, DownloadError>) {
@@ -184,32 +186,36 @@ impl Live {
 /// A member's refusal arrives as a malformed status.
 fn reason(error: &CallError) -> String {
     match error {
-        CallError::Malformed(said) => said.clone(),
+        CallError::Malformed(message) => message.clone(),
         other => other.to_string(),
     }
 }
 
 impl Member {
-    fn silent(self, error: Option<&CallError>, partial: Option<Partial>) -> Missing {
+    fn unreachable(
+        self,
+        error: Option<&CallError>,
+        partial: Option<PartialView>,
+    ) -> MissingJournal {
         match (error, partial) {
             (_, Some(_)) => self.missing(
                 "forwarded",
                 "its address is not reachable from here".to_owned(),
                 "forward a port to it too and pass both addresses, or run this command on a member's host",
             ),
-            (Some(error), None) => self.missing("unreachable", reason(error), COPY),
-            (None, None) => self.missing("unreachable", "its address is unknown".to_owned(), COPY),
+            (Some(error), None) => self.missing("unreachable", reason(error), COPY_REMEDY),
+            (None, None) => self.missing("unreachable", "its address is unknown".to_owned(), COPY_REMEDY),
         }
     }
 
-    fn missing(self, code: &'static str, reason: String, remedy: &'static str) -> Missing {
-        Missing { member: self, code, reason, remedy }
+    fn missing(self, code: &'static str, reason: String, remedy: &'static str) -> MissingJournal {
+        MissingJournal { member: self, code, reason, remedy }
     }
 }
 
-impl Missing {
+impl MissingJournal {
     /// Whether it belongs in the report on this group, which may be named `main (founding ...)`.
-    pub(super) fn is_of(&self, cluster: &str, group: &str) -> bool {
+    pub(super) fn is_in_group(&self, cluster: &str, group: &str) -> bool {
         let plain = group.split_once(" (founding ").map_or(group, |(plain, _)| plain);
         self.member.name.is_none() || self.member.groups.contains(&format!("{cluster}/{plain}"))
     }
@@ -231,9 +237,9 @@ impl Missing {
 }
 
 /// `no journal from c at 10.0.0.3:7300 (connection refused): copy its journal ...`
-impl fmt::Display for Missing {
+impl fmt::Display for MissingJournal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Missing { member: Member { name, address, .. }, code, reason, remedy } = self;
+        let MissingJournal { member: Member { name, address, .. }, code, reason, remedy } = self;
         let who = name.iter().map(|(_, node)| node.as_str()).chain(address.as_deref());
         let who = who.collect::<Vec<_>>().join(" at ");
         let what = if *code == "incomplete" { "an incomplete" } else { "no" };
@@ -246,7 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_told_from_files_and_times() {
+    fn addresses_are_distinguished_from_files_and_times() {
         for text in ["planner-0:7300", "10.0.0.1:1", "[::1]:7300", "http://a:7300/", "a:1,b:2"] {
             assert_eq!(address(Path::new(text)), Some(text));
         }

@@ -18,30 +18,30 @@ const BATCH_MAX: usize = 64 * 1024 * 1024;
 const SPAN_MAX: usize = 4 * 1024 * 1024;
 
 /// The key of field 1: the `ResourceSpans` of an export, their resource, the scope of `ScopeSpans`.
-const FIRST: u8 = 0x0a;
+const FIELD_1: u8 = 0x0a;
 /// Of field 2: the `ScopeSpans` of `ResourceSpans`, and their spans.
-const SECOND: u8 = 0x12;
+const FIELD_2: u8 = 0x12;
 /// Of field 3: the schema URL of both.
-const THIRD: u8 = 0x1a;
+const FIELD_3: u8 = 0x1a;
 
 /// Whether an export begins like this, with or without its length.
-pub(super) fn begins(mut head: &[u8]) -> bool {
+pub(super) fn is_export_start(mut head: &[u8]) -> bool {
     skip_length(&mut head).is_ok()
-        && head.try_get_u8() == Ok(FIRST)
+        && head.try_get_u8() == Ok(FIELD_1)
         && decode_length_delimiter(&mut head).is_ok()
-        && matches!(head.first(), Some(&(FIRST | SECOND | THIRD)))
+        && matches!(head.first(), Some(&(FIELD_1 | FIELD_2 | FIELD_3)))
 }
 
 pub(super) struct Protobuf<R> {
     from: R,
-    resource: Level,
-    scope: Level,
+    resource: Container,
+    scope: Container,
     line: Cursor<Vec<u8>>,
 }
 
 /// `ResourceSpans` or `ScopeSpans`.
 #[derive(Default)]
-struct Level {
+struct Container {
     /// The resource or the scope, as JSON.
     head: String,
     /// The fields that were not read yet.
@@ -57,10 +57,10 @@ impl<R: BufRead> Protobuf<R> {
     /// Empty at the end.
     fn next_line(&mut self) -> io::Result<String> {
         loop {
-            if let Some(span) = next_field(&mut self.scope.rest, SECOND)? {
+            if let Some(span) = next_field(&mut self.scope.rest, FIELD_2)? {
                 let span: Span = decode(span)?;
                 if span.trace_id.len() != 16 {
-                    return Err(no_traces(&"a span has no trace id"));
+                    return Err(invalid_protobuf(&"a span has no trace id"));
                 }
                 let (resource, scope, span) =
                     (&self.resource.head, &self.scope.head, serde_json::to_string(&span)?);
@@ -68,10 +68,10 @@ impl<R: BufRead> Protobuf<R> {
                 return Ok(format!(
                     r#"{{"resourceSpans":[{{"resource":{resource},"scopeSpans":[{scope}]}}]}}"#
                 ) + "\n");
-            } else if let Some(scope) = next_field(&mut self.resource.rest, SECOND)? {
-                self.scope = Level::of::<InstrumentationScope>(scope)?;
+            } else if let Some(scope) = next_field(&mut self.resource.rest, FIELD_2)? {
+                self.scope = Container::of::<InstrumentationScope>(scope)?;
             } else if let Some(batch) = self.next_batch()? {
-                self.resource = Level::of::<Resource>(batch)?;
+                self.resource = Container::of::<Resource>(batch)?;
             } else {
                 return Ok(String::new());
             }
@@ -83,16 +83,16 @@ impl<R: BufRead> Protobuf<R> {
         let mut bytes = (&mut self.from).bytes();
         match bytes.next().transpose()? {
             None => return Ok(None),
-            Some(FIRST) => {}
-            Some(_) => return Err(no_traces(&"an unknown field")),
+            Some(FIELD_1) => {}
+            Some(_) => return Err(invalid_protobuf(&"an unknown field")),
         }
         let mut digits = Vec::new();
         while digits.len() < 10 && digits.last().is_none_or(|last| *last >= 0x80) {
             digits.push(bytes.next().ok_or_else(truncated)??);
         }
-        let len = decode_length_delimiter(&digits[..]).map_err(|error| no_traces(&error))?;
+        let len = decode_length_delimiter(&digits[..]).map_err(|error| invalid_protobuf(&error))?;
         let mut batch = Vec::new();
-        if (&mut self.from).take(at_most(len, BATCH_MAX)? as u64).read_to_end(&mut batch)? < len {
+        if (&mut self.from).take(check_len(len, BATCH_MAX)? as u64).read_to_end(&mut batch)? < len {
             return Err(truncated());
         }
         Ok(Some(batch.into()))
@@ -108,22 +108,22 @@ impl<R: BufRead> Read for Protobuf<R> {
     }
 }
 
-impl Level {
+impl Container {
     /// Fields may come in any order.
-    fn of<Head: Message + Default + Serialize>(rest: Bytes) -> io::Result<Level> {
-        let head: Head = decode(next_field(&mut rest.clone(), FIRST)?.unwrap_or_default())?;
-        Ok(Level { head: serde_json::to_string(&head)?, rest })
+    fn of<Head: Message + Default + Serialize>(rest: Bytes) -> io::Result<Container> {
+        let head: Head = decode(next_field(&mut rest.clone(), FIELD_1)?.unwrap_or_default())?;
+        Ok(Container { head: serde_json::to_string(&head)?, rest })
     }
 }
 
-/// Takes fields up to the next one with that key. All fields of a [`Level`] have a length.
+/// Takes fields up to the next one with that key. All fields of a [`Container`] have a length.
 fn next_field(fields: &mut Bytes, wanted: u8) -> io::Result<Option<Bytes>> {
     while fields.has_remaining() {
         let mut number =
-            || decode_length_delimiter(&mut *fields).map_err(|error| no_traces(&error));
+            || decode_length_delimiter(&mut *fields).map_err(|error| invalid_protobuf(&error));
         let (key, len) = (number()?, number()?);
         if key & 7 != 2 || len > fields.len() {
-            return Err(no_traces(&"an unknown field"));
+            return Err(invalid_protobuf(&"an unknown field"));
         }
         let field = fields.split_to(len);
         if key == usize::from(wanted) {
@@ -134,11 +134,11 @@ fn next_field(fields: &mut Bytes, wanted: u8) -> io::Result<Option<Bytes>> {
 }
 
 fn decode<M: Message + Default>(bytes: Bytes) -> io::Result<M> {
-    at_most(bytes.len(), SPAN_MAX)?;
-    M::decode(bytes).map_err(|error| no_traces(&error))
+    check_len(bytes.len(), SPAN_MAX)?;
+    M::decode(bytes).map_err(|error| invalid_protobuf(&error))
 }
 
-fn at_most(len: usize, max: usize) -> io::Result<usize> {
+fn check_len(len: usize, max: usize) -> io::Result<usize> {
     let error = || {
         format!("a protobuf message has {len} bytes, and the limit is {max}; export JSON instead")
     };
@@ -149,6 +149,6 @@ fn truncated() -> io::Error {
     io::Error::other("the last protobuf message is truncated")
 }
 
-fn no_traces(error: &dyn std::fmt::Display) -> io::Error {
+fn invalid_protobuf(error: &dyn std::fmt::Display) -> io::Error {
     io::Error::other(format!("the protobuf is damaged, or is not OTLP traces ({error})"))
 }

@@ -7,9 +7,9 @@ use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
 /// How many bytes tell the format.
-const HEAD: u64 = 4096;
+const HEAD_LEN: u64 = 4096;
 /// A file may unpack to so many bytes, and to [`RATIO_MAX`] times its size more.
-const UNPACKED_FREE: u64 = 32 * 1024 * 1024;
+const UNPACKED_ALLOWANCE: u64 = 32 * 1024 * 1024;
 /// Traces shrink 10 to 50 times.
 const RATIO_MAX: u64 = 400;
 
@@ -23,7 +23,8 @@ pub(super) struct Peeked<'p> {
 impl<'p> Peeked<'p> {
     pub(super) fn new(rest: &'p mut dyn Read) -> Peeked<'p> {
         let mut head = Vec::new();
-        let failure = rest.take(HEAD).read_to_end(&mut head).err().map(|error| error.to_string());
+        let failure =
+            rest.take(HEAD_LEN).read_to_end(&mut head).err().map(|error| error.to_string());
         Peeked { head: Cursor::new(head), rest, failure }
     }
 
@@ -53,21 +54,21 @@ impl Read for Peeked<'_> {
 
 /// Stops a decompression bomb: compares what a file unpacks to with how much of it was read.
 #[derive(Default)]
-pub(super) struct Expansion {
+pub(super) struct ExpansionLimit {
     input: Cell<u64>,
     output: Cell<u64>,
 }
 
-impl Expansion {
+impl ExpansionLimit {
     pub(super) fn input(&self, mut from: impl Read) -> impl Read {
-        Reading(move |into: &mut [u8]| {
+        ReadFn(move |into: &mut [u8]| {
             from.read(into).inspect(|len| self.input.set(self.input.get() + *len as u64))
         })
     }
 
     pub(super) fn output(&self, mut from: impl Read) -> impl Read {
-        Reading(move |into: &mut [u8]| {
-            if self.output.get() > UNPACKED_FREE + RATIO_MAX * self.input.get() {
+        ReadFn(move |into: &mut [u8]| {
+            if self.output.get() > UNPACKED_ALLOWANCE + RATIO_MAX * self.input.get() {
                 return Err(io::Error::other(format!(
                     "it unpacks to more than {RATIO_MAX} times its size; if you trust it, unpack it first"
                 )));
@@ -77,9 +78,9 @@ impl Expansion {
     }
 }
 
-struct Reading<F>(F);
+struct ReadFn<F>(F);
 
-impl<F: FnMut(&mut [u8]) -> io::Result<usize>> Read for Reading<F> {
+impl<F: FnMut(&mut [u8]) -> io::Result<usize>> Read for ReadFn<F> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         (self.0)(into)
     }
@@ -88,11 +89,11 @@ impl<F: FnMut(&mut [u8]) -> io::Result<usize>> Read for Reading<F> {
 /// Skips the four bytes of length that the collector's file exporter writes before a message, and
 /// says whether they were there. No message begins with so small a byte.
 pub(super) fn skip_length(from: &mut impl BufRead) -> io::Result<bool> {
-    let is_there = from.fill_buf()?.first().is_some_and(|first| *first < 8);
-    if is_there {
+    let has_length = from.fill_buf()?.first().is_some_and(|first| *first < 8);
+    if has_length {
         from.read_exact(&mut [0; 4])?;
     }
-    Ok(is_there)
+    Ok(has_length)
 }
 
 /// Unpacks one zstd frame after another.

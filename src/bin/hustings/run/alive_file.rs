@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-pub(super) const VARIABLE: &str = "HUSTINGS_ALIVE_FILE";
+pub(super) const ENV_VAR: &str = "HUSTINGS_ALIVE_FILE";
 
 /// A file's inode and time of last change. Only compared, so the wall clock does not matter.
 type Stamp = (u64, i64, i64);
@@ -24,7 +24,7 @@ pub(super) struct AliveFile {
 impl AliveFile {
     pub(super) fn create(directory: &Path) -> io::Result<AliveFile> {
         let path = directory.join(format!("alive-{:016x}", rand::random::<u64>()));
-        make(&path).map(|opened| AliveFile { path, opened, stamps: [None; 2] })
+        recreate(&path).map(|opened| AliveFile { path, opened, stamps: [None; 2] })
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -33,7 +33,7 @@ impl AliveFile {
 
     /// Gives the next command a new file, whatever the last one did to its own.
     pub(super) fn renew(&mut self) -> io::Result<()> {
-        self.opened = make(&self.path)?;
+        self.opened = recreate(&self.path)?;
         self.stamps = self.read_stamps();
         Ok(())
     }
@@ -43,7 +43,7 @@ impl AliveFile {
     pub(super) fn was_touched(&mut self) -> bool {
         let mut stamps = self.read_stamps();
         let was_touched = stamps[0].is_some() && stamps != self.stamps;
-        if stamps[0].is_none() && make(&self.path).is_ok() {
+        if stamps[0].is_none() && recreate(&self.path).is_ok() {
             stamps = self.read_stamps();
         }
         self.stamps = stamps;
@@ -57,7 +57,7 @@ impl AliveFile {
 }
 
 /// Replaces the file, and creates its directory if that is missing.
-fn make(path: &Path) -> io::Result<File> {
+fn recreate(path: &Path) -> io::Result<File> {
     let directory = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
     directory.parent().map(fs::create_dir_all).transpose()?;
     if let Err(error) = DirBuilder::new().mode(0o700).create(directory) {
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     /// Repeats `touch` until it is seen: the file system's clock is coarse.
-    fn sees(file: &mut AliveFile, mut touch: impl FnMut()) -> bool {
+    fn detects_touch(file: &mut AliveFile, mut touch: impl FnMut()) -> bool {
         let began = std::time::Instant::now();
         while began.elapsed().as_secs() < 5 {
             touch();
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_file_comes_back_and_its_removal_is_no_progress() {
+    fn a_removed_file_is_recreated_and_does_not_count_as_progress() {
         let directory = tempfile::tempdir().unwrap();
         let mut file = AliveFile::create(&directory.path().join("member")).unwrap();
         file.renew().unwrap();
@@ -104,8 +104,8 @@ mod tests {
             }
             assert!(!file.was_touched() && !file.was_touched());
             assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o666);
-            assert!(sees(&mut file, || fs::write(&path, "x").unwrap()));
-            assert!(sees(&mut file, || kept_open.write_all(b"x").unwrap()));
+            assert!(detects_touch(&mut file, || fs::write(&path, "x").unwrap()));
+            assert!(detects_touch(&mut file, || kept_open.write_all(b"x").unwrap()));
         }
     }
 }

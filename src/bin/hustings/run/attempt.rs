@@ -11,11 +11,11 @@ use tokio::time::sleep;
 use tracing::{error, info, warn};
 
 use super::alive_file::{self, AliveFile};
-use super::channel::{Channel, Ending, Launch, Order, Report, StopPolicy};
-use super::deadline::{Deadline, Moment, TICK};
+use super::channel::{Channel, Ending, GuardCommand, GuardReport, Launch, StopPolicy};
+use super::deadline::{Deadline, TICK, Timestamp};
 use super::guard_handle::GuardHandle;
 use super::reaper::{Reaper, SWEEP_LIMIT};
-use super::signals::{STOPPING, Signals};
+use super::signals::{STOP_SIGNALS, Signals};
 
 /// How long after the drain limit the guard may take to report.
 pub(super) const REPORT_LIMIT: Duration = Duration::from_secs(1);
@@ -23,7 +23,7 @@ pub(super) const REPORT_LIMIT: Duration = Duration::from_secs(1);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(40);
 
 /// What outlasts the runs of the command.
-pub(super) struct Parent {
+pub(super) struct Runner {
     pub(super) signals: Signals,
     pub(super) reaper: Reaper,
     /// Started ahead of time, so that a takeover does not wait for it.
@@ -33,7 +33,7 @@ pub(super) struct Parent {
     /// `stop_signal` is set, so the command gets no other signal to stop.
     pub(super) has_stop_signal: bool,
     /// A signal has asked this member to leave.
-    pub(super) is_leaving: bool,
+    pub(super) is_shutting_down: bool,
 }
 
 struct Attempt<'a> {
@@ -45,10 +45,10 @@ struct Attempt<'a> {
     /// The newest one that the guard has confirmed.
     confirmed: Deadline,
     /// Set once the command was asked to end.
-    drained_by: Option<Moment>,
+    drain_deadline: Option<Timestamp>,
 }
 
-impl Parent {
+impl Runner {
     /// Runs the command, and returns once its processes are gone.
     pub(super) async fn run(
         &mut self,
@@ -64,7 +64,7 @@ impl Parent {
         };
         let sent = Deadline::of_lease(lease_end);
         let mut attempt =
-            Attempt { lead, group: None, lease_end, sent, confirmed: sent, drained_by: None };
+            Attempt { lead, group: None, lease_end, sent, confirmed: sent, drain_deadline: None };
         let (ending, survivors) =
             match self.watch(elector, &mut guard.channel, &mut attempt, launch).await {
                 Ok(ended) => {
@@ -96,25 +96,25 @@ impl Parent {
     }
 
     /// Whether this signal ends the member.
-    pub(super) fn is_stopping(&self, signal: Signal) -> bool {
-        STOPPING.contains(&signal) || signal.as_raw() == self.stop.signal
+    pub(super) fn is_stop_signal(&self, signal: Signal) -> bool {
+        STOP_SIGNALS.contains(&signal) || signal.as_raw() == self.stop.signal
     }
 
     /// Waits for `future`, or for a signal that ends the member.
-    pub(super) async fn unless_leaving(&mut self, future: impl Future<Output = ()>) {
+    pub(super) async fn unless_shutting_down(&mut self, future: impl Future<Output = ()>) {
         let mut future = std::pin::pin!(future);
-        while !self.is_leaving {
+        while !self.is_shutting_down {
             tokio::select! {
                 biased;
-                signal = self.signals.next() => self.is_leaving = self.is_stopping(signal),
+                signal = self.signals.next() => self.is_shutting_down = self.is_stop_signal(signal),
                 () = &mut future => return,
             }
         }
     }
 
     /// Begins the shutdown, which keeps the lease until the command has ended.
-    pub(super) async fn leave(&mut self, elector: &Elector) {
-        self.is_leaving = true;
+    pub(super) async fn begin_shutdown(&mut self, elector: &Elector) {
+        self.is_shutting_down = true;
         tokio::select! {
             biased;
             () = elector.shutdown() => {}
@@ -131,14 +131,14 @@ impl Parent {
         launch: Launch,
     ) -> io::Result<(Ending, bool)> {
         let lead = attempt.lead;
-        let mut progress_due = Moment::now().after(PROGRESS_INTERVAL);
+        let mut progress_due = Timestamp::now().after(PROGRESS_INTERVAL);
         if let Some(Err(error)) = self.alive_file.as_mut().map(AliveFile::renew) {
             warn!(
                 "cannot create the file that {} names: {error}. Check TMPDIR",
-                alive_file::VARIABLE
+                alive_file::ENV_VAR
             );
         }
-        guard.send(&Order::Start { launch, stop: self.stop, deadline: attempt.sent })?;
+        guard.send(&GuardCommand::Start { launch, stop: self.stop, deadline: attempt.sent })?;
         loop {
             // Read before the reports, so that a pause here is not blamed on the guard.
             let is_overdue = attempt.backstop().has_passed();
@@ -150,25 +150,25 @@ impl Parent {
             }
             if let Some(end) = lead.lease_end().filter(|end| *end != attempt.lease_end) {
                 (attempt.lease_end, attempt.sent) = (end, Deadline::of_lease(end));
-                guard.send(&Order::Renew(attempt.sent))?;
+                guard.send(&GuardCommand::Renew(attempt.sent))?;
             }
             if progress_due.has_passed() {
-                progress_due = Moment::now().after(PROGRESS_INTERVAL);
+                progress_due = Timestamp::now().after(PROGRESS_INTERVAL);
                 self.read_progress(lead);
             }
             // The less is left, the sooner a renewal must reach the guard.
             let tick = (attempt.backstop().remaining() / 32).clamp(Duration::from_millis(1), TICK);
             tokio::select! {
                 biased;
-                signal = self.signals.next() => match self.is_stopping(signal) {
+                signal = self.signals.next() => match self.is_stop_signal(signal) {
                     true => {
-                        self.leave(elector).await;
+                        self.begin_shutdown(elector).await;
                         let signal = if self.has_stop_signal { self.stop.signal } else { signal.as_raw() };
                         guard.send(&attempt.stop(signal, self.stop))?;
                     }
-                    false => guard.send(&Order::Forward(signal.as_raw()))?,
+                    false => guard.send(&GuardCommand::Forward(signal.as_raw()))?,
                 },
-                _ = lead.lost(), if attempt.drained_by.is_none() => {
+                _ = lead.lost(), if attempt.drain_deadline.is_none() => {
                     guard.send(&attempt.stop(self.stop.signal, self.stop))?;
                 }
                 () = guard.readable() => {}
@@ -190,26 +190,27 @@ impl Attempt<'_> {
     fn read_reports(&mut self, guard: &mut Channel) -> io::Result<Option<(Ending, bool)>> {
         while let Some(report) = guard.receive()? {
             match report {
-                Report::Hello(_) => {}
-                Report::Started(pid) => {
+                GuardReport::Hello(_) => {}
+                GuardReport::Started(pid) => {
                     self.group = Pid::from_raw(pid);
                     info!(pid, fence = self.lead.fence().get(), "the command started");
                 }
-                Report::Renewed(deadline) => self.confirmed = deadline,
-                Report::Ended { ending, survivors } => return Ok(Some((ending, survivors))),
+                GuardReport::Renewed(deadline) => self.confirmed = deadline,
+                GuardReport::Ended { ending, survivors } => return Ok(Some((ending, survivors))),
             }
         }
         Ok(None)
     }
 
-    fn stop(&mut self, signal: i32, policy: StopPolicy) -> Order {
-        self.drained_by.get_or_insert(Moment::now().after(policy.drain_limit).after(REPORT_LIMIT));
-        Order::Stop(signal)
+    fn stop(&mut self, signal: i32, policy: StopPolicy) -> GuardCommand {
+        self.drain_deadline
+            .get_or_insert(Timestamp::now().after(policy.drain_limit).after(REPORT_LIMIT));
+        GuardCommand::Stop(signal)
     }
 
     /// When the supervisor kills the command itself.
-    fn backstop(&self) -> Moment {
+    fn backstop(&self) -> Timestamp {
         let lease = self.sent.backstop.min(self.confirmed.backstop);
-        lease.min(self.drained_by.unwrap_or(Moment::NEVER))
+        lease.min(self.drain_deadline.unwrap_or(Timestamp::NEVER))
     }
 }

@@ -18,11 +18,11 @@ use tokio::net::UnixStream;
 use super::deadline::Deadline;
 
 /// The variable in which the guard gets the secret.
-pub(super) const SECRET: &str = "HUSTINGS_GUARD_SECRET";
+pub(super) const SECRET_VAR: &str = "HUSTINGS_GUARD_SECRET";
 
 /// From the supervisor to the guard.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Order {
+pub(super) enum GuardCommand {
     Start {
         launch: Launch,
         stop: StopPolicy,
@@ -58,7 +58,7 @@ pub(super) struct StopPolicy {
 
 /// From the guard to the supervisor.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Report {
+pub(super) enum GuardReport {
     /// The first report, with the secret.
     Hello(String),
     Started(i32),

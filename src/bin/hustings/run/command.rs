@@ -13,8 +13,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{Access, access};
 use rustix::process::{self, Pid};
 
-use super::channel::{Launch, SECRET};
-use super::deadline::Moment;
+use super::channel::{Launch, SECRET_VAR};
+use super::deadline::Timestamp;
 
 /// The first argument of the launcher.
 pub(super) const ROLE: &str = "__exec";
@@ -30,13 +30,20 @@ pub(super) fn this_program(role: &str) -> io::Result<Command> {
 }
 
 /// Starts the command in a process group of its own, unless `lapses` passes first.
-pub(super) fn spawn(command: &[OsString], launch: Launch, lapses: Moment) -> io::Result<Pid> {
+pub(super) fn spawn(
+    command: &[OsString],
+    launch: Launch,
+    expires_at: Timestamp,
+) -> io::Result<Pid> {
     let mut launcher = this_program(ROLE)?;
-    launcher.args([std::process::id().to_string(), lapses.0.to_string()]).args(command);
+    launcher.args([std::process::id().to_string(), expires_at.0.to_string()]).args(command);
     // An inherited TRACESTATE belongs to another trace.
-    launcher.env_remove("TRACESTATE").env_remove(SECRET).env_remove(super::runtime_dir::DATA);
-    if launch.environment.iter().any(|(name, _)| name == super::socket::VARIABLE) {
-        launcher.env_remove(super::alive_file::VARIABLE);
+    launcher
+        .env_remove("TRACESTATE")
+        .env_remove(SECRET_VAR)
+        .env_remove(super::runtime_dir::DATA_VAR);
+    if launch.environment.iter().any(|(name, _)| name == super::socket::ENV_VAR) {
+        launcher.env_remove(super::alive_file::ENV_VAR);
     }
     launcher.envs(launch.environment).process_group(0);
     if let Some(pwd) = pwd().filter(|pwd| launch.enters_pwd && pwd.is_dir()) {
@@ -67,7 +74,7 @@ pub(super) fn broken_streams() -> [bool; 2] {
 
 /// The launcher: becomes the command, or returns why it did not.
 pub(super) fn exec(arguments: &[OsString]) -> String {
-    let [guard, lapses, program, arguments @ ..] = arguments else {
+    let [guard, expires_at, program, arguments @ ..] = arguments else {
         return format!("`{ROLE}` is internal: use `hustings run`");
     };
     #[cfg(target_os = "linux")]
@@ -75,7 +82,7 @@ pub(super) fn exec(arguments: &[OsString]) -> String {
         return format!("{program:?} was not started: cannot set the parent-death signal: {error}");
     }
     let parent = u64::try_from(Pid::as_raw(process::getppid())).ok();
-    if number(guard) != parent || number(lapses).is_none_or(|at| Moment(at).has_passed()) {
+    if number(guard) != parent || number(expires_at).is_none_or(|at| Timestamp(at).has_passed()) {
         return format!("{program:?} was not started: leadership ended first");
     }
     format!("cannot run {program:?}: {}", Command::new(program).args(arguments).exec())

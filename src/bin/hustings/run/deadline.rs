@@ -16,26 +16,26 @@ pub(super) const TICK: Duration = Duration::from_millis(50);
 
 /// Nanoseconds on the shared clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Moment(pub(super) u64);
+pub(super) struct Timestamp(pub(super) u64);
 
-impl Moment {
-    pub(super) const NEVER: Moment = Moment(u64::MAX);
+impl Timestamp {
+    pub(super) const NEVER: Timestamp = Timestamp(u64::MAX);
 
-    pub(super) fn now() -> Moment {
+    pub(super) fn now() -> Timestamp {
         let now = Duration::try_from(clock_gettime(CLOCK));
-        Moment(nanos(now.expect("a monotonic clock is not negative")))
+        Timestamp(nanos(now.expect("a monotonic clock is not negative")))
     }
 
-    pub(super) fn after(self, duration: Duration) -> Moment {
-        Moment(self.0.saturating_add(nanos(duration)))
+    pub(super) fn after(self, duration: Duration) -> Timestamp {
+        Timestamp(self.0.saturating_add(nanos(duration)))
     }
 
     pub(super) fn has_passed(self) -> bool {
-        self <= Moment::now()
+        self <= Timestamp::now()
     }
 
     pub(super) fn remaining(self) -> Duration {
-        Duration::from_nanos(self.0.saturating_sub(Moment::now().0))
+        Duration::from_nanos(self.0.saturating_sub(Timestamp::now().0))
     }
 }
 
@@ -43,11 +43,11 @@ impl Moment {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Deadline {
     /// The guard sends SIGTERM.
-    pub(super) terminate: Moment,
+    pub(super) terminate: Timestamp,
     /// The guard sends SIGKILL.
-    pub(super) kill: Moment,
+    pub(super) kill: Timestamp,
     /// The supervisor sends SIGKILL, if the guard has not.
-    pub(super) backstop: Moment,
+    pub(super) backstop: Timestamp,
 }
 
 impl Deadline {
@@ -55,11 +55,11 @@ impl Deadline {
     /// pause that the lease bears does not end the command.
     pub(super) fn of_lease(end: Time) -> Deadline {
         if end == Time::NEVER {
-            let never = Moment::NEVER;
+            let never = Timestamp::NEVER;
             return Deadline { terminate: never, kill: never, backstop: never };
         }
         // In this order, a pause between the two readings makes the deadline early, not late.
-        let now = Moment::now();
+        let now = Timestamp::now();
         let left = end.since(hustings::clock::now());
         let margin = (left / 32).clamp(Duration::from_millis(1), Duration::from_millis(50));
         let before = |margin| now.after(left.saturating_sub(margin));

@@ -11,8 +11,10 @@ use std::process::ExitStatus;
 use rustix::process::{self, Pid, Signal};
 use tokio::net::UnixStream;
 
-use super::channel::{Channel, Ending, Launch, Order, Report, SECRET, StopPolicy, address};
-use super::deadline::{Deadline, Moment, TICK};
+use super::channel::{
+    Channel, Ending, GuardCommand, GuardReport, Launch, SECRET_VAR, StopPolicy, address,
+};
+use super::deadline::{Deadline, TICK, Timestamp};
 use super::reaper::Reaper;
 use super::signals::Signals;
 use super::{alive_file, command, runtime_dir};
@@ -23,7 +25,7 @@ pub(super) const ROLE: &str = "__guard";
 pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
     let misused = || io::Error::other(format!("`{ROLE}` is internal: use `hustings run`"));
     let [socket, command @ ..] = arguments else { return Err(misused()) };
-    let secret = std::env::var(SECRET).map_err(|_| misused())?;
+    let secret = std::env::var(SECRET_VAR).map_err(|_| misused())?;
     // Signals for the supervisor's process group miss the new session. It also has no controlling
     // terminal, so the command can use one without being stopped by SIGTTIN or SIGTTOU.
     process::setsid()?;
@@ -33,13 +35,13 @@ pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
     #[cfg(target_os = "linux")]
     let _ = std::fs::write("/proc/self/comm", "lease-guard");
     let reaper = Reaper::new()?;
-    let alive_file = std::env::var_os(alive_file::VARIABLE).map(PathBuf::from);
+    let alive_file = std::env::var_os(alive_file::ENV_VAR).map(PathBuf::from);
     let directory = alive_file.as_deref().and_then(Path::parent);
-    let data = std::env::var_os(runtime_dir::DATA).map(PathBuf::from);
+    let data = std::env::var_os(runtime_dir::DATA_VAR).map(PathBuf::from);
     let _locks = runtime_dir::lock_as_guard(directory, data.as_deref());
     let socket = UnixStream::connect(address(socket)).await?;
     let channel = Channel::new(socket)?;
-    channel.send(&Report::Hello(secret))?;
+    channel.send(&GuardReport::Hello(secret))?;
     Guard { channel, reaper, is_orphan: false }.serve(command).await;
     // The supervisor was killed, and could not remove it.
     directory.into_iter().for_each(runtime_dir::remove);
@@ -60,7 +62,7 @@ struct Child {
     policy: StopPolicy,
     deadline: Deadline,
     /// Set once it was asked to end.
-    drain_until: Option<Moment>,
+    drain_until: Option<Timestamp>,
     has_lapsed: bool,
     status: Option<ExitStatus>,
 }
@@ -69,7 +71,7 @@ impl Guard {
     async fn serve(&mut self, command: &[OsString]) {
         while !self.is_orphan {
             match self.channel.next().await {
-                Ok(Order::Start { launch, stop, deadline }) => {
+                Ok(GuardCommand::Start { launch, stop, deadline }) => {
                     let report = self.start(command, launch, stop, deadline).await;
                     self.report(&report);
                 }
@@ -86,8 +88,8 @@ impl Guard {
         launch: Launch,
         policy: StopPolicy,
         deadline: Deadline,
-    ) -> Report {
-        let not_started = |ending| Report::Ended { ending, survivors: false };
+    ) -> GuardReport {
+        let not_started = |ending| GuardReport::Ended { ending, survivors: false };
         if deadline.terminate.has_passed() {
             return not_started(Ending::Lapsed);
         }
@@ -97,12 +99,15 @@ impl Guard {
                 return not_started(Ending::Error(format!("cannot start the command: {error}")));
             }
         };
-        self.report(&Report::Started(pid.as_raw_pid()));
+        self.report(&GuardReport::Started(pid.as_raw_pid()));
         let mut child =
             Child { pid, policy, deadline, drain_until: None, has_lapsed: false, status: None };
         let ending = self.watch(&mut child).await;
         let survivors = !self.reaper.sweep(Some(pid)).await;
-        Report::Ended { ending: if child.has_lapsed { Ending::Lapsed } else { ending }, survivors }
+        GuardReport::Ended {
+            ending: if child.has_lapsed { Ending::Lapsed } else { ending },
+            survivors,
+        }
     }
 
     /// Returns when whatever is left of the command must be killed.
@@ -116,7 +121,7 @@ impl Guard {
             if let Some(ending) = child.ending() {
                 return ending;
             }
-            self.obey(child);
+            self.handle_commands(child);
             if child.drain_until.is_none() && child.deadline.terminate.has_passed() {
                 child.has_lapsed = true;
                 child.stop(child.policy.signal);
@@ -136,24 +141,24 @@ impl Guard {
         }
     }
 
-    fn obey(&mut self, child: &mut Child) {
+    fn handle_commands(&mut self, child: &mut Child) {
         while !self.is_orphan {
             match self.channel.receive() {
                 Ok(None) => return,
-                Ok(Some(Order::Renew(deadline))) if !child.has_lapsed => {
+                Ok(Some(GuardCommand::Renew(deadline))) if !child.has_lapsed => {
                     child.deadline = deadline;
-                    self.report(&Report::Renewed(deadline));
+                    self.report(&GuardReport::Renewed(deadline));
                 }
-                Ok(Some(Order::Stop(signal))) if !child.has_lapsed => child.stop(signal),
-                Ok(Some(Order::Forward(signal))) if child.status.is_none() => {
+                Ok(Some(GuardCommand::Stop(signal))) if !child.has_lapsed => child.stop(signal),
+                Ok(Some(GuardCommand::Forward(signal))) if child.status.is_none() => {
                     let signal = Signal::from_named_raw(signal);
                     let _ = signal.map(|signal| process::kill_process(child.pid, signal));
                 }
                 Ok(Some(_)) => {}
                 Err(_) => {
                     self.is_orphan = true;
-                    if child.deadline.kill == Moment::NEVER {
-                        child.deadline.kill = Moment::now().after(child.policy.orphan_limit);
+                    if child.deadline.kill == Timestamp::NEVER {
+                        child.deadline.kill = Timestamp::now().after(child.policy.orphan_limit);
                     }
                     if child.drain_until.is_none() {
                         child.stop(child.policy.signal);
@@ -164,14 +169,14 @@ impl Guard {
     }
 
     /// A supervisor that has ended is noticed by reading.
-    fn report(&self, report: &Report) {
+    fn report(&self, report: &GuardReport) {
         let _ = self.channel.send(report);
     }
 }
 
 impl Child {
     fn stop(&mut self, signal: i32) {
-        self.drain_until.get_or_insert(Moment::now().after(self.policy.drain_limit));
+        self.drain_until.get_or_insert(Timestamp::now().after(self.policy.drain_limit));
         let signal = Signal::from_named_raw(signal).unwrap_or(Signal::TERM);
         if self.policy.to_group {
             let _ = process::kill_process_group(self.pid, signal);

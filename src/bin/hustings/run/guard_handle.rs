@@ -11,7 +11,7 @@ use rustix::process::{self, Pid, Signal, WaitOptions};
 use tokio::net::UnixListener;
 use tokio::signal::unix::{self, SignalKind};
 
-use super::channel::{Channel, Report, SECRET, address};
+use super::channel::{Channel, GuardReport, SECRET_VAR, address};
 use super::{alive_file, command, guard, runtime_dir};
 
 const START_LIMIT: Duration = Duration::from_secs(30);
@@ -39,9 +39,11 @@ impl GuardHandle {
         let started = async {
             let mut exits = unix::signal(SignalKind::child())?;
             let mut guard = command::this_program(guard::ROLE)?;
-            guard.arg(&name).args(command).env(SECRET, &secret).env_remove(alive_file::VARIABLE);
-            guard.envs(alive_file.map(|file| (alive_file::VARIABLE, file)));
-            guard.env_remove(runtime_dir::DATA).envs(data.map(|data| (runtime_dir::DATA, data)));
+            guard.arg(&name).args(command).env(SECRET_VAR, &secret).env_remove(alive_file::ENV_VAR);
+            guard.envs(alive_file.map(|file| (alive_file::ENV_VAR, file)));
+            guard
+                .env_remove(runtime_dir::DATA_VAR)
+                .envs(data.map(|data| (runtime_dir::DATA_VAR, data)));
             let process = Process(Pid::from_child(&guard.spawn()?));
             let channel = tokio::select! {
                 channel = accept(&listener, &secret) => channel?,
@@ -59,7 +61,7 @@ impl GuardHandle {
 async fn accept(listener: &UnixListener, secret: &str) -> io::Result<Channel> {
     loop {
         if let Ok(mut channel) = Channel::new(listener.accept().await?.0)
-            && matches!(channel.next().await, Ok(Report::Hello(said)) if said == secret)
+            && matches!(channel.next().await, Ok(GuardReport::Hello(received)) if received == secret)
         {
             return Ok(channel);
         }

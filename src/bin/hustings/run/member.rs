@@ -29,14 +29,15 @@ const MEMBERSHIP_TICK: Duration = Duration::from_millis(100);
 pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     log_to_stderr()?;
     let settings = arguments.settings.resolve()?;
-    let mut of_elector = settings.clone();
-    (of_elector.stop_signal, of_elector.stop_target) = (None, None);
+    let mut elector_settings = settings.clone();
+    (elector_settings.stop_signal, elector_settings.stop_target) = (None, None);
     let socket = socket_path(arguments);
     let has_clients = arguments.standby || socket.is_some();
     if has_clients && settings.work_timeout.is_none_or(|limit| limit.is_zero()) {
-        of_elector.work_timeout = Some(socket::SILENCE_MAX);
+        elector_settings.work_timeout = Some(socket::RENEWAL_TIMEOUT_DEFAULT);
     }
-    let builder = of_elector.builder().map_err(|error| error.to_string())?.on_current_runtime();
+    let builder =
+        elector_settings.builder().map_err(|error| error.to_string())?.on_current_runtime();
     check(&settings, arguments, has_clients)?;
     let exporter = exporter()?;
     let mut supervisor = Supervisor::new(arguments, &settings)?;
@@ -47,7 +48,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     };
     let mut server = has_clients.then(bind).transpose()?;
     supervisor.wait_for_orphans().await;
-    if supervisor.is_leaving() {
+    if supervisor.is_shutting_down() {
         return Ok(ExitCode::SUCCESS);
     }
     let builder = if exporter.is_some() { builder } else { builder.without_telemetry() };
@@ -59,7 +60,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
 
     let mut is_removed = false;
     let until_removed = async {
-        removed(&elector).await;
+        wait_until_removed(&elector).await;
         is_removed = true;
     };
     match &mut server {
@@ -78,7 +79,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
             "this member was removed from the cluster. To bring it back, start it with --join and \
              add it again",
         ),
-        _ if supervisor.is_leaving() => ExitCode::SUCCESS,
+        _ if supervisor.is_shutting_down() => ExitCode::SUCCESS,
         _ => fail(1, "the member stopped unexpectedly: see the log above, and start it again"),
     };
     // Exports what is left.
@@ -103,7 +104,7 @@ async fn serve(
     };
     tokio::select! {
         () = server.serve(elector, settings) => {}
-        () = supervisor.stand_by(elector, &path, until) => {}
+        () = supervisor.run_standby(elector, &path, until) => {}
     }
     elector.shutdown().await;
     server.close().await;
@@ -115,7 +116,7 @@ fn socket_path(arguments: &Arguments) -> Option<PathBuf> {
     arguments
         .socket
         .clone()
-        .or(std::env::var_os(socket::VARIABLE).filter(is_sidecar).map(Into::into))
+        .or(std::env::var_os(socket::ENV_VAR).filter(is_sidecar).map(Into::into))
 }
 
 fn check_clients(
@@ -203,7 +204,7 @@ fn exporter() -> Result<Option<Exporter>, String> {
 }
 
 /// Waits until this node, having been a member, is none. One that waits to be added keeps waiting.
-async fn removed(elector: &Elector) {
+async fn wait_until_removed(elector: &Elector) {
     let (health, node) = (elector.watch_health(), elector.status().await.node);
     while !elector.members().iter().any(|member| member.node == node)
         || health.unready() == Some(Unready::NotAMember)

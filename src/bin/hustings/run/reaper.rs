@@ -15,7 +15,7 @@ const SWEEP_TICK: Duration = Duration::from_millis(5);
 pub(super) struct Reaper {
     exits: unix::Signal,
     /// Children that are not the command's: `sidecar & exec hustings run ...` leaves one.
-    spared: Vec<Pid>,
+    preexisting: Vec<Pid>,
 }
 
 impl Reaper {
@@ -29,9 +29,10 @@ impl Reaper {
                  command's process group will not be killed"
             );
         }
-        let mut reaper = Reaper { exits: unix::signal(SignalKind::child())?, spared: Vec::new() };
+        let mut reaper =
+            Reaper { exits: unix::signal(SignalKind::child())?, preexisting: Vec::new() };
         if reaper.reap(|_, _| {}) {
-            reaper.spared = children();
+            reaper.preexisting = children();
         }
         Ok(reaper)
     }
@@ -52,7 +53,7 @@ impl Reaper {
         loop {
             match process::wait(WaitOptions::NOHANG) {
                 Ok(Some((pid, status))) => {
-                    self.spared.retain(|spared| *spared != pid);
+                    self.preexisting.retain(|preexisting| *preexisting != pid);
                     ended(pid, status);
                 }
                 Ok(None) => return true,
@@ -69,13 +70,13 @@ impl Reaper {
             let has_children = self.reap(|_, _| {});
             group = group.filter(|group| process::kill_process_group(*group, Signal::KILL).is_ok());
             // Listing children is slow, and usually the end of the group leaves none.
-            let looks = has_children && (group.is_none() || began.elapsed() >= SWEEP_TICK);
-            let mut strays = if looks { children() } else { Vec::new() };
-            strays.retain(|child| !self.spared.contains(child));
-            for stray in &strays {
-                let _ = process::kill_process(*stray, Signal::KILL);
+            let should_scan = has_children && (group.is_none() || began.elapsed() >= SWEEP_TICK);
+            let mut orphans = if should_scan { children() } else { Vec::new() };
+            orphans.retain(|child| !self.preexisting.contains(child));
+            for orphan in &orphans {
+                let _ = process::kill_process(*orphan, Signal::KILL);
             }
-            if group.is_none() && strays.is_empty() {
+            if group.is_none() && orphans.is_empty() {
                 return true;
             }
             if began.elapsed() >= SWEEP_LIMIT {

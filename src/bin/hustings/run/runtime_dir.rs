@@ -24,7 +24,7 @@ use rustix::process::geteuid;
 use tracing::warn;
 
 /// The variable in which the guard gets the data directory.
-pub(super) const DATA: &str = "HUSTINGS_GUARD_DATA";
+pub(super) const DATA_VAR: &str = "HUSTINGS_GUARD_DATA";
 const GUARD: &str = "guard";
 const COMMAND_LOCK: &str = "command.lock";
 const POLL_INTERVAL: Duration = Duration::from_millis(5);

@@ -9,8 +9,8 @@ use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind};
 
 /// These end the command, and then the member. So does the configured stop signal.
-pub(super) const STOPPING: [Signal; 3] = [Signal::TERM, Signal::INT, Signal::QUIT];
-const OTHERS: &[Signal] = &[
+pub(super) const STOP_SIGNALS: [Signal; 3] = [Signal::TERM, Signal::INT, Signal::QUIT];
+const FORWARDED: &[Signal] = &[
     Signal::HUP,
     Signal::USR1,
     Signal::USR2,
@@ -28,7 +28,8 @@ impl Signals {
     /// except that a signal which was ignored stays ignored in both.
     pub(super) fn catch() -> io::Result<Signals> {
         let ignored = ignored();
-        let wanted = STOPPING.iter().chain(OTHERS).filter(|signal| ignored & bit(**signal) == 0);
+        let wanted =
+            STOP_SIGNALS.iter().chain(FORWARDED).filter(|signal| ignored & bit(**signal) == 0);
         let catch =
             |signal: &Signal| Ok((*signal, unix::signal(SignalKind::from_raw(signal.as_raw()))?));
         wanted.map(catch).collect::<io::Result<_>>().map(Signals)

@@ -22,14 +22,14 @@ use tokio::time::{interval, sleep};
 use tracing::{info, warn};
 
 use self::connection::{Connection, Process};
-use self::endpoint::{Endpoint, LockFile, PRIVATE};
-use self::protocol::{Answer, Request};
-use super::deadline::{Moment, TICK};
+use self::endpoint::{Endpoint, LockFile, PRIVATE_MODE};
+use self::protocol::{Request, Response};
+use super::deadline::{TICK, Timestamp};
 
 /// Names the socket to the command, and to a sidecar.
-pub(super) const VARIABLE: &str = "HUSTINGS_SOCKET";
+pub(super) const ENV_VAR: &str = "HUSTINGS_SOCKET";
 /// Without a `work_timeout`, a holder is replaced once it has not renewed for this long.
-pub(super) const SILENCE_MAX: Duration = Duration::from_secs(30);
+pub(super) const RENEWAL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 const CLIENTS_MAX: usize = 128;
 /// A single member's lease has no end. Its clients get the tolerance, and this for renewals.
 const SINGLE_SLACK: Duration = Duration::from_millis(600);
@@ -38,13 +38,13 @@ const RESTORE_EVERY: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(super) struct Server {
     endpoint: Endpoint,
-    turn: Arc<Mutex<Turn>>,
+    slot: Arc<Mutex<LeaderSlot>>,
     clients: JoinSet<()>,
 }
 
 /// Held by the client for which the member seeks or has leadership.
 #[derive(Debug)]
-struct Turn {
+struct LeaderSlot {
     lock: LockFile,
     /// The newest fence that a client got.
     fence: Option<u64>,
@@ -71,7 +71,7 @@ struct Client {
 impl Server {
     /// Clients can connect from now on, and are answered once [`Server::serve`] runs.
     pub(super) fn bind(path: &Path, mode: Option<u32>) -> Result<Server, String> {
-        let (endpoint, lock) = Endpoint::open(path, mode.unwrap_or(PRIVATE))?;
+        let (endpoint, lock) = Endpoint::open(path, mode.unwrap_or(PRIVATE_MODE))?;
         if !lock.free_at.has_passed() {
             warn!(
                 "the previous member on this socket did not shut down: its client's lease may run for \
@@ -79,8 +79,8 @@ impl Server {
                 lock.free_at.remaining().as_millis()
             );
         }
-        let turn = Arc::new(Mutex::new(Turn { lock, fence: None, is_vacant: false }));
-        Ok(Server { endpoint, turn, clients: JoinSet::new() })
+        let slot = Arc::new(Mutex::new(LeaderSlot { lock, fence: None, is_vacant: false }));
+        Ok(Server { endpoint, slot, clients: JoinSet::new() })
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -116,15 +116,15 @@ impl Server {
         let is_trusted =
             |uid| self.endpoint.mode & 0o077 != 0 || uid == 0 || uid == geteuid().as_raw();
         let refusal = if !stream.peer_cred().is_ok_and(|peer| is_trusted(peer.uid())) {
-            Answer::refused("forbidden", "the socket is private to its user: set --socket-mode")
+            Response::refused("forbidden", "the socket is private to its user: set --socket-mode")
         } else if self.clients.len() >= CLIENTS_MAX {
             let message =
                 format!("a member serves {CLIENTS_MAX} connections: open one in each process");
-            Answer::refused("too_many_clients", message)
+            Response::refused("too_many_clients", message)
         } else {
             let client =
                 Client { process: Process::of(&stream), connection: Connection::new(stream) };
-            self.clients.spawn(client.serve(elector.clone(), policy.clone(), self.turn.clone()));
+            self.clients.spawn(client.serve(elector.clone(), policy.clone(), self.slot.clone()));
             return;
         };
         Connection::new(stream).send(&refusal);
@@ -132,27 +132,27 @@ impl Server {
 
     /// Call it after the elector has shut down. Waits until no client's lease runs.
     pub(super) async fn close(&mut self) {
-        self.turn.lock().await.lock.clear();
+        self.slot.lock().await.lock.clear();
         self.clients.shutdown().await;
     }
 }
 
 impl Client {
-    async fn serve(mut self, elector: Elector, policy: Arc<Policy>, turn: Arc<Mutex<Turn>>) {
+    async fn serve(mut self, elector: Elector, policy: Arc<Policy>, slot: Arc<Mutex<LeaderSlot>>) {
         let mut next = self.connection.next().await;
         while let Some(request) = next {
             match request {
                 Ok(Request::Lead {}) => {
-                    if let Some(interruption) = self.lead(&elector, &policy, &turn).await {
-                        self.connection.send(&Answer::Idle);
+                    if let Some(interruption) = self.lead(&elector, &policy, &slot).await {
+                        self.connection.send(&Response::Idle);
                         next = interruption;
                         continue;
                     }
                 }
                 Ok(Request::Renew { .. } | Request::Release { .. }) => {
-                    self.connection.send(&Answer::Idle);
+                    self.connection.send(&Response::Idle);
                 }
-                Err(refusal) => self.connection.send(&Answer::Refused(refusal)),
+                Err(refusal) => self.connection.send(&Response::Refused(refusal)),
             }
             next = self.connection.next().await;
         }
@@ -163,22 +163,22 @@ impl Client {
         &mut self,
         elector: &Elector,
         policy: &Policy,
-        turn: &Mutex<Turn>,
+        slot: &Mutex<LeaderSlot>,
     ) -> Option<Option<Result<Request, protocol::Refusal>>> {
-        let asked = Moment::now();
+        let requested_at = Timestamp::now();
         let elected = async {
-            let mut turn = turn.lock().await;
-            while !turn.lock.free_at.has_passed() {
-                sleep(turn.lock.free_at.remaining()).await;
+            let mut slot = slot.lock().await;
+            while !slot.lock.free_at.has_passed() {
+                sleep(slot.lock.free_at.remaining()).await;
             }
             // A member that has resigned would first leave the others an election timeout.
-            if std::mem::take(&mut turn.is_vacant) {
+            if std::mem::take(&mut slot.is_vacant) {
                 elector.campaign_now().ok()?;
             }
             loop {
                 let lead = elector.campaign().await.ok()?;
-                if Some(lead.fence().get()) != turn.fence {
-                    return Some((turn, lead));
+                if Some(lead.fence().get()) != slot.fence {
+                    return Some((slot, lead));
                 }
                 lead.resign();
                 lead.end(WorkEnd::Stopped);
@@ -191,14 +191,14 @@ impl Client {
             () = self.process.ended() => return Some(None),
             elected = elected => elected,
         };
-        let Some((mut turn, lead)) = elected else {
+        let Some((mut slot, lead)) = elected else {
             self.connection
-                .send(&Answer::refused("shutting_down", "the member shuts down: connect again"));
+                .send(&Response::refused("shutting_down", "the member shuts down: connect again"));
             return None;
         };
-        let fence = *turn.fence.insert(lead.fence().get());
+        let fence = *slot.fence.insert(lead.fence().get());
         info!(fence, "a client leads");
-        let end = holder::hold(&lead, policy, self, &mut turn.lock, asked).await;
+        let end = holder::hold(&lead, policy, self, &mut slot.lock, requested_at).await;
         if matches!(end, WorkEnd::Killed) {
             warn!(
                 fence,
@@ -208,7 +208,7 @@ impl Client {
         info!(fence, "the client leads no more");
         let has_resigned = !lead.is_valid() && lead.lost().await == LossCause::Resigning;
         let has_released = matches!(end, WorkEnd::Finished) || has_resigned;
-        turn.is_vacant = has_released && !is_another_willing(elector, lead.node()).await;
+        slot.is_vacant = has_released && !is_another_willing(elector, lead.node()).await;
         match end {
             WorkEnd::Failed(WorkFailure::Error(text)) => lead.fail(text),
             end => lead.end(end),

@@ -10,20 +10,20 @@ use rustix::process::{Pid, Signal};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{error, info, warn};
 
-use super::attempt::{Parent, REPORT_LIMIT};
-use super::channel::{Channel, Ending, Launch, Order, Report};
+use super::attempt::{REPORT_LIMIT, Runner};
+use super::channel::{Channel, Ending, GuardCommand, GuardReport, Launch};
 use super::deadline::Deadline;
 
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// A run of this length ends a series of failures.
-const RECOVERY: Duration = Duration::from_secs(15);
+const STABLE_PERIOD: Duration = Duration::from_secs(15);
 
 /// The exits of the command since it last ran for long.
 #[derive(Debug, Default)]
-pub(super) struct Exits(u32);
+pub(super) struct RestartBackoff(u32);
 
-impl Exits {
+impl RestartBackoff {
     /// Logs an exit that nobody asked for, and shows it as the member's status. Returns the wait
     /// before the next start, if there is to be one.
     pub(super) fn record(
@@ -33,8 +33,8 @@ impl Exits {
         began: Instant,
         always: bool,
     ) -> Option<Duration> {
-        self.0 = if began.elapsed() >= RECOVERY { 1 } else { self.0.saturating_add(1) };
-        let how = match ending {
+        self.0 = if began.elapsed() >= STABLE_PERIOD { 1 } else { self.0.saturating_add(1) };
+        let cause = match ending {
             Ending::Exited(0) if !always => {
                 warn!(
                     "the command exited with 0: this member only votes now. To run it again, use --restart always"
@@ -48,26 +48,26 @@ impl Exits {
             Ending::Stopped | Ending::Killed | Ending::Lapsed => "it was stopped".to_owned(),
         };
         let wait = BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(self.0 - 1)).min(BACKOFF_MAX);
-        warn!("the command ended ({how}), and starts again in {wait:?}");
-        let _ = elector.set_status(format!("the command ended ({how}); restart {}", self.0));
+        warn!("the command ended ({cause}), and starts again in {wait:?}");
+        let _ = elector.set_status(format!("the command ended ({cause}); restart {}", self.0));
         Some(wait)
     }
 }
 
-impl Parent {
+impl Runner {
     /// Runs the command once, and returns when its processes are gone. It is stopped only after
     /// `leaves` has completed or a signal has come, and the holder has finished its job.
     pub(super) async fn run_standby(
         &mut self,
         elector: &Elector,
         launch: Launch,
-        leaves: impl Future<Output = ()>,
+        until: impl Future<Output = ()>,
     ) -> Ending {
         let Some(mut guard) = self.guard.take() else {
             return Ending::Error("there is no guard process".to_owned());
         };
         let mut group = None;
-        match self.watch_standby(elector, &mut guard.channel, launch, leaves, &mut group).await {
+        match self.watch_standby(elector, &mut guard.channel, launch, until, &mut group).await {
             Ok(ending) => {
                 self.guard = Some(guard);
                 ending
@@ -88,48 +88,48 @@ impl Parent {
         elector: &Elector,
         guard: &mut Channel,
         launch: Launch,
-        leaves: impl Future<Output = ()>,
+        until: impl Future<Output = ()>,
         group: &mut Option<Pid>,
     ) -> io::Result<Ending> {
-        guard.send(&Order::Start {
+        guard.send(&GuardCommand::Start {
             launch,
             stop: self.stop,
             deadline: Deadline::of_lease(Time::NEVER),
         })?;
-        let (mut leaves, mut recovery) = (pin!(leaves), pin!(sleep(RECOVERY)));
+        let (mut until, mut recovery) = (pin!(until), pin!(sleep(STABLE_PERIOD)));
         let mut has_recovered = false;
         let mut handed_over = pin!(elector.shutdown());
         let (mut signal, mut stopped) = (self.stop.signal, None);
         loop {
             while let Some(report) = guard.receive()? {
                 match report {
-                    Report::Started(pid) => {
+                    GuardReport::Started(pid) => {
                         *group = Pid::from_raw(pid);
                         info!(pid, "the command started");
                     }
-                    Report::Ended { ending, survivors } => {
+                    GuardReport::Ended { ending, survivors } => {
                         if survivors {
                             error!("processes of the command still exist after SIGKILL");
                         }
                         return Ok(ending);
                     }
-                    Report::Hello(_) | Report::Renewed(_) => {}
+                    GuardReport::Hello(_) | GuardReport::Renewed(_) => {}
                 }
             }
             let overdue = stopped.map(|at: Instant| at + self.stop.drain_limit + REPORT_LIMIT);
-            let mut stops = false;
+            let mut should_stop = false;
             tokio::select! {
                 biased;
-                next = self.signals.next() => match self.is_stopping(next) {
+                next = self.signals.next() => match self.is_stop_signal(next) {
                     true => {
                         signal = if self.has_stop_signal { self.stop.signal } else { next.as_raw() };
                         // A second signal does not wait for the job.
-                        stops = std::mem::replace(&mut self.is_leaving, true);
+                        should_stop = std::mem::replace(&mut self.is_shutting_down, true);
                     }
-                    false => guard.send(&Order::Forward(next.as_raw()))?,
+                    false => guard.send(&GuardCommand::Forward(next.as_raw()))?,
                 },
-                () = &mut leaves, if !self.is_leaving => self.is_leaving = true,
-                () = &mut handed_over, if self.is_leaving && stopped.is_none() => stops = true,
+                () = &mut until, if !self.is_shutting_down => self.is_shutting_down = true,
+                () = &mut handed_over, if self.is_shutting_down && stopped.is_none() => should_stop = true,
                 () = guard.readable() => {}
                 () = self.reaper.reap_next() => {}
                 () = &mut recovery, if !has_recovered => {
@@ -140,9 +140,9 @@ impl Parent {
                     return Err(io::ErrorKind::TimedOut.into());
                 }
             }
-            if stops {
+            if should_stop {
                 stopped.get_or_insert_with(Instant::now);
-                guard.send(&Order::Stop(signal))?;
+                guard.send(&GuardCommand::Stop(signal))?;
             }
         }
     }

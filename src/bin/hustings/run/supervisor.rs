@@ -16,13 +16,13 @@ use tokio::time::{Instant, sleep};
 use tracing::{error, info, warn};
 
 use super::alive_file::AliveFile;
-use super::attempt::Parent;
-use super::channel::{Ending, Launch, Report, StopPolicy};
+use super::attempt::Runner;
+use super::channel::{Ending, GuardReport, Launch, StopPolicy};
 use super::guard_handle::GuardHandle;
 use super::reaper::Reaper;
 use super::runtime_dir::{self, Prefix, RuntimeDir};
 use super::signals::{self, Signals};
-use super::standby::Exits;
+use super::standby::RestartBackoff;
 use super::{Arguments, Restart, socket};
 
 /// How long a command outlives a single member, whose lease never ends.
@@ -35,7 +35,7 @@ pub(super) struct Supervisor {
     enters_pwd: bool,
     data: Option<PathBuf>,
     prefix: Prefix,
-    parent: Parent,
+    runner: Runner,
     /// Dropped after the guard.
     runtime_dir: Option<RuntimeDir>,
 }
@@ -51,7 +51,7 @@ impl Supervisor {
             drain_limit,
             orphan_limit: if arguments.standby { drain_limit } else { SINGLE_GRACE },
         };
-        let signals = Signals::catch().map_err(|error| no_guard(&error))?;
+        let signals = Signals::catch().map_err(|error| guard_start_error(&error))?;
         if !signals.catches(stop_signal.unwrap_or(Signal::TERM)) {
             warn!(
                 "the stop signal was ignored when hustings started, and the command inherits that: \
@@ -61,14 +61,14 @@ impl Supervisor {
         let prefix = Prefix::of(settings);
         let files = if command.is_empty() { None } else { temporary_files(&prefix, settings)? };
         let (runtime_dir, alive_file) = files.unzip();
-        let parent = Parent {
+        let runner = Runner {
             signals,
-            reaper: Reaper::new().map_err(|error| no_guard(&error))?,
+            reaper: Reaper::new().map_err(|error| guard_start_error(&error))?,
             guard: None,
             alive_file,
             stop,
             has_stop_signal: stop_signal.is_some(),
-            is_leaving: false,
+            is_shutting_down: false,
         };
         let (enters_pwd, data) = (super::command::is_in_pwd(), settings.data.clone());
         Ok(Supervisor {
@@ -77,7 +77,7 @@ impl Supervisor {
             enters_pwd,
             data,
             prefix,
-            parent,
+            runner,
             runtime_dir,
         })
     }
@@ -85,14 +85,14 @@ impl Supervisor {
     /// Before the elector starts: a new cluster must not form beside an old command.
     pub(super) async fn wait_for_orphans(&mut self) {
         let orphans = runtime_dir::wait_for_orphans(&self.prefix, None);
-        self.parent.unless_leaving(orphans).await;
+        self.runner.unless_shutting_down(orphans).await;
     }
 
     /// After the elector has started, which proves that the previous supervisor has ended.
     pub(super) async fn prepare(&mut self) -> Result<(), String> {
         let orphans = runtime_dir::wait_for_orphans(&self.prefix, self.data.as_deref());
-        self.parent.unless_leaving(orphans).await;
-        self.start_guard().await.map_err(|error| no_guard(&error))
+        self.runner.unless_shutting_down(orphans).await;
+        self.start_guard().await.map_err(|error| guard_start_error(&error))
     }
 
     pub(super) fn runtime_dir(&self) -> Option<&Path> {
@@ -100,8 +100,8 @@ impl Supervisor {
     }
 
     /// Whether a signal has asked this member to leave.
-    pub(super) fn is_leaving(&self) -> bool {
-        self.parent.is_leaving
+    pub(super) fn is_shutting_down(&self) -> bool {
+        self.runner.is_shutting_down
     }
 
     /// Returns when a signal asks this member to leave, the elector stops, or `until` completes while
@@ -118,24 +118,24 @@ impl Supervisor {
                 }
             };
             let Some(Some(lead)) = self.idle(lead).await else { return };
-            let ending = self.parent.run(elector, &lead, self.launch(&cluster, &lead)).await;
+            let ending = self.runner.run(elector, &lead, self.launch(&cluster, &lead)).await;
             if let Ending::Signaled(signal) = ending {
                 self.notice_shared_signal(elector, signal).await;
             }
-            let end = self.judge(&lead, ending).await;
+            let end = self.work_end_of(&lead, ending).await;
             lead.end(end);
         }
     }
 
     /// Like [`Supervisor::run`], while clients do the work. The command, if there is one, runs always.
-    pub(super) async fn stand_by(
+    pub(super) async fn run_standby(
         &mut self,
         elector: &Elector,
         socket: &Path,
         until: impl Future<Output = ()>,
     ) {
         let status = elector.status().await;
-        let (mut until, mut exits) = (pin!(until), Exits::default());
+        let (mut until, mut backoff) = (pin!(until), RestartBackoff::default());
         let mut wait = (!self.command.is_empty()).then_some(Duration::ZERO);
         loop {
             let is_due = async {
@@ -146,12 +146,12 @@ impl Supervisor {
             };
             let Some(true) = self.idle(is_due).await else { return };
             let launch = self.launch_with([
-                (socket::VARIABLE, socket.into()),
+                (socket::ENV_VAR, socket.into()),
                 ("HUSTINGS_CLUSTER", status.cluster.as_str().into()),
                 ("HUSTINGS_NODE", status.node.as_str().into()),
             ]);
             let began = Instant::now();
-            let ending = self.parent.run_standby(elector, launch, &mut until).await;
+            let ending = self.runner.run_standby(elector, launch, &mut until).await;
             if let Ending::Signaled(signal) = ending {
                 self.notice_shared_signal(elector, signal).await;
             }
@@ -159,19 +159,19 @@ impl Supervisor {
                 Ending::Killed => {
                     return warn!("the command was killed: it did not end within the drain_limit");
                 }
-                _ if self.parent.is_leaving => return info!("the command stopped"),
-                _ => wait = exits.record(elector, ending, began, self.restart == Restart::Always),
+                _ if self.runner.is_shutting_down => return info!("the command stopped"),
+                _ => wait = backoff.record(elector, ending, began, self.restart == Restart::Always),
             }
         }
     }
 
     /// A service manager may send the stop signal to every process at once. That is no failure.
     async fn notice_shared_signal(&mut self, elector: &Elector, signal: i32) {
-        if Signal::from_named_raw(signal).is_some_and(|signal| self.parent.is_stopping(signal)) {
+        if Signal::from_named_raw(signal).is_some_and(|signal| self.runner.is_stop_signal(signal)) {
             tokio::select! {
                 biased;
-                own = self.parent.signals.next() => if self.parent.is_stopping(own) {
-                    self.parent.leave(elector).await;
+                own = self.runner.signals.next() => if self.runner.is_stop_signal(own) {
+                    self.runner.begin_shutdown(elector).await;
                 },
                 () = tokio::task::yield_now() => {}
             }
@@ -179,16 +179,16 @@ impl Supervisor {
     }
 
     /// Translates and logs the command's end. The elector logs failures.
-    async fn judge(&self, lead: &Leadership, ending: Ending) -> WorkEnd {
+    async fn work_end_of(&self, lead: &Leadership, ending: Ending) -> WorkEnd {
         let fence = lead.fence().get();
         let cause = if lead.is_valid() { None } else { Some(lead.lost().await.code()) };
-        let is_unasked = cause.is_none() && !self.parent.is_leaving;
+        let unprompted = cause.is_none() && !self.runner.is_shutting_down;
         match ending {
-            Ending::Exited(0) if is_unasked && self.restart == Restart::Always => {
+            Ending::Exited(0) if unprompted && self.restart == Restart::Always => {
                 info!(fence, "the command exited with 0, and runs again");
                 WorkEnd::FinishedToRepeat
             }
-            Ending::Exited(0) if is_unasked => {
+            Ending::Exited(0) if unprompted => {
                 warn!(
                     fence,
                     "the command exited with 0: this member keeps leadership, and nothing runs until \
@@ -196,9 +196,9 @@ impl Supervisor {
                 );
                 WorkEnd::FinishedUntilNextTerm
             }
-            Ending::Exited(status) if is_unasked => WorkEnd::Failed(WorkFailure::Exit(status)),
-            Ending::Signaled(signal) if is_unasked => WorkEnd::Failed(WorkFailure::Signal(signal)),
-            Ending::Error(text) if is_unasked => WorkEnd::Failed(WorkFailure::Error(text.into())),
+            Ending::Exited(status) if unprompted => WorkEnd::Failed(WorkFailure::Exit(status)),
+            Ending::Signaled(signal) if unprompted => WorkEnd::Failed(WorkFailure::Signal(signal)),
+            Ending::Error(text) if unprompted => WorkEnd::Failed(WorkFailure::Error(text.into())),
             Ending::Exited(_) | Ending::Signaled(_) | Ending::Stopped => {
                 info!(fence, cause, "the command stopped");
                 WorkEnd::Stopped
@@ -212,7 +212,7 @@ impl Supervisor {
                     fence,
                     "the command was killed: it was asked to stop, and did not end within the lease or \
                      the drain_limit of {:?}",
-                    self.parent.stop.drain_limit
+                    self.runner.stop.drain_limit
                 );
                 WorkEnd::Killed
             }
@@ -230,21 +230,21 @@ impl Supervisor {
     /// Waits for `future` while no command runs. `None` if this member is to leave.
     async fn idle<T>(&mut self, future: impl Future<Output = T>) -> Option<T> {
         let mut future = pin!(future);
-        let mut needs_guard = self.parent.guard.is_none();
-        while !self.parent.is_leaving {
+        let mut needs_guard = self.runner.guard.is_none();
+        while !self.runner.is_shutting_down {
             if std::mem::take(&mut needs_guard)
                 && let Err(error) = self.start_guard().await
             {
-                error!("{}", no_guard(&error));
+                error!("{}", guard_start_error(&error));
             }
-            let parent = &mut self.parent;
+            let runner = &mut self.runner;
             tokio::select! {
                 biased;
-                signal = parent.signals.next() => parent.is_leaving = parent.is_stopping(signal),
-                () = parent.reaper.reap_next() => {}
-                () = closed(parent.guard.as_mut()) => {
+                signal = runner.signals.next() => runner.is_shutting_down = runner.is_stop_signal(signal),
+                () = runner.reaper.reap_next() => {}
+                () = guard_closed(runner.guard.as_mut()) => {
                     warn!("the guard process ended: starting another");
-                    (parent.guard, needs_guard) = (None, true);
+                    (runner.guard, needs_guard) = (None, true);
                 }
                 output = &mut future => return Some(output),
             }
@@ -253,10 +253,10 @@ impl Supervisor {
     }
 
     async fn start_guard(&mut self) -> io::Result<()> {
-        if !self.command.is_empty() && !self.parent.is_leaving {
-            let alive_file = self.parent.alive_file.as_ref().map(AliveFile::path);
+        if !self.command.is_empty() && !self.runner.is_shutting_down {
+            let alive_file = self.runner.alive_file.as_ref().map(AliveFile::path);
             let guard = GuardHandle::start(&self.command, alive_file, self.data.as_deref());
-            self.parent.guard = Some(guard.await?);
+            self.runner.guard = Some(guard.await?);
         }
         Ok(())
     }
@@ -264,14 +264,15 @@ impl Supervisor {
     fn launch(&self, cluster: &str, lead: &Leadership) -> Launch {
         // An election that is not traced gives the command a new trace, never an inherited one.
         let fresh = || TraceContext { trace_id: rand::random(), span_id: rand::random(), flags: 1 };
-        let parent = lead.election_context().to_traceparent().or_else(|| fresh().to_traceparent());
+        let traceparent =
+            lead.election_context().to_traceparent().or_else(|| fresh().to_traceparent());
         let fence = lead.fence();
         let variables = [
             ("HUSTINGS_FENCE", fence.get().to_string()),
             ("HUSTINGS_TERM", fence.term().0.to_string()),
             ("HUSTINGS_CLUSTER", cluster.to_owned()),
             ("HUSTINGS_NODE", lead.node().to_string()),
-            ("TRACEPARENT", parent.unwrap_or_default()),
+            ("TRACEPARENT", traceparent.unwrap_or_default()),
         ];
         self.launch_with(variables.map(|(name, value)| (name, value.into())))
     }
@@ -307,7 +308,7 @@ fn temporary_files(
     Ok(None)
 }
 
-fn no_guard(error: &io::Error) -> String {
+fn guard_start_error(error: &io::Error) -> String {
     format!(
         "cannot start the guard process: {error}. Check the limits on processes and open files, \
          and on Linux that /proc is mounted"
@@ -315,7 +316,7 @@ fn no_guard(error: &io::Error) -> String {
 }
 
 /// Waits until an idle guard has ended.
-async fn closed(guard: Option<&mut GuardHandle>) {
+async fn guard_closed(guard: Option<&mut GuardHandle>) {
     let Some(guard) = guard else { return pending().await };
-    while guard.channel.next::<Report>().await.is_ok() {}
+    while guard.channel.next::<GuardReport>().await.is_ok() {}
 }

@@ -9,23 +9,23 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
 use super::lanes::LEGEND;
-use super::text::{aligned, fit, wrapped};
+use super::text::{aligned, ellipsize, wrapped};
 use super::{Panel, Scene};
 
 /// From this width on, panels stand side by side.
-const WIDE: usize = 140;
+const SIDE_BY_SIDE_WIDTH_MIN: usize = 140;
 /// A panel with fewer lines is not worth its title.
 const PANEL_MIN: usize = 3;
 
 /// How many lines the reason may take.
-const WHY_MAX: usize = 3;
+const EXPLANATION_LINES_MAX: usize = 3;
 
 const BOLD: Style = Style::new().add_modifier(Modifier::BOLD);
 const DIM: Style = Style::new().add_modifier(Modifier::DIM);
 
 /// How wide a panel is.
 pub(super) fn panel_width(width: usize) -> usize {
-    if width >= WIDE { width / 2 - 2 } else { width }
+    if width >= SIDE_BY_SIDE_WIDTH_MIN { width / 2 - 2 } else { width }
 }
 
 pub(super) fn draw(frame: &mut Frame<'_>, scene: &Scene) {
@@ -41,64 +41,64 @@ pub(super) fn draw(frame: &mut Frame<'_>, scene: &Scene) {
 
 /// The whole screen.
 fn lines(scene: &Scene, width: usize, height: usize) -> Vec<Line<'static>> {
-    let foot = foot(scene, width);
-    let room = height.saturating_sub(foot.len());
+    let footer = footer(scene, width);
+    let room = height.saturating_sub(footer.len());
     let mut lines = vec![title(scene, width)];
     match scene.help {
         Some(help) => lines.extend(help.lines().map(|line| Line::from(format!(" {line}")))),
         None => body(scene, width, room, &mut lines),
     }
     lines.resize(room, Line::default());
-    lines.extend(foot);
+    lines.extend(footer);
     lines
 }
 
 fn body(scene: &Scene, width: usize, room: usize, lines: &mut Vec<Line<'static>>) {
-    let lead = if scene.is_led { Color::Green } else { Color::Yellow };
+    let lead = if scene.has_leader { Color::Green } else { Color::Yellow };
     lines.push(Line::styled(format!(" {}", scene.headline), BOLD.fg(lead)));
-    let mut why = wrapped(&scene.why, width.saturating_sub(3));
-    if why.len() > WHY_MAX {
-        why.truncate(WHY_MAX);
-        why.iter_mut().rev().take(1).for_each(|last| last.push('…'));
+    let mut explanation = wrapped(&scene.explanation, width.saturating_sub(3));
+    if explanation.len() > EXPLANATION_LINES_MAX {
+        explanation.truncate(EXPLANATION_LINES_MAX);
+        explanation.iter_mut().rev().take(1).for_each(|last| last.push('…'));
     }
-    lines.extend(why.into_iter().map(|line| Line::raw(format!(" {line}"))));
+    lines.extend(explanation.into_iter().map(|line| Line::raw(format!(" {line}"))));
     let members = scene.rows.len();
-    let card = scene.panels.first().map_or(0, |panel| panel.least + 1);
-    let fixed = lines.len() + members + 2 + card;
+    let first_panel = scene.panels.first().map_or(0, |panel| panel.min_lines + 1);
+    let fixed = lines.len() + members + 2 + first_panel;
     // A lane for each member and the legend, if nothing has to go for them; then air.
     let lanes = if fixed + members + 2 <= room { members + 2 } else { 1 };
-    let air = room.saturating_sub(fixed + lanes);
-    let gap = |lines: &mut Vec<Line<'static>>, least: usize| {
-        if air >= least {
+    let spare_rows = room.saturating_sub(fixed + lanes);
+    let gap = |lines: &mut Vec<Line<'static>>, spare_min: usize| {
+        if spare_rows >= spare_min {
             lines.push(Line::default());
         }
     };
     gap(lines, 2);
     table(scene, width, lines);
-    lines.push(Line::styled(fit(&format!("  {}", scene.note), width), DIM));
+    lines.push(Line::styled(ellipsize(&format!("  {}", scene.note), width), DIM));
     gap(lines, 3);
-    lines.push(scene.lanes.reigns());
+    lines.push(scene.lanes.leader_line());
     if lanes > 1 {
         lines.extend(scene.lanes.lines());
-        lines.push(Line::styled(fit(&format!("  {LEGEND}"), width), DIM));
+        lines.push(Line::styled(ellipsize(&format!("  {LEGEND}"), width), DIM));
     }
     gap(lines, 1);
     panels(&scene.panels, width, room.saturating_sub(lines.len()), lines);
 }
 
 fn title(scene: &Scene, width: usize) -> Line<'static> {
-    let about = fit(&format!(" {}", scene.about), width);
-    let clock = fit(&scene.clock, width.saturating_sub(about.chars().count() + 2));
-    let gap = width.saturating_sub(about.chars().count() + clock.chars().count() + 1);
-    Line::styled(format!("{about}{}{clock}", " ".repeat(gap)), DIM)
+    let subject = ellipsize(&format!(" {}", scene.subject), width);
+    let clock = ellipsize(&scene.clock, width.saturating_sub(subject.chars().count() + 2));
+    let gap = width.saturating_sub(subject.chars().count() + clock.chars().count() + 1);
+    Line::styled(format!("{subject}{}{clock}", " ".repeat(gap)), DIM)
 }
 
 fn table(scene: &Scene, width: usize, lines: &mut Vec<Line<'static>>) {
     let cells = |at: usize, cells: &[String]| {
-        let sign = if at == scene.chosen { "›" } else { " " };
+        let cursor = if at == scene.selected { "›" } else { " " };
         let mut cells: Vec<String> = cells.iter().map(|cell| printable(cell).into()).collect();
         if let Some(first) = cells.first_mut() {
-            *first = format!("{sign} {first}");
+            *first = format!("{cursor} {first}");
         }
         cells
     };
@@ -113,7 +113,7 @@ fn table(scene: &Scene, width: usize, lines: &mut Vec<Line<'static>>) {
 
 /// As many as there is room for: below each other, or two side by side.
 fn panels(panels: &[Panel], width: usize, mut room: usize, lines: &mut Vec<Line<'static>>) {
-    let beside = if width >= WIDE { 2 } else { 1 };
+    let beside = if width >= SIDE_BY_SIDE_WIDTH_MIN { 2 } else { 1 };
     for (at, row) in panels.chunks(beside).enumerate() {
         let gap = usize::from(at > 0);
         if room < PANEL_MIN + gap {
@@ -152,7 +152,7 @@ fn side_by_side(
 }
 
 fn panel_lines(panel: &Panel, width: usize, room: usize) -> Vec<Line<'static>> {
-    let mut lines = vec![Line::styled(fit(&format!(" {}", panel.title), width), BOLD)];
+    let mut lines = vec![Line::styled(ellipsize(&format!(" {}", panel.title), width), BOLD)];
     let room = room.saturating_sub(1);
     let hidden = panel.lines.len().saturating_sub(room);
     let skipped = if panel.is_log { hidden } else { 0 };
@@ -161,10 +161,11 @@ fn panel_lines(panel: &Panel, width: usize, room: usize) -> Vec<Line<'static>> {
 }
 
 /// What was said, and the keys.
-fn foot(scene: &Scene, width: usize) -> Vec<Line<'static>> {
-    let style = if scene.is_question { BOLD.add_modifier(Modifier::REVERSED) } else { BOLD };
-    let said = if scene.said.is_empty() { String::new() } else { format!(" {} ", scene.said) };
-    let mut lines = vec![Line::styled(fit(&said, width), style), Line::default()];
+fn footer(scene: &Scene, width: usize) -> Vec<Line<'static>> {
+    let style = if scene.is_prompt { BOLD.add_modifier(Modifier::REVERSED) } else { BOLD };
+    let message =
+        if scene.message.is_empty() { String::new() } else { format!(" {} ", scene.message) };
+    let mut lines = vec![Line::styled(ellipsize(&message, width), style), Line::default()];
     for (key, what) in scene.keys {
         let needed = 1 + key.chars().count() + 1 + what.chars().count() + 1;
         if lines.last().is_some_and(|line| line.width() + needed > width) {

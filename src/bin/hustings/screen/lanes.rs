@@ -14,44 +14,44 @@ pub(super) const LEGEND: &str =
 pub(super) enum Mark {
     Unknown,
     Down,
-    Follows,
-    Waits,
-    Leads,
-    Asks,
-    Stands,
+    Follower,
+    Leaderless,
+    Leader,
+    PreCandidate,
+    Candidate,
 }
 
 impl Mark {
     pub(super) fn of(role: Role, knows_leader: bool) -> Mark {
         match role {
-            Role::Follower if knows_leader => Mark::Follows,
-            Role::Follower => Mark::Waits,
-            Role::PreCandidate => Mark::Asks,
-            Role::Candidate => Mark::Stands,
-            Role::Leader => Mark::Leads,
+            Role::Follower if knows_leader => Mark::Follower,
+            Role::Follower => Mark::Leaderless,
+            Role::PreCandidate => Mark::PreCandidate,
+            Role::Candidate => Mark::Candidate,
+            Role::Leader => Mark::Leader,
             Role::Stopped => Mark::Down,
         }
     }
 
-    fn sign(self) -> char {
+    fn glyph(self) -> char {
         match self {
             Mark::Unknown => ' ',
             Mark::Down => '·',
-            Mark::Follows => '─',
-            Mark::Waits => '╌',
-            Mark::Leads => '█',
-            Mark::Asks => '░',
-            Mark::Stands => '▒',
+            Mark::Follower => '─',
+            Mark::Leaderless => '╌',
+            Mark::Leader => '█',
+            Mark::PreCandidate => '░',
+            Mark::Candidate => '▒',
         }
     }
 
     /// The signs differ, too: nothing is said by colour alone.
     pub(super) fn style(self) -> Style {
         match self {
-            Mark::Unknown | Mark::Follows | Mark::Waits => Style::new(),
+            Mark::Unknown | Mark::Follower | Mark::Leaderless => Style::new(),
             Mark::Down => Style::new().fg(Color::Red),
-            Mark::Leads => Style::new().fg(Color::Green).add_modifier(Modifier::BOLD),
-            Mark::Asks | Mark::Stands => Style::new().fg(Color::Yellow),
+            Mark::Leader => Style::new().fg(Color::Green).add_modifier(Modifier::BOLD),
+            Mark::PreCandidate | Mark::Candidate => Style::new().fg(Color::Yellow),
         }
     }
 }
@@ -113,46 +113,46 @@ impl Lanes {
         let line = |(at, name): (usize, &String)| {
             let marks = self.columns.iter().filter_map(|column| column.marks.get(at));
             let mut spans = vec![Span::raw(format!("{:margin$}", format!("  {name}")))];
-            spans.extend(signs(marks.copied()));
+            spans.extend(glyphs(marks.copied()));
             Line::from(spans)
         };
         self.names.iter().enumerate().map(line).collect()
     }
 
     /// Who led in which term, and when nobody did, in one line.
-    pub(super) fn reigns(&self) -> Line<'static> {
+    pub(super) fn leader_line(&self) -> Line<'static> {
         let margin = Lanes::margin(&self.names);
         let mut spans = vec![Span::raw(" ".repeat(margin))];
-        for reign in self.columns.chunk_by(|one, next| one.leader == next.leader) {
-            let Some((leader, term)) = reign.first().and_then(|column| column.leader) else {
+        for period in self.columns.chunk_by(|one, next| one.leader == next.leader) {
+            let Some((leader, term)) = period.first().and_then(|column| column.leader) else {
                 let busiest = |column: &Sample| column.marks.iter().max().copied();
-                let asks = |mark: &Mark| *mark >= Mark::Asks;
-                let marks = reign.iter().map(|column| busiest(column).filter(asks));
-                spans.extend(signs(marks.map(|mark| mark.unwrap_or(Mark::Unknown))));
+                let is_campaigning = |mark: &Mark| *mark >= Mark::PreCandidate;
+                let marks = period.iter().map(|column| busiest(column).filter(is_campaigning));
+                spans.extend(glyphs(marks.map(|mark| mark.unwrap_or(Mark::Unknown))));
                 continue;
             };
             let name = self.names.get(leader).map_or("", String::as_str);
-            let told = format!("{name} leads term {term} ");
-            let fits = |text: &str| text.chars().count() <= reign.len();
-            let told = match name {
-                _ if fits(&told) => told,
+            let label = format!("{name} leads term {term} ");
+            let fits = |text: &str| text.chars().count() <= period.len();
+            let label = match name {
+                _ if fits(&label) => label,
                 name if fits(name) => format!("{name} "),
                 _ => "╺".to_owned(),
             };
             let text: String =
-                told.chars().chain(std::iter::repeat('━')).take(reign.len()).collect();
-            spans.push(Span::styled(text, Mark::Leads.style()));
+                label.chars().chain(std::iter::repeat('━')).take(period.len()).collect();
+            spans.push(Span::styled(text, Mark::Leader.style()));
         }
         Line::from(spans)
     }
 }
 
 /// Runs of equal marks, each in its colour.
-fn signs(marks: impl Iterator<Item = Mark>) -> Vec<Span<'static>> {
+fn glyphs(marks: impl Iterator<Item = Mark>) -> Vec<Span<'static>> {
     let marks: Vec<Mark> = marks.collect();
     let run = |run: &[Mark]| {
         let style = run.first().map(|mark| mark.style()).unwrap_or_default();
-        Span::styled(run.iter().map(|mark| mark.sign()).collect::<String>(), style)
+        Span::styled(run.iter().map(|mark| mark.glyph()).collect::<String>(), style)
     };
     marks.chunk_by(|one, next| one == next).map(run).collect()
 }
@@ -170,27 +170,27 @@ mod tests {
     }
 
     #[test]
-    fn short_elections_are_seen_in_wide_columns() {
+    fn a_short_election_is_visible_in_a_wide_column() {
         let samples = [
-            sample(0, [Mark::Leads, Mark::Follows], Some((0, 1))),
-            sample(10, [Mark::Leads, Mark::Follows], Some((0, 1))),
-            sample(20, [Mark::Down, Mark::Follows], None),
-            sample(21, [Mark::Down, Mark::Stands], None),
-            sample(22, [Mark::Down, Mark::Waits], None),
-            sample(30, [Mark::Down, Mark::Leads], Some((1, 2))),
+            sample(0, [Mark::Leader, Mark::Follower], Some((0, 1))),
+            sample(10, [Mark::Leader, Mark::Follower], Some((0, 1))),
+            sample(20, [Mark::Down, Mark::Follower], None),
+            sample(21, [Mark::Down, Mark::Candidate], None),
+            sample(22, [Mark::Down, Mark::Leaderless], None),
+            sample(30, [Mark::Down, Mark::Leader], Some((1, 2))),
         ];
         let names = vec!["a".to_owned(), "b".to_owned()];
         let lanes = Lanes::new(names, samples.into_iter(), 30, 10, 4);
         let lines: Vec<String> = lanes.lines().iter().map(text).collect();
         assert_eq!(lines, ["  a  ██··", "  b  ──▒█"]);
-        assert_eq!(text(&lanes.reigns()), "     a ▒b");
+        assert_eq!(text(&lanes.leader_line()), "     a ▒b");
     }
 
     #[test]
-    fn what_is_too_old_falls_off_at_the_left() {
+    fn samples_before_the_first_column_are_dropped() {
         let samples = (0..30).map(|at| {
             let is_old = at < 15;
-            sample(at, [if is_old { Mark::Leads } else { Mark::Down }, Mark::Follows], None)
+            sample(at, [if is_old { Mark::Leader } else { Mark::Down }, Mark::Follower], None)
         });
         let lanes = Lanes::new(vec!["a".to_owned(), "b".to_owned()], samples, 29, 5, 4);
         assert_eq!(text(&lanes.lines()[0]), "  a  █···");

@@ -11,45 +11,45 @@ use ratatui::crossterm::event::{self, Event, KeyCode, KeyEvent, KeyEventKind, Ke
 use super::{View, draw};
 
 /// Between two pictures.
-const PACE: Duration = Duration::from_millis(50);
+const FRAME_INTERVAL: Duration = Duration::from_millis(50);
 /// A process that stood still for longer goes on from there, and does not catch up.
 const ELAPSED_MAX: Duration = Duration::from_millis(500);
 /// How long a screen may take to end. Where the terminal is gone, crossterm reads from it for ever.
-const GRACE: Duration = Duration::from_secs(1);
+const EXIT_GRACE: Duration = Duration::from_secs(1);
 
 /// Whether there is somebody to look, and to press keys.
-pub(super) fn is_there() -> bool {
+pub(super) fn is_available() -> bool {
     io::stdin().is_terminal() && io::stdout().is_terminal()
 }
 
 /// Shows it until a key, Ctrl-C or a signal ends it. A panic gives the terminal back, too.
 pub(super) fn show(view: &mut impl View) -> io::Result<()> {
-    let ended = Arc::new(AtomicBool::new(false));
-    listen(ended.clone());
+    let quit = Arc::new(AtomicBool::new(false));
+    watch_signals(quit.clone());
     let mut terminal = ratatui::try_init()?;
-    let shown = run(&mut terminal, view, &ended);
+    let shown = run(&mut terminal, view, &quit);
     let restored = ratatui::try_restore();
     shown.and(restored)
 }
 
-fn run(terminal: &mut DefaultTerminal, view: &mut impl View, ended: &AtomicBool) -> io::Result<()> {
+fn run(terminal: &mut DefaultTerminal, view: &mut impl View, quit: &AtomicBool) -> io::Result<()> {
     let mut drawn = Instant::now();
-    while !ended.load(Ordering::Relaxed) {
+    while !quit.load(Ordering::Relaxed) {
         terminal.draw(|frame| {
             let scene = view.scene(usize::from(frame.area().width));
             draw::draw(frame, &scene);
         })?;
-        let mut wait = PACE.saturating_sub(drawn.elapsed());
+        let mut wait = FRAME_INTERVAL.saturating_sub(drawn.elapsed());
         while event::poll(wait)? {
             wait = Duration::ZERO;
             if let Event::Key(key) = event::read()?
                 && key.kind != KeyEventKind::Release
-                && (is_interrupt(key) || view.press(key.code))
+                && (is_interrupt(key) || view.handle_key(key.code))
             {
                 return Ok(());
             }
         }
-        view.pass(drawn.elapsed().min(ELAPSED_MAX));
+        view.advance(drawn.elapsed().min(ELAPSED_MAX));
         drawn = Instant::now();
     }
     Ok(())
@@ -62,15 +62,15 @@ fn is_interrupt(key: KeyEvent) -> bool {
 
 /// Notes that somebody wants the program to end. Returns once the signal handlers are installed: an
 /// earlier signal would leave the terminal in raw mode.
-fn listen(ended: Arc<AtomicBool>) {
+fn watch_signals(quit: Arc<AtomicBool>) {
     let (installing, installed) = mpsc::channel();
     let wait = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         if let Ok(runtime) = runtime
-            && runtime.block_on(asked_to_end(installing)).is_ok()
+            && runtime.block_on(termination_signal(installing)).is_ok()
         {
-            ended.store(true, Ordering::Relaxed);
-            std::thread::sleep(GRACE);
+            quit.store(true, Ordering::Relaxed);
+            std::thread::sleep(EXIT_GRACE);
             std::process::exit(1);
         }
     };
@@ -80,7 +80,7 @@ fn listen(ended: Arc<AtomicBool>) {
 }
 
 #[cfg(unix)]
-async fn asked_to_end(installing: mpsc::Sender<()>) -> io::Result<()> {
+async fn termination_signal(installing: mpsc::Sender<()>) -> io::Result<()> {
     use tokio::signal::unix::{SignalKind, signal};
     let mut terminate = signal(SignalKind::terminate())?;
     let mut hangup = signal(SignalKind::hangup())?;
@@ -94,7 +94,7 @@ async fn asked_to_end(installing: mpsc::Sender<()>) -> io::Result<()> {
 }
 
 #[cfg(not(unix))]
-async fn asked_to_end(installing: mpsc::Sender<()>) -> io::Result<()> {
+async fn termination_signal(installing: mpsc::Sender<()>) -> io::Result<()> {
     // In raw mode Ctrl-C is a key, so nothing has to wait for this handler.
     drop(installing);
     tokio::signal::ctrl_c().await

@@ -8,7 +8,7 @@ const GAP: usize = 2;
 const COLUMN_MIN: usize = 4;
 
 /// Cuts a text that is too long, and says so.
-pub(super) fn fit(text: &str, room: usize) -> String {
+pub(super) fn ellipsize(text: &str, room: usize) -> String {
     if text.chars().count() <= room {
         return text.to_owned();
     }
@@ -33,7 +33,7 @@ pub(super) fn aligned(rows: &[&[String]], room: usize) -> Vec<String> {
     let line = |row: &&[String]| {
         let cells = row.iter().zip(&widths);
         let cells: Vec<String> =
-            cells.map(|(cell, width)| format!("{:width$}", fit(cell, *width))).collect();
+            cells.map(|(cell, width)| format!("{:width$}", ellipsize(cell, *width))).collect();
         cells.join(&" ".repeat(GAP)).trim_end().to_owned()
     };
     rows.iter().map(line).collect()
@@ -63,16 +63,16 @@ pub(super) fn wrapped(text: &str, room: usize) -> Vec<String> {
 pub(super) fn gauge(left: Duration, all: Duration, width: usize) -> String {
     let part = left.as_secs_f64() / all.as_secs_f64().max(1e-9);
     let full = ((part * width as f64).ceil() as usize).min(width);
-    format!("{}{} {}", "━".repeat(full), "─".repeat(width - full), ms(left))
+    format!("{}{} {}", "━".repeat(full), "─".repeat(width - full), format_ms(left))
 }
 
 /// `143 ms`, always as wide: a number that runs down must not make the line tremble.
-pub(super) fn ms(duration: Duration) -> String {
+pub(super) fn format_ms(duration: Duration) -> String {
     format!("{:>3} ms", duration.as_millis())
 }
 
 /// `n1`, `n1 and n2`, `n1, n2 and n3`.
-pub(super) fn listed(names: &[&str]) -> String {
+pub(super) fn join_names(names: &[&str]) -> String {
     match names {
         [] => "nobody".to_owned(),
         [one] => (*one).to_owned(),
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn the_widest_column_yields() {
+    fn the_widest_column_is_truncated_first() {
         let rows = [row(&["a", "a long cell", "x"]), row(&["abc", "b", "yz"])];
         let rows: Vec<&[String]> = rows.iter().map(Vec::as_slice).collect();
         assert_eq!(aligned(&rows, 80), ["a    a long cell  x", "abc  b            yz"]);
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gauge_runs_empty() {
+    fn a_gauge_shows_the_remaining_fraction() {
         let gauge = |left| gauge(Duration::from_millis(left), Duration::from_millis(100), 4);
         assert_eq!(gauge(250), "━━━━ 250 ms");
         assert_eq!(gauge(50), "━━──  50 ms");

@@ -7,7 +7,7 @@ use clap::Args;
 use hustings::sim::graph::{Case, Graph, HORIZON, Outcome, Rules, Survey, WINDOW, cases, outcomes};
 use serde_json::{Value, json};
 
-use super::progress::{Progress, number, rate};
+use super::progress::{Progress, format_count, rate};
 use super::{Verdict, jobs_default, parse_jobs};
 use crate::output::stderr;
 
@@ -76,18 +76,18 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
             stderr(),
             "error: --nodes {nodes} with --directed has too many graphs: use at most {most} nodes"
         );
-        return Ok(Verdict::Unreadable);
+        return Ok(Verdict::InvalidInput);
     }
     let graphs = arguments.graphs();
     let all = cases(&graphs);
     if let Some(wanted) = arguments.case {
-        return tell(&all, wanted, arguments.json, out);
+        return run_case(&all, wanted, arguments.json, out);
     }
     let chosen = sample(&all, arguments.sample);
     let kind = if arguments.directed { "directed" } else { "undirected" };
     let classes = if arguments.by_class() { " up to renaming" } else { "" };
     if !arguments.json {
-        let [graphs, cases] = [graphs.len(), chosen.len()].map(|count| number(count as u64));
+        let [graphs, cases] = [graphs.len(), chosen.len()].map(|count| format_count(count as u64));
         let nodes = arguments.nodes;
         writeln!(out, "{graphs} {kind} graphs of {nodes} nodes{classes}, {cases} cases")?;
         out.flush()?;
@@ -100,8 +100,8 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
             progress.show(|elapsed| {
                 format!(
                     "{} of {} cases, {} cases/s",
-                    number(done),
-                    number(total),
+                    format_count(done),
+                    format_count(total),
                     rate(done, elapsed)
                 )
             });
@@ -116,7 +116,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         report(&survey, total, out)?;
         writeln!(out, "took {took:.1?}, {} cases/s", rate(survey.cases as u64, took))?;
     }
-    Ok(if survey.failed == 0 { Verdict::Held } else { Verdict::Failed })
+    Ok(if survey.failed == 0 { Verdict::Success } else { Verdict::Failed })
 }
 
 fn sample(all: &[Case], wanted: Option<u64>) -> Vec<Case> {
@@ -145,7 +145,7 @@ fn report(survey: &Survey, wanted: u64, out: &mut dyn Write) -> io::Result<()> {
         ("  elected more than one leader before one became exclusive", survey.contested),
     ];
     for (text, count) in lines {
-        writeln!(out, "{:>11}  {text}", number(count as u64))?;
+        writeln!(out, "{:>11}  {text}", format_count(count as u64))?;
     }
     let spread = survey.spread;
     writeln!(
@@ -167,11 +167,11 @@ fn report(survey: &Survey, wanted: u64, out: &mut dyn Write) -> io::Result<()> {
         writeln!(out, "failed: {failure}")?;
     }
     if survey.cases < usize::try_from(wanted).unwrap_or(usize::MAX) {
-        writeln!(out, "interrupted after {} cases", number(survey.cases as u64))?;
+        writeln!(out, "interrupted after {} cases", format_count(survey.cases as u64))?;
     }
     let verdict = match survey.failed {
         0 => "verdict: holds".to_owned(),
-        failed => format!("verdict: {} cases failed", number(failed as u64)),
+        failed => format!("verdict: {} cases failed", format_count(failed as u64)),
     };
     writeln!(out, "{verdict} (hash of all outcomes: {:016x})", survey.fingerprint)
 }
@@ -207,15 +207,15 @@ fn report_json(
     })
 }
 
-fn tell(all: &[Case], wanted: u64, as_json: bool, out: &mut dyn Write) -> io::Result<Verdict> {
+fn run_case(all: &[Case], wanted: u64, as_json: bool, out: &mut dyn Write) -> io::Result<Verdict> {
     let Some(case) = usize::try_from(wanted).ok().and_then(|at| all.get(at)) else {
         let last = all.len().saturating_sub(1);
         let _ = writeln!(stderr(), "error: --case {wanted}: no such case; use 0 to {last}");
-        return Ok(Verdict::Unreadable);
+        return Ok(Verdict::InvalidInput);
     };
     let (outcome, log) = case.tell(&Rules::default());
     let failed = Survey::of(&[*case], std::slice::from_ref(&outcome)).failed > 0;
-    let verdict = if failed { Verdict::Failed } else { Verdict::Held };
+    let verdict = if failed { Verdict::Failed } else { Verdict::Success };
     let Outcome { settled, changes, replaced, growth, broken } = &outcome;
     if as_json {
         let report = json!({

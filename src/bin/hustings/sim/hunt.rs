@@ -11,7 +11,7 @@ use hustings::sim::swarm::{self, Bias, Report};
 use hustings::sim::{Detail, Violation, run_parallel, shrink};
 use serde_json::{Value, json};
 
-use super::progress::{Progress, number, rate};
+use super::progress::{Progress, format_count, rate};
 use super::{Verdict, jobs_default, parse_jobs};
 
 /// Which seeds to run, and how.
@@ -24,8 +24,8 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "N", value_parser = parse_jobs)]
     jobs: Option<usize>,
     /// Which kind of faults to inject.
-    #[arg(long, value_enum, default_value_t = Net::Swarm)]
-    net: Net,
+    #[arg(long, value_enum, default_value_t = Profile::Swarm)]
+    net: Profile,
     /// Continue after a failing seed.
     #[arg(long)]
     keep_going: bool,
@@ -36,7 +36,7 @@ pub(crate) struct Arguments {
 
 /// Which faults to draw.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Net {
+enum Profile {
     /// Any fault.
     Swarm,
     /// Transfers, resignations, reset connections and clock drift.
@@ -57,25 +57,25 @@ enum Net {
     Operator,
 }
 
-impl Net {
+impl Profile {
     /// The bias of the swarm; the adversary and the whole stack have none.
     fn bias(self) -> Option<Bias> {
         match self {
-            Net::Swarm => Some(Bias::None),
-            Net::Promises => Some(Bias::Promises),
-            Net::Pace => Some(Bias::Pace),
-            Net::Disks => Some(Bias::Disks),
-            Net::Volatile => Some(Bias::Volatile),
-            Net::Losses => Some(Bias::Losses),
-            Net::Leases | Net::Stack | Net::Operator => None,
+            Profile::Swarm => Some(Bias::None),
+            Profile::Promises => Some(Bias::Promises),
+            Profile::Pace => Some(Bias::Pace),
+            Profile::Disks => Some(Bias::Disks),
+            Profile::Volatile => Some(Bias::Volatile),
+            Profile::Losses => Some(Bias::Losses),
+            Profile::Leases | Profile::Stack | Profile::Operator => None,
         }
     }
 
     fn run(self, seed: u64, detail: Detail) -> (Report, Counts) {
         match self.bias() {
             Some(bias) => (swarm::run(seed, bias, detail), Counts::default()),
-            None if self == Net::Stack => (stack::run(seed, detail), Counts::default()),
-            None if self == Net::Operator => {
+            None if self == Profile::Stack => (stack::run(seed, detail), Counts::default()),
+            None if self == Profile::Operator => {
                 let (report, actions) = stack::operate(seed, detail);
                 (report, Counts { actions, ..Counts::default() })
             }
@@ -110,7 +110,7 @@ fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
 }
 
 /// At most so many failing seeds get a script.
-const STORIES_MAX: usize = 10;
+const SCRIPTS_MAX: usize = 10;
 
 /// How many runs may be spent on making the script of a failing seed short.
 const SHRINKING_RUNS: usize = 2000;
@@ -157,20 +157,21 @@ impl Totals {
         Some([at(0.5)?, at(0.99)?, at(1.0)?])
     }
 
-    fn json(&mut self, net: Net) -> Value {
+    fn json(&mut self, net: Profile) -> Value {
         let spread = |[p50, p99, max]: [f64; 3]| json!({ "p50": p50, "p99": p99, "max": max });
         let time_to_leader = self.time_to_leader().map(spread);
         // Runs of the whole stack count neither records nor disks.
-        let counted = |count: u64| (!matches!(net, Net::Stack | Net::Operator)).then_some(count);
+        let counted =
+            |count: u64| (!matches!(net, Profile::Stack | Profile::Operator)).then_some(count);
         let counts = self.counts.chains.all().into_iter().chain(self.counts.actions.all());
         let failure = |(at, (seed, violation)): (usize, &(u64, Violation))| {
-            let story = (at < STORIES_MAX).then(|| story_of(net, *seed, violation));
-            let saved = story.as_ref().map(|story| save(*seed, violation, story));
+            let script = (at < SCRIPTS_MAX).then(|| reproduction_script(net, *seed, violation));
+            let saved = script.as_ref().map(|script| save(*seed, violation, script));
             json!({
                 "seed": seed,
                 "property": violation.property,
                 "text": violation.text,
-                "script": story,
+                "script": script,
                 "file": saved.as_ref().and_then(|saved| saved.as_ref().ok()),
                 "file_error": saved.as_ref().and_then(|saved| saved.as_ref().err()),
             })
@@ -203,11 +204,11 @@ impl Totals {
         // Runs of the whole stack count neither records nor disks.
         let counted = if commits == 0 && wipes == 0 { 4 } else { lines.len() };
         for (count, what) in lines.into_iter().take(counted) {
-            let _ = writeln!(text, "{:>15}  {what}", number(count));
+            let _ = writeln!(text, "{:>15}  {what}", format_count(count));
         }
         let counts = self.counts.chains.all().into_iter().chain(self.counts.actions.all());
         for (what, count) in counts.filter(|(_, count)| *count > 0) {
-            let _ = writeln!(text, "{:>15}  {what}", number(count));
+            let _ = writeln!(text, "{:>15}  {what}", format_count(count));
         }
         let Some([p50, p99, max]) = self.time_to_leader() else { return text };
         let _ = writeln!(
@@ -234,7 +235,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
     progress.end();
     let (elapsed, wanted) = (progress.elapsed(), arguments.seeds.end - arguments.seeds.start);
     let is_interrupted = progress.is_interrupted() && totals.seeds < wanted;
-    let verdict = if totals.failures.is_empty() { Verdict::Held } else { Verdict::Failed };
+    let verdict = if totals.failures.is_empty() { Verdict::Success } else { Verdict::Failed };
     if arguments.json {
         let mut report = totals.json(net);
         report["interrupted"] = json!(is_interrupted);
@@ -243,12 +244,12 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
     }
     for (at, (seed, violation)) in totals.failures.iter().enumerate() {
         writeln!(out, "seed {seed}: {violation}")?;
-        if at < STORIES_MAX {
-            let story = story_of(net, *seed, violation);
+        if at < SCRIPTS_MAX {
+            let script = reproduction_script(net, *seed, violation);
             if at == 0 {
-                writeln!(out, "{story}")?;
+                writeln!(out, "{script}")?;
             }
-            match save(*seed, violation, &story) {
+            match save(*seed, violation, &script) {
                 Ok(file) => writeln!(out, "a script that reproduces it: {file}")?,
                 Err(error) => writeln!(out, "the script that reproduces it {error}")?,
             }
@@ -265,8 +266,8 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         writeln!(
             out,
             "interrupted: {} of {} seeds were run",
-            number(totals.seeds),
-            number(wanted)
+            format_count(totals.seeds),
+            format_count(wanted)
         )?;
     }
     match totals.failures.len() {
@@ -277,9 +278,9 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
 }
 
 /// Writes the script of a failing seed, and returns the name of its file.
-fn save(seed: u64, violation: &Violation, story: &str) -> Result<String, String> {
+fn save(seed: u64, violation: &Violation, script: &str) -> Result<String, String> {
     let file = format!("seed_{seed}_{}.txt", violation.property);
-    match std::fs::write(&file, story) {
+    match std::fs::write(&file, script) {
         Ok(()) => Ok(file),
         Err(error) => Err(format!("could not be written to {file}: {error}")),
     }
@@ -299,11 +300,11 @@ fn hunt(
         progress.show(|elapsed| {
             format!(
                 "{} of {} seeds, {} seeds/s, {} steps/s, {} elections, {} failures",
-                number(totals.seeds),
-                number(wanted),
+                format_count(totals.seeds),
+                format_count(wanted),
                 rate(totals.seeds, elapsed),
                 rate(totals.steps, elapsed),
-                number(totals.elections),
+                format_count(totals.elections),
                 totals.failures.len()
             )
         });
@@ -312,17 +313,17 @@ fn hunt(
 }
 
 /// The shortest story that fails like the seed; if there is none, what happened.
-fn story_of(net: Net, seed: u64, violation: &Violation) -> String {
+fn reproduction_script(net: Profile, seed: u64, violation: &Violation) -> String {
     if let Some(shrunk) = net.bias().and_then(|bias| shrink(seed, bias, SHRINKING_RUNS)) {
         return shrunk.story;
     }
     let shrunk = match net {
-        Net::Stack => stack::shrink(seed, SHRINKING_RUNS / 4),
-        Net::Operator => stack::shrink_operated(seed, SHRINKING_RUNS / 20),
+        Profile::Stack => stack::shrink(seed, SHRINKING_RUNS / 4),
+        Profile::Operator => stack::shrink_operated(seed, SHRINKING_RUNS / 20),
         _ => None,
     };
-    if let Some(story) = shrunk {
-        return story;
+    if let Some(script) = shrunk {
+        return script;
     }
     let (report, _) = net.run(seed, Detail::All);
     let mut text = format!("# seed {seed}: {violation}\n");
@@ -339,7 +340,7 @@ mod tests {
     use hustings::types::Time;
 
     #[test]
-    fn seeds_are_read_or_refused_with_what_was_expected() {
+    fn seed_ranges_are_parsed_and_invalid_ones_rejected() {
         assert_eq!(parse_seeds("0..100_000"), Ok(0..100_000));
         assert_eq!(parse_seeds("7"), Ok(7..8));
         for bad in ["", "x", "1..", "..3", "3..3", "9..2", "1..2..3", "18446744073709551615"] {
@@ -351,14 +352,14 @@ mod tests {
     /// A seed that fails from 20 on, every seventh.
     fn fake(seed: u64) -> (Report, Counts) {
         let violation = Violation { property: "S1", time: Time(1), text: "two leaders".to_owned() };
-        let (mut report, counts) = Net::Swarm.run(0, Detail::Hash);
+        let (mut report, counts) = Profile::Swarm.run(0, Detail::Hash);
         report.seed = seed;
         report.violation = (seed >= 20 && seed.is_multiple_of(7)).then_some(violation);
         (report, counts)
     }
 
     #[test]
-    fn a_hunt_stops_at_a_failure_unless_it_is_told_to_go_on() {
+    fn a_hunt_stops_at_the_first_failure_without_keep_going() {
         let fakes: Vec<(Report, Counts)> = (0..60).map(fake).collect();
         let run = |seed: u64| fakes[usize::try_from(seed).expect("small")].clone();
         let mut found = Totals::default();

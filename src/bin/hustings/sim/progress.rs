@@ -17,7 +17,7 @@ impl Progress {
     /// Begins, and listens for Ctrl-C from now on.
     pub(super) fn begin() -> Progress {
         let interrupted = Arc::new(AtomicBool::new(false));
-        listen(interrupted.clone());
+        watch_ctrl_c(interrupted.clone());
         let style = ProgressStyle::with_template("{wide_msg}").expect("a valid template");
         Progress { line: ProgressBar::no_length().with_style(style), interrupted }
     }
@@ -46,7 +46,7 @@ impl Progress {
 }
 
 /// The second Ctrl-C ends the program at once.
-fn listen(interrupted: Arc<AtomicBool>) {
+fn watch_ctrl_c(interrupted: Arc<AtomicBool>) {
     let wait = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let Ok(runtime) = runtime else { return };
@@ -63,11 +63,11 @@ fn listen(interrupted: Arc<AtomicBool>) {
 }
 
 /// A number with its thousands apart: `12,345`.
-pub(super) fn number(value: u64) -> String {
+pub(super) fn format_count(value: u64) -> String {
     HumanCount(value).to_string()
 }
 
 /// How many a second.
 pub(super) fn rate(count: u64, elapsed: Duration) -> String {
-    number((count as f64 / elapsed.as_secs_f64().max(1e-3)) as u64)
+    format_count((count as f64 / elapsed.as_secs_f64().max(1e-3)) as u64)
 }

@@ -5,51 +5,52 @@ use hustings::status::{MemberStatus, Status};
 use hustings::trace::printable;
 use serde_json::{Value, json};
 
-use crate::survey::{Group, Partial, age};
+use crate::survey::{Group, PartialView, format_age};
 
 /// A member counts as heard for three heartbeats, and at least for so many milliseconds.
-const HEARD_MS_MIN: u64 = 1_000;
+const CONTACT_WINDOW_MS_MIN: u64 = 1_000;
 
 /// Whether a member that has answered hears another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Contact {
-    Heard,
+    Recent,
     Lost,
     /// Followers do not talk to each other.
     Unknown,
 }
 
 pub(super) fn contact(group: &Group, node: &NodeId) -> Contact {
-    let Some((witness, member)) = seen(group, node) else { return Contact::Unknown };
-    let limit = witness.heartbeat_ms.unwrap_or_default().saturating_mul(3).max(HEARD_MS_MIN);
-    if !witness.leader.as_ref().is_some_and(|leader| leader == node || *leader == witness.node) {
+    let Some((reporter, member)) = member_view(group, node) else { return Contact::Unknown };
+    let limit =
+        reporter.heartbeat_ms.unwrap_or_default().saturating_mul(3).max(CONTACT_WINDOW_MS_MIN);
+    if !reporter.leader.as_ref().is_some_and(|leader| leader == node || *leader == reporter.node) {
         Contact::Unknown
     } else if member.heard_ms.is_some_and(|ms| ms <= limit) {
-        Contact::Heard
+        Contact::Recent
     } else {
         Contact::Lost
     }
 }
 
-fn seen<'g>(group: &'g Group, node: &NodeId) -> Option<(&'g Status, &'g MemberStatus)> {
-    let witness = group.witness()?;
-    Some((witness, witness.member(node)?))
+fn member_view<'g>(group: &'g Group, node: &NodeId) -> Option<(&'g Status, &'g MemberStatus)> {
+    let reporter = group.reporter()?;
+    Some((reporter, reporter.member(node)?))
 }
 
 /// The members that have answered.
 pub(super) fn sources(group: &Group) -> String {
-    group.answers.keys().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
+    group.statuses.keys().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
 }
 
 /// What is known of a member. It does not change with time alone.
 pub(crate) fn state(group: &Group, node: &NodeId) -> String {
-    let by = group.witness().map_or("", |witness| witness.node.as_str());
+    let by = group.reporter().map_or("", |reporter| reporter.node.as_str());
     let why = match group.partial {
-        Some(Partial::Alone) => "not queried",
+        Some(PartialView::NotQueried) => "not queried",
         _ => "not reachable from here",
     };
     match contact(group, node) {
-        Contact::Heard => format!("{why}; {by} is in contact with it"),
+        Contact::Recent => format!("{why}; {by} is in contact with it"),
         Contact::Lost => format!("{why}; {by} has lost contact with it"),
         Contact::Unknown => format!("{why}; its state is unknown to {by}"),
     }
@@ -57,22 +58,22 @@ pub(crate) fn state(group: &Group, node: &NodeId) -> String {
 
 /// Its row of the table, from `role` on.
 pub(super) fn cells(group: &Group, node: &NodeId) -> Vec<String> {
-    let is_heard = contact(group, node) == Contact::Heard;
-    let member = seen(group, node).filter(|_| is_heard).map(|(_, member)| member);
+    let is_in_contact = contact(group, node) == Contact::Recent;
+    let member = member_view(group, node).filter(|_| is_in_contact).map(|(_, member)| member);
     let role = member.and_then(|member| member.role.as_deref()).unwrap_or("-");
     let voter = if member.is_none_or(|member| member.voter) { "" } else { " (non-voter)" };
     let disk = member.map_or("-", |member| &member.disk);
-    let says = match member.and_then(|member| member.says.as_deref()) {
-        Some(says) if !says.is_empty() => format!("{says} ({})", state(group, node)),
+    let note_text = match member.and_then(|member| member.says.as_deref()) {
+        Some(note_text) if !note_text.is_empty() => format!("{note_text} ({})", state(group, node)),
         _ => format!("({})", state(group, node)),
     };
-    [&format!("{role}{voter}"), "-", "-", disk, "-", "-", &says].map(str::to_owned).to_vec()
+    [&format!("{role}{voter}"), "-", "-", disk, "-", "-", &note_text].map(str::to_owned).to_vec()
 }
 
 /// Like the line of a member that does not answer, with what is known of it.
 pub(super) fn to_json(group: &Group, node: &NodeId) -> Value {
     let contact = match contact(group, node) {
-        Contact::Heard => "heard",
+        Contact::Recent => "heard",
         Contact::Lost => "lost",
         Contact::Unknown => "unknown",
     };
@@ -81,20 +82,20 @@ pub(super) fn to_json(group: &Group, node: &NodeId) -> Value {
         "error": state(group, node),
         "member": node,
         "contact": contact,
-        "seen_by": group.witness().map(|witness| &witness.node),
+        "seen_by": group.reporter().map(|reporter| &reporter.node),
     })
 }
 
 /// Says whose view this is, and how to see more.
 pub(crate) fn note(group: &Group) -> Option<String> {
     let why = match group.partial? {
-        Partial::Alone => "the other members were not queried",
-        Partial::Forwarded => {
+        PartialView::NotQueried => "the other members were not queried",
+        PartialView::Forwarded => {
             "the members' addresses are not reachable from here, as with a forwarded port (--alone skips them)"
         }
     };
     let mut note = format!("This is the view of {}: {why}.", sources(group));
-    if let Some((leader, _)) = group.leader().filter(|(it, _)| !group.answers.contains_key(*it)) {
+    if let Some((leader, _)) = group.leader().filter(|(it, _)| !group.statuses.contains_key(*it)) {
         note += &format!(
             "\n  A follower is in contact only with the leader. To check every member, use the address of {leader}."
         );
@@ -103,23 +104,23 @@ pub(crate) fn note(group: &Group) -> Option<String> {
 }
 
 /// What is wrong with the members that have not answered.
-pub(super) fn troubles(group: &Group) -> Vec<String> {
-    let trouble = |node: &NodeId| {
-        let (Status { node: by, .. }, member) = seen(group, node)?;
+pub(super) fn problems(group: &Group) -> Vec<String> {
+    let problem = |node: &NodeId| {
+        let (Status { node: by, .. }, member) = member_view(group, node)?;
         match (contact(group, node), member.heard_ms) {
             (Contact::Lost, Some(ms)) => {
-                Some(format!("{by} has not heard from {node} for {}", age(ms)))
+                Some(format!("{by} has not heard from {node} for {}", format_age(ms)))
             }
             (Contact::Lost, None) => {
                 Some(format!("{by} has not heard from {node} since {by} started"))
             }
-            (Contact::Heard, _) if matches!(member.disk.as_str(), "amnesiac" | "failed") => {
+            (Contact::Recent, _) if matches!(member.disk.as_str(), "amnesiac" | "failed") => {
                 Some(format!("{node} does not vote: its disk is {}", printable(&member.disk)))
             }
-            (Contact::Heard, _) if !member.voter => Some(format!("{node} is not a voter yet")),
+            (Contact::Recent, _) if !member.voter => Some(format!("{node} is not a voter yet")),
             _ => None,
         }
     };
     let absent = group.absent().into_iter().filter(|_| group.partial.is_some());
-    absent.filter_map(trouble).collect()
+    absent.filter_map(problem).collect()
 }

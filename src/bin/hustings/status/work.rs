@@ -3,7 +3,7 @@
 use hustings::status::Status;
 use hustings::trace::printable;
 
-use crate::survey::{Group, age};
+use crate::survey::{Group, format_age};
 
 /// The end of the first line, from the leader's own status.
 pub(super) fn headline(group: &Group, leader: &Status) -> String {
@@ -20,7 +20,7 @@ pub(super) fn headline(group: &Group, leader: &Status) -> String {
     let is_failing =
         |status: &&Status| status.conditions.iter().any(|it| it.kind == "work_failing");
     let failing: Vec<&str> =
-        group.answers.values().filter(is_failing).map(|status| status.node.as_str()).collect();
+        group.statuses.values().filter(is_failing).map(|status| status.node.as_str()).collect();
     match failing.is_empty() {
         true => now.to_owned(),
         false => format!("{now} (repeated failures on {})", failing.join(", ")),
@@ -37,10 +37,13 @@ pub(super) fn notes(group: &Group) -> Vec<String> {
             count => format!("{count} times since the member started, last"),
         };
         let (node, message) = (&status.node, printable(&last.message));
-        Some(format!("the work failed on {node} {count} {} ago: {message}", age(last.ago_ms)))
+        Some(format!(
+            "the work failed on {node} {count} {} ago: {message}",
+            format_age(last.ago_ms)
+        ))
     };
     let killed = |status: &Status| {
-        let (node, ago) = (&status.node, age(status.work.as_ref()?.killed_ago_ms?));
+        let (node, ago) = (&status.node, format_age(status.work.as_ref()?.killed_ago_ms?));
         Some(format!(
             "the work was killed on {node} {ago} ago: it did not stop within the drain_limit or the lease"
         ))
@@ -51,7 +54,7 @@ pub(super) fn notes(group: &Group) -> Vec<String> {
             format!("{node} has dropped {lines} log lines: check what reads its standard error")
         })
     };
-    let members = group.answers.values();
+    let members = group.statuses.values();
     members
         .flat_map(|status| [failures(status), killed(status), dropped(status)])
         .flatten()
@@ -62,11 +65,11 @@ pub(super) fn notes(group: &Group) -> Vec<String> {
 /// Work runs, and every other member has answered that nothing waits there.
 fn no_standby(group: &Group) -> Option<String> {
     let states =
-        group.answers.values().map(|it| Some((&it.node, it.work.as_ref()?.state.as_str())));
+        group.statuses.values().map(|it| Some((&it.node, it.work.as_ref()?.state.as_str())));
     let states: Vec<_> = states.collect::<Option<_>>()?;
     let (idle, busy): (Vec<_>, Vec<_>) = states.into_iter().partition(|it| it.1 == "idle");
     let [(node, "running")] = busy[..] else { return None };
-    let is_whole = group.answers.len() == group.members().len();
+    let is_whole = group.statuses.len() == group.members().len();
     (is_whole && !idle.is_empty())
         .then(|| format!("no other member waits to run the work: it will stop if {node} does"))
 }

@@ -49,6 +49,6 @@ fn split_credentials(url: &str) -> (Option<&str>, &str) {
 }
 
 /// A text as a part of an address.
-pub(super) fn escaped(text: &str) -> String {
+pub(super) fn percent_encoded(text: &str) -> String {
     utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }

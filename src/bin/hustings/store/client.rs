@@ -14,9 +14,9 @@ use super::address::Address;
 use super::proxy::{Proxy, proxy};
 
 /// A backend that is slower has another trouble.
-const ANSWER_MAX: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The most that one answer may have, in bytes.
-const LEN_MAX: u64 = 256 * 1024 * 1024;
+const BODY_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// How often one request is sent at most.
 const ATTEMPTS: u32 = 5;
 /// The wait before the second attempt. It doubles with each further one.
@@ -26,7 +26,7 @@ const WAITS_MAX: Duration = Duration::from_secs(60);
 /// How many redirects one request follows.
 const REDIRECTS_MAX: usize = 10;
 /// In the error, with status 500, of a store that allows only a smaller page.
-pub(super) const TOO_DEEP: &str = "search depth";
+pub(super) const SEARCH_DEPTH_ERROR: &str = "search depth";
 
 /// Asks for JSON.
 pub(crate) struct Client {
@@ -42,7 +42,7 @@ pub(super) struct Backend<'a> {
     pub(super) address: &'a Address,
 }
 
-pub(super) struct Answer {
+pub(super) struct Reply {
     /// What errors begin with.
     url: String,
     pub(super) status: StatusCode,
@@ -61,7 +61,7 @@ impl Client {
             _ => Err("--header must have the form `Name: value`".to_owned()),
         };
         let config = ureq::Agent::config_builder()
-            .timeout_global(Some(ANSWER_MAX))
+            .timeout_global(Some(REQUEST_TIMEOUT))
             .http_status_as_error(false)
             // ureq would take one proxy for every scheme, and `--header` to any origin.
             .proxy(None)
@@ -79,18 +79,18 @@ impl Client {
 
 impl Backend<'_> {
     /// The first answer that is not worth another attempt, whatever it says.
-    pub(super) fn ask(self, path: &str) -> Result<Answer, String> {
+    pub(super) fn fetch(self, path: &str) -> Result<Reply, String> {
         let (mut attempts, mut waited) = (1, Duration::ZERO);
         loop {
-            let answer = self.ask_once(path, attempts)?;
-            if !answer.is_transient() || attempts == ATTEMPTS {
-                return Ok(answer);
+            let reply = self.get_following_redirects(path, attempts)?;
+            if !reply.is_transient() || attempts == ATTEMPTS {
+                return Ok(reply);
             }
             let backoff = BACKOFF * 2_u32.pow(attempts - 1);
-            let wait = answer.retry_after.unwrap_or_default().max(backoff);
+            let wait = reply.retry_after.unwrap_or_default().max(backoff);
             waited = waited.saturating_add(wait);
             if waited > WAITS_MAX {
-                return Err(format!("{}; try again in {} s", answer.refusal(), wait.as_secs()));
+                return Err(format!("{}; try again in {} s", reply.status_error(), wait.as_secs()));
             }
             (self.client.sleep)(wait);
             attempts += 1;
@@ -98,7 +98,7 @@ impl Backend<'_> {
     }
 
     /// Follows redirects. Only the backend's own origin gets `--header` and credentials.
-    fn ask_once(self, path: &str, attempts: u32) -> Result<Answer, String> {
+    fn get_following_redirects(self, path: &str, attempts: u32) -> Result<Reply, String> {
         // Errors leave out the query: it is long, and not the user's.
         let shown = format!("{}{}", self.address.url, path.split('?').next().unwrap_or_default());
         let failed = |url: &str, error: &dyn Display| printable(&format!("{url}: {error}")).into();
@@ -124,9 +124,9 @@ impl Backend<'_> {
                 continue;
             }
             let (status, retry_after) =
-                (response.status(), header("retry-after").and_then(wait_of));
+                (response.status(), header("retry-after").and_then(parse_retry_after));
             let body = read(response).map_err(|error| failed(&url, &error))?;
-            return Ok(Answer { url, status, body, retry_after, attempts });
+            return Ok(Reply { url, status, body, retry_after, attempts });
         }
         Err(failed(&shown, &format_args!("more than {REDIRECTS_MAX} redirects")))
     }
@@ -162,48 +162,49 @@ impl Backend<'_> {
 }
 
 fn read(response: Response<Body>) -> Result<Vec<u8>, String> {
-    let (mut from, mut body) = (response.into_body().into_reader().take(LEN_MAX), Vec::new());
+    let (mut from, mut body) =
+        (response.into_body().into_reader().take(BODY_BYTES_MAX), Vec::new());
     from.read_to_end(&mut body).map_err(|error| error.to_string())?;
-    if body.len() as u64 == LEN_MAX {
-        return Err(format!("the response exceeds {LEN_MAX} bytes"));
+    if body.len() as u64 == BODY_BYTES_MAX {
+        return Err(format!("the response exceeds {BODY_BYTES_MAX} bytes"));
     }
     Ok(body)
 }
 
-impl Answer {
+impl Reply {
     /// An error, unless the status is one of success.
-    pub(super) fn success(self) -> Result<Answer, String> {
+    pub(super) fn success(self) -> Result<Reply, String> {
         self.check().map(|()| self)
     }
 
     /// What a successful answer says.
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, String> {
         self.check()?;
-        serde_json::from_slice(&self.body).map_err(|error| self.unknown(&error))
+        serde_json::from_slice(&self.body).map_err(|error| self.parse_error(&error))
     }
 
     /// Whether it is an error with these words.
-    pub(super) fn complains_of(&self, words: &str) -> bool {
+    pub(super) fn error_contains(&self, words: &str) -> bool {
         !self.status.is_success() && String::from_utf8_lossy(&self.body).contains(words)
     }
 
-    pub(super) fn unknown(&self, error: &serde_json::Error) -> String {
+    pub(super) fn parse_error(&self, error: &serde_json::Error) -> String {
         self.error(&format_args!("unrecognized response: {error}"))
     }
 
-    pub(super) fn partial(&self, reason: &dyn Display) -> String {
+    pub(super) fn partial_error(&self, reason: &dyn Display) -> String {
         self.error(&format_args!("partial response: {reason}"))
     }
 
     fn check(&self) -> Result<(), String> {
         match self.status {
-            StatusCode::PARTIAL_CONTENT => Err(self.partial(&self.status)),
+            StatusCode::PARTIAL_CONTENT => Err(self.partial_error(&self.status)),
             status if status.is_success() => Ok(()),
-            _ => Err(self.refusal()),
+            _ => Err(self.status_error()),
         }
     }
 
-    fn refusal(&self) -> String {
+    fn status_error(&self) -> String {
         let text = String::from_utf8_lossy(&self.body);
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let text: String = text.chars().take(200).collect();
@@ -219,12 +220,12 @@ impl Answer {
 
     fn is_transient(&self) -> bool {
         let is_busy = self.status == StatusCode::TOO_MANY_REQUESTS || self.status.is_server_error();
-        is_busy && !self.complains_of(TOO_DEEP)
+        is_busy && !self.error_contains(SEARCH_DEPTH_ERROR)
     }
 }
 
 /// `Retry-After` is a number of seconds or a date (RFC 9110 §10.2.3).
-fn wait_of(retry_after: &str) -> Option<Duration> {
+fn parse_retry_after(retry_after: &str) -> Option<Duration> {
     if let Ok(seconds) = retry_after.trim().parse() {
         return Some(Duration::from_secs(seconds));
     }

@@ -8,13 +8,13 @@ use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use super::address::escaped;
-use super::client::{Answer, Backend, TOO_DEEP};
+use super::address::percent_encoded;
+use super::client::{Backend, Reply, SEARCH_DEPTH_ERROR};
 use super::paging::{Page, Pager};
-use super::{HEARTBEAT, Range, SIGN_OF_LIFE, Starts, Subject, WORKER_STATE};
+use super::{ALIVE_SPAN, HEARTBEAT, Range, StartFilter, TraceKind, WORKER_STATE};
 
 /// Jaeger counts in microseconds; more traces than a page in one millisecond are none of elections.
-const LEAST: Duration = Duration::from_millis(1);
+const RANGE_MIN: Duration = Duration::from_millis(1);
 /// Cassandra reads this many index entries for each trace that is asked for, the newest first. Each
 /// span has an entry, so a page can be cut off although it has fewer traces than its limit.
 const ENTRIES_PER_TRACE: usize = 3;
@@ -23,7 +23,7 @@ const ENTRIES_PER_TRACE: usize = 3;
 const WITHOUT_RECORDS: [&str; 2] = ["raft.heartbeat.request", "raft.detect"];
 /// How the names of spans without a length begin.
 const INSTANTS: [&str; 5] =
-    [SIGN_OF_LIFE, "raft.peer.", "raft.condition", "raft.work.", "raft.handover"];
+    [ALIVE_SPAN, "raft.peer.", "raft.condition", "raft.work.", "raft.handover"];
 /// How the names of spans of agents begin, and how they end with OpenLLMetry and OpenInference.
 const AGENT_PREFIXES: [&str; 7] =
     ["task.", "invoke_agent", "execute_tool", "chat ", "generate_content", "call_llm", "agent run"];
@@ -92,7 +92,7 @@ struct Span {
 struct Search<'s> {
     /// `None` is any.
     operation: Option<&'s str>,
-    starts: Starts,
+    starts: StartFilter,
 }
 
 /// Reads the pages of all searches for one range.
@@ -118,24 +118,24 @@ pub(super) fn trace(backend: Backend<'_>, id: u128) -> Result<Vec<u8>, String> {
         Api::V3 => format!("/api/v3/traces/{id:032x}?raw_traces=true"),
         Api::V1 => format!("/api/traces/{id:032x}"),
     };
-    Ok(backend.ask(&path)?.success()?.body)
+    Ok(backend.fetch(&path)?.success()?.body)
 }
 
 pub(super) fn search(
     backend: Backend<'_>,
-    subject: Subject<'_>,
+    subject: TraceKind<'_>,
     range: Range,
     each: &mut dyn FnMut(&[u8]),
 ) -> Result<(), String> {
     let (api, services) = services(backend)?;
-    let mut pager = Pager::new(LEAST);
+    let mut pager = Pager::new(RANGE_MIN);
     let mut pages = Pages { api, from: range.from, known: HashSet::new(), each };
     for service in services {
-        let operations = names(&backend.ask(&api.operations(&service))?)?;
+        let operations = names(&backend.fetch(&api.operations(&service))?)?;
         for search in searches(subject, range, &operations) {
             pager.run(vec![search.starts.range], |range, limit| {
-                let search = Search { starts: Starts { range, ..search.starts }, ..search };
-                pages.read(backend.ask(&api.search(&service, search, limit))?, search, limit)
+                let search = Search { starts: StartFilter { range, ..search.starts }, ..search };
+                pages.read(backend.fetch(&api.search(&service, search, limit))?, search, limit)
             })?;
         }
     }
@@ -144,30 +144,30 @@ pub(super) fn search(
 
 /// Which API there is, and its services.
 fn services(backend: Backend<'_>) -> Result<(Api, BTreeSet<String>), String> {
-    let answer = backend.ask("/api/v3/services")?;
+    let reply = backend.fetch("/api/v3/services")?;
     // Some releases answer an unknown path with the page of the UI.
-    let is_page = answer.status.is_success() && answer.body.trim_ascii_start().starts_with(b"<");
-    if answer.status != 404 && !is_page {
-        return Ok((Api::V3, names(&answer)?));
+    let is_page = reply.status.is_success() && reply.body.trim_ascii_start().starts_with(b"<");
+    if reply.status != 404 && !is_page {
+        return Ok((Api::V3, names(&reply)?));
     }
-    let answer = backend.ask("/api/services")?;
-    if answer.status == 404 {
+    let reply = backend.fetch("/api/services")?;
+    if reply.status == 404 {
         return Err(format!(
             "{}: found neither /api/v3/services nor /api/services: give the address of Jaeger's UI, with its base path",
             backend.address.url
         ));
     }
-    Ok((Api::V1, names(&answer)?))
+    Ok((Api::V1, names(&reply)?))
 }
 
-fn names(answer: &Answer) -> Result<BTreeSet<String>, String> {
-    let names = whole(answer, answer.json::<Listed<Named>>()?)?.into_iter();
+fn names(reply: &Reply) -> Result<BTreeSet<String>, String> {
+    let names = complete_data(reply, reply.json::<Listed<Named>>()?)?.into_iter();
     Ok(names.map(|(Named::Text(name) | Named::Object { name })| name).collect())
 }
 
-fn whole<T>(answer: &Answer, listed: Listed<T>) -> Result<Vec<T>, String> {
+fn complete_data<T>(reply: &Reply, listed: Listed<T>) -> Result<Vec<T>, String> {
     match listed.errors.unwrap_or_default().first() {
-        Some(error) => Err(answer.partial(error)),
+        Some(error) => Err(reply.partial_error(error)),
         None => Ok(listed.data.unwrap_or_default()),
     }
 }
@@ -177,7 +177,7 @@ fn whole<T>(answer: &Answer, listed: Listed<T>) -> Result<Vec<T>, String> {
 /// None names the cluster: Cassandra would intersect the newest entries of two indexes, and lose the
 /// older traces without a sign.
 fn searches<'o>(
-    subject: Subject<'_>,
+    subject: TraceKind<'_>,
     range: Range,
     operations: &'o BTreeSet<String>,
 ) -> Vec<Search<'o>> {
@@ -191,20 +191,20 @@ fn searches<'o>(
         name.starts_with("raft.") && *name != HEARTBEAT && !WITHOUT_RECORDS.contains(name)
     };
     let wanted: Vec<Option<&str>> = match subject {
-        Subject::Elections(_) => names.filter(is_of_election).map(Some).collect(),
-        Subject::HeartbeatGaps => names.filter(|name| *name == HEARTBEAT).map(Some).collect(),
-        Subject::WorkerStates => names.filter(|name| *name == WORKER_STATE).map(Some).collect(),
-        Subject::Agents => names.any(is_of_agent).then_some(None).into_iter().collect(),
+        TraceKind::Elections(_) => names.filter(is_of_election).map(Some).collect(),
+        TraceKind::HeartbeatGaps => names.filter(|name| *name == HEARTBEAT).map(Some).collect(),
+        TraceKind::WorkerStates => names.filter(|name| *name == WORKER_STATE).map(Some).collect(),
+        TraceKind::Agents => names.any(is_of_agent).then_some(None).into_iter().collect(),
     };
     let (instants, others): (Vec<_>, Vec<_>) = wanted.into_iter().partition(|name| {
         name.is_some_and(|name| INSTANTS.iter().any(|prefix| name.starts_with(prefix)))
     });
-    let starts = Starts { range, lasting: None };
+    let starts = StartFilter { range, min_duration: None };
     let mut searches =
         Vec::from_iter(instants.into_iter().map(|operation| Search { operation, starts }));
     for starts in subject.overlapping(range) {
         // One search finds all long spans, where it would fetch no traces of an application.
-        let is_one = starts.lasting.is_some() && is_of_members && others.len() > 1;
+        let is_one = starts.min_duration.is_some() && is_of_members && others.len() > 1;
         let operations = if is_one { &[None][..] } else { &others };
         searches.extend(operations.iter().map(|&operation| Search { operation, starts }));
     }
@@ -213,21 +213,21 @@ fn searches<'o>(
 
 impl Pages<'_> {
     /// Gives away the spans of a page that no earlier page had, unless it is full.
-    fn read(&mut self, answer: Answer, search: Search<'_>, limit: usize) -> Result<Page, String> {
+    fn read(&mut self, reply: Reply, search: Search<'_>, limit: usize) -> Result<Page, String> {
         // v3 says so with 404. The 404 of a proxy is an error.
-        if answer.status == 404 && answer.complains_of("\"httpCode\"") {
-            return Ok(Page::Whole);
+        if reply.status == 404 && reply.error_contains("\"httpCode\"") {
+            return Ok(Page::Complete);
         }
-        let is_too_deep = answer.complains_of(TOO_DEEP);
-        let answer = match answer.success() {
+        let is_too_deep = reply.error_contains(SEARCH_DEPTH_ERROR);
+        let reply = match reply.success() {
             Err(error) if is_too_deep => return Ok(Page::TooLarge(error)),
-            answer => answer?,
+            reply => reply?,
         };
         let (mut batches, mut matches) = (Vec::new(), Vec::new());
         let mut traces: BTreeMap<String, Extent> = BTreeMap::new();
-        for text in self.api.batches(&answer)? {
+        for text in self.api.batches(&reply)? {
             let batch: Batch =
-                serde_json::from_str(text.get()).map_err(|it| answer.unknown(&it))?;
+                serde_json::from_str(text.get()).map_err(|it| reply.parse_error(&it))?;
             let mut ids = Vec::new();
             for span in batch.scopes.into_iter().flat_map(|scope| scope.spans).chain(batch.spans) {
                 let [start, end] = [span.start_time_unix_nano, span.end_time_unix_nano]
@@ -256,14 +256,14 @@ impl Pages<'_> {
             let list = if self.api == Api::V3 { "resourceSpans" } else { "data" };
             (self.each)(format!("{{\"{list}\":[{}]}}", new.join(",")).as_bytes());
         }
-        Ok(cut.map_or(Page::Whole, Page::Since))
+        Ok(cut.map_or(Page::Complete, Page::Since))
     }
 }
 
 impl Search<'_> {
     /// Whether a span has an entry in the index that Cassandra reads in the order of time.
     fn matches(self, name: Option<&str>, start: u64) -> bool {
-        self.starts.lasting.is_none()
+        self.starts.min_duration.is_none()
             && self.starts.range.contains(start)
             && (self.operation.is_none() || self.operation == name)
     }
@@ -284,20 +284,21 @@ fn cut_off(
 impl Api {
     fn operations(self, service: &str) -> String {
         match self {
-            Api::V3 => format!("/api/v3/operations?service={}", escaped(service)),
-            Api::V1 => format!("/api/services/{}/operations", escaped(service)),
+            Api::V3 => format!("/api/v3/operations?service={}", percent_encoded(service)),
+            Api::V1 => format!("/api/services/{}/operations", percent_encoded(service)),
         }
     }
 
     fn search(self, service: &str, search: Search<'_>, limit: usize) -> String {
-        let Search { operation, starts: Starts { range, lasting } } = search;
-        let lasting = lasting.map(|lasting| format!("{}s", lasting.as_secs()));
+        let Search { operation, starts: StartFilter { range, min_duration } } = search;
+        let min_duration = min_duration.map(|min_duration| format!("{}s", min_duration.as_secs()));
         let names = match self {
             Api::V3 => ["query.service_name", "query.operation_name", "query.duration_min"],
             Api::V1 => ["service", "operation", "minDuration"],
         };
-        let pairs = names.into_iter().zip([Some(service), operation, lasting.as_deref()]);
-        let pairs = pairs.filter_map(|(name, value)| Some(format!("{name}={}", escaped(value?))));
+        let pairs = names.into_iter().zip([Some(service), operation, min_duration.as_deref()]);
+        let pairs =
+            pairs.filter_map(|(name, value)| Some(format!("{name}={}", percent_encoded(value?))));
         let filter = pairs.collect::<Vec<_>>().join("&");
         // Most stores round to microseconds, and Cassandra excludes both ends of a range.
         let margin = Duration::from_micros(1);
@@ -318,16 +319,17 @@ impl Api {
         }
     }
 
-    fn batches(self, answer: &Answer) -> Result<Vec<&RawValue>, String> {
+    fn batches(self, reply: &Reply) -> Result<Vec<&RawValue>, String> {
         if self == Api::V1 {
-            let listed = serde_json::from_slice(&answer.body).map_err(|it| answer.unknown(&it))?;
-            return whole(answer, listed);
+            let listed =
+                serde_json::from_slice(&reply.body).map_err(|it| reply.parse_error(&it))?;
+            return complete_data(reply, listed);
         }
         let mut batches = Vec::new();
-        for message in serde_json::Deserializer::from_slice(&answer.body).into_iter() {
-            let Message { result, error } = message.map_err(|it| answer.unknown(&it))?;
+        for message in serde_json::Deserializer::from_slice(&reply.body).into_iter() {
+            let Message { result, error } = message.map_err(|it| reply.parse_error(&it))?;
             if let Some(error) = error {
-                return Err(answer.partial(&error));
+                return Err(reply.partial_error(&error));
             }
             batches.extend(result.into_iter().flat_map(|result| result.batches));
         }

@@ -8,14 +8,14 @@ use hustings::trace::explain::Moment;
 use super::Range;
 
 /// How many traces are asked for at once, unless the backend allows fewer.
-const PAGE: usize = 1000;
+const PAGE_SIZE: usize = 1000;
 /// A burst of traces makes a range look denser than it is.
 const PARTS_MAX: u32 = 64;
 
 /// What came of one search.
 pub(super) enum Page {
     /// It held every trace of its range, and was used.
-    Whole,
+    Complete,
     /// It was used, but may lack traces from before this time.
     Since(Moment),
     /// It was full. Has the start of each trace, in nanoseconds, as far as it is known.
@@ -29,13 +29,13 @@ pub(super) enum Page {
 /// Searches until each part of a range has had a whole page.
 pub(super) struct Pager {
     /// The backend cannot be asked for less time.
-    least: Duration,
+    range_min: Duration,
     limit: usize,
 }
 
 impl Pager {
-    pub(super) fn new(least: Duration) -> Pager {
-        Pager { least, limit: PAGE }
+    pub(super) fn new(range_min: Duration) -> Pager {
+        Pager { range_min, limit: PAGE_SIZE }
     }
 
     /// `search` gets a range, the oldest first, and the size of a page.
@@ -48,19 +48,19 @@ impl Pager {
         while let Some(range) = ranges.pop() {
             let (len, limit) = (range.until.since(range.from), self.limit);
             let parts = match search(range, limit)? {
-                Page::Whole => continue,
+                Page::Complete => continue,
                 Page::Since(until) => {
                     ranges.push(Range { until, ..range });
                     continue;
                 }
-                Page::Full(_) if len <= self.least => {
+                Page::Full(_) if len <= self.range_min => {
                     return Err(format!(
                         "{}: more than {limit} traces start at this time, which exceeds the search limit; export them to a file",
                         range.from
                     ));
                 }
-                Page::Full(starts) => parts(len, &starts).min(ratio(len, self.least)).max(2),
-                Page::TooLong(error) if len <= self.least => return Err(error),
+                Page::Full(starts) => parts(len, &starts).min(ratio(len, self.range_min)).max(2),
+                Page::TooLong(error) if len <= self.range_min => return Err(error),
                 Page::TooLong(_) => 2,
                 Page::TooLarge(error) if limit <= 2 => return Err(error),
                 Page::TooLarge(_) => {

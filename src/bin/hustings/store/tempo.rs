@@ -10,13 +10,13 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use super::address::escaped;
+use super::address::percent_encoded;
 use super::client::Backend;
 use super::paging::{Page, Pager};
-use super::{HEARTBEAT, Range, SIGN_OF_LIFE, Starts, Subject, WORKER_STATE};
+use super::{ALIVE_SPAN, HEARTBEAT, Range, StartFilter, TraceKind, WORKER_STATE};
 
 /// Tempo counts in seconds.
-const LEAST: Duration = Duration::from_secs(1);
+const RANGE_MIN: Duration = Duration::from_secs(1);
 /// The default of `max_duration`, less what rounding to seconds adds to a range.
 const RANGE_MAX: Duration = Duration::from_secs(168 * 3600 - 2);
 /// The default of `query_end_cutoff` from Tempo 3 on.
@@ -115,31 +115,31 @@ struct Fetched {
 
 pub(super) fn search(
     backend: Backend<'_>,
-    subject: Subject<'_>,
+    subject: TraceKind<'_>,
     range: Range,
     each: &mut dyn FnMut(&[u8]),
 ) -> Result<(), String> {
     note_cutoff(range);
     let cluster = match subject {
-        Subject::Elections(None) => "span.raft.cluster.id != nil".to_owned(),
-        Subject::Elections(Some(cluster)) => format!("span.raft.cluster.id = {}", json!(cluster)),
-        Subject::HeartbeatGaps => return Ok(()),
-        Subject::WorkerStates => {
+        TraceKind::Elections(None) => "span.raft.cluster.id != nil".to_owned(),
+        TraceKind::Elections(Some(cluster)) => format!("span.raft.cluster.id = {}", json!(cluster)),
+        TraceKind::HeartbeatGaps => return Ok(()),
+        TraceKind::WorkerStates => {
             return fetch(backend, &format!("name = \"{WORKER_STATE}\""), subject, range, each);
         }
-        Subject::Agents => return fetch(backend, AGENTS, subject, range, each),
+        TraceKind::Agents => return fetch(backend, AGENTS, subject, range, each),
     };
     let others = format!(
-        "{cluster} && name != \"{SIGN_OF_LIFE}\" && name != \"{HEARTBEAT}.request\" \
+        "{cluster} && name != \"{ALIVE_SPAN}\" && name != \"{HEARTBEAT}.request\" \
          && (name != \"{HEARTBEAT}\" || span.raft.heartbeat.gap != nil)"
     );
     fetch(backend, &others, subject, range, each)?;
 
     let selected: Vec<String> = SELECTED.iter().map(|name| format!("span.{name}")).collect();
-    let signs =
-        format!("{{ {cluster} && name = \"{SIGN_OF_LIFE}\" }} | select({})", selected.join(", "));
+    let alive_query =
+        format!("{{ {cluster} && name = \"{ALIVE_SPAN}\" }} | select({})", selected.join(", "));
     let mut known = HashSet::new();
-    find(backend, &signs, range, &mut |mut found| {
+    find(backend, &alive_query, range, &mut |mut found| {
         if let Some(Trace { id, .. }) = found.iter().find(|trace| trace.spans().is_empty()) {
             let url = &backend.address.url;
             return Err(format!(
@@ -147,7 +147,7 @@ pub(super) fn search(
             ));
         }
         found.retain(|trace| known.insert(trace.id));
-        let spans: Vec<Value> = found.iter().flat_map(Trace::signs_of_life).collect();
+        let spans: Vec<Value> = found.iter().flat_map(Trace::alive_spans).collect();
         let export = json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": spans }] }] });
         each(export.to_string().as_bytes());
         Ok(())
@@ -158,14 +158,15 @@ pub(super) fn search(
 fn fetch(
     backend: Backend<'_>,
     condition: &str,
-    subject: Subject<'_>,
+    subject: TraceKind<'_>,
     wanted: Range,
     each: &mut dyn FnMut(&[u8]),
 ) -> Result<(), String> {
     let mut known = HashSet::new();
-    for Starts { range, lasting } in subject.overlapping(wanted) {
-        let lasting = lasting.map(|lasting| format!(" && duration >= {}s", lasting.as_secs()));
-        let query = format!("{{ {condition}{} }}", lasting.unwrap_or_default());
+    for StartFilter { range, min_duration } in subject.overlapping(wanted) {
+        let min_duration =
+            min_duration.map(|min_duration| format!(" && duration >= {}s", min_duration.as_secs()));
+        let query = format!("{{ {condition}{} }}", min_duration.unwrap_or_default());
         find(backend, &query, range, &mut |found| {
             let found = found.iter().filter(|it| !it.ends_before(wanted) && known.insert(it.id));
             found.map(|it| trace(backend, it.id)).try_for_each(|trace| trace.map(|it| each(&it)))
@@ -181,14 +182,14 @@ fn find(
     range: Range,
     take: &mut dyn FnMut(Vec<Trace>) -> Result<(), String>,
 ) -> Result<(), String> {
-    let query = escaped(query);
-    Pager::new(LEAST).run(range.shorter_than(RANGE_MAX), |range, limit| {
+    let query = percent_encoded(query);
+    Pager::new(RANGE_MIN).run(range.shorter_than(RANGE_MAX), |range, limit| {
         let (start, end) = (range.from.0 / 1_000_000_000, range.until.0.div_ceil(1_000_000_000));
-        let answer =
-            backend.ask(&format!("/api/search?q={query}&start={start}&end={end}&limit={limit}"))?;
-        let Found { traces, metrics: Jobs { completed_jobs, total_jobs } } = match answer.json() {
-            Err(error) if answer.complains_of("end exceeds") => return Ok(Page::TooLong(error)),
-            Err(error) if answer.complains_of("max limit") => return Ok(Page::TooLarge(error)),
+        let reply = backend
+            .fetch(&format!("/api/search?q={query}&start={start}&end={end}&limit={limit}"))?;
+        let Found { traces, metrics: Jobs { completed_jobs, total_jobs } } = match reply.json() {
+            Err(error) if reply.error_contains("end exceeds") => return Ok(Page::TooLong(error)),
+            Err(error) if reply.error_contains("max limit") => return Ok(Page::TooLarge(error)),
             found => found?,
         };
         if traces.len() >= limit {
@@ -196,35 +197,35 @@ fn find(
             return Ok(Page::Full(starts.filter(|start| *start > 0).collect()));
         }
         if completed_jobs < total_jobs {
-            return Ok(Page::TooLong(answer.partial(&format_args!(
+            return Ok(Page::TooLong(reply.partial_error(&format_args!(
                 "Tempo completed {completed_jobs} of {total_jobs} search jobs; check its queriers"
             ))));
         }
         if !traces.is_empty() {
             take(traces)?;
         }
-        Ok(Page::Whole)
+        Ok(Page::Complete)
     })
 }
 
 pub(super) fn trace(backend: Backend<'_>, id: u128) -> Result<Vec<u8>, String> {
     // Before 2.7 there is only the first version.
-    let answer = match backend.ask(&format!("/api/v2/traces/{id:032x}"))? {
-        unknown if unknown.status == 404 => backend.ask(&format!("/api/traces/{id:032x}"))?,
-        answer => answer,
+    let reply = match backend.fetch(&format!("/api/v2/traces/{id:032x}"))? {
+        unknown if unknown.status == 404 => backend.fetch(&format!("/api/traces/{id:032x}"))?,
+        reply => reply,
     };
-    let Fetched { status, message, trace, batches } = answer.json()?;
+    let Fetched { status, message, trace, batches } = reply.json()?;
     if status == "PARTIAL" {
-        return Err(answer.partial(&message));
+        return Err(reply.partial_error(&message));
     }
     // For a trace that it lacks, v2 answers 200.
     if trace.map_or(batches, |trace| trace.batches).is_empty() {
-        return Err(answer.error(
+        return Err(reply.error(
             &"Tempo has no spans of this trace: it is unknown, has expired, or cannot be read yet; \
               try again, or read the members' journals",
         ));
     }
-    Ok(answer.body)
+    Ok(reply.body)
 }
 
 impl Trace {
@@ -243,12 +244,12 @@ impl Trace {
     }
 
     /// The spans that the search returned, as OTLP.
-    fn signs_of_life(&self) -> impl Iterator<Item = Value> {
+    fn alive_spans(&self) -> impl Iterator<Item = Value> {
         self.spans().iter().map(|span| {
             json!({
                 "traceId": format!("{:032x}", self.id),
                 "spanId": format!("{:016x}", span.id),
-                "name": SIGN_OF_LIFE,
+                "name": ALIVE_SPAN,
                 "startTimeUnixNano": span.start_time_unix_nano.to_string(),
                 "endTimeUnixNano": span.end().to_string(),
                 "attributes": span.attributes,

@@ -15,7 +15,7 @@ use super::*;
 
 const SECOND: u64 = 1_000_000_000;
 const DAY: u64 = 86_400;
-const ELECTIONS: Subject<'static> = Subject::Elections(None);
+const ELECTIONS: TraceKind<'static> = TraceKind::Elections(None);
 
 /// A server on loopback, until the test ends.
 struct Server {
@@ -26,19 +26,19 @@ struct Server {
 
 /// `answer` gets the decoded path and query. It returns a status, perhaps followed by headers, and a
 /// body.
-fn serve(mut answer: impl FnMut(&str) -> (&'static str, String) + Send + 'static) -> Server {
+fn serve(mut reply: impl FnMut(&str) -> (&'static str, String) + Send + 'static) -> Server {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let url = format!("http://{}", listener.local_addr().expect("bound"));
     let requests = Arc::new(Mutex::new(Vec::new()));
-    let heard = Arc::clone(&requests);
+    let received = Arc::clone(&requests);
     std::thread::spawn(move || {
         for stream in listener.incoming() {
             let mut stream = stream.expect("a connection");
             let lines = BufReader::new(&stream).lines().map_while(Result::ok);
             let head = lines.take_while(|line| !line.is_empty()).collect::<Vec<_>>().join("\n");
             let path = percent_decode_str(head.split(' ').nth(1).expect("a path"));
-            let (status, body) = answer(&path.decode_utf8_lossy());
-            heard.lock().expect("no panic").push(head);
+            let (status, body) = reply(&path.decode_utf8_lossy());
+            received.lock().expect("no panic").push(head);
             let len = body.len();
             let head = format!("HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: {len}");
             // Whoever asks may have gone.
@@ -61,7 +61,7 @@ fn ok(body: &Value) -> (&'static str, String) {
 /// The answers for so many seconds after the 1000th, and the waits between attempts.
 fn search(
     store: &Store,
-    subject: Subject<'_>,
+    subject: TraceKind<'_>,
     seconds: u64,
 ) -> (Result<Vec<Value>, String>, Vec<Duration>) {
     let (mut client, waits) = (Client::new(&[]).expect("no headers"), Rc::new(RefCell::default()));
@@ -69,8 +69,8 @@ fn search(
     client.sleep = Box::new(move |wait| noted.borrow_mut().push(wait));
     let range = Range { from: Moment(1000 * SECOND), until: Moment((1000 + seconds) * SECOND) };
     let mut found = Vec::new();
-    let done = store.search(&client, subject, range, &mut |answer| {
-        found.push(serde_json::from_slice(answer).expect("JSON"));
+    let done = store.search(&client, subject, range, &mut |reply| {
+        found.push(serde_json::from_slice(reply).expect("JSON"));
     });
     (done.map(|()| found), waits.take())
 }
@@ -97,9 +97,9 @@ fn all<'v>(value: &'v Value, field: &str) -> Vec<&'v Value> {
 }
 
 /// How many values the field has, and how many different ones.
-fn count(answers: Vec<Value>, field: &str) -> (usize, usize) {
-    let answers = Value::from(answers);
-    let values = all(&answers, field);
+fn count(replies: Vec<Value>, field: &str) -> (usize, usize) {
+    let replies = Value::from(replies);
+    let values = all(&replies, field);
     (values.len(), values.iter().map(ToString::to_string).collect::<BTreeSet<_>>().len())
 }
 
@@ -111,7 +111,7 @@ fn jaeger_with_a_day(depth_max: u64) -> Server {
         match path.split('?').next() {
             Some("/api/v3/services") => return ok(&json!({ "services": ["demo/a"] })),
             Some("/api/v3/operations") => {
-                let names = [SIGN_OF_LIFE, "raft.transition", HEARTBEAT, "GET /"];
+                let names = [ALIVE_SPAN, "raft.transition", HEARTBEAT, "GET /"];
                 return ok(&json!({ "operations": names.map(|name| json!({ "name": name })) }));
             }
             Some("/api/v3/traces") => {}
@@ -144,7 +144,7 @@ fn jaeger_with_a_day(depth_max: u64) -> Server {
 }
 
 #[test]
-fn jaeger_gives_a_day_of_signs_of_life_once_and_in_few_requests() {
+fn a_day_of_alive_spans_is_fetched_from_jaeger_once_in_few_requests() {
     let server = jaeger_with_a_day(u64::MAX);
     let found = search(&Store::jaeger(&server.url), ELECTIONS, DAY).0.expect("answers");
     assert_eq!(count(found, "traceId"), (17_280, 17_280));
@@ -152,7 +152,7 @@ fn jaeger_gives_a_day_of_signs_of_life_once_and_in_few_requests() {
     assert!(requests.len() <= 30, "{}", requests.len());
     assert!(!requests.concat().contains("heartbeat"));
 
-    search(&Store::jaeger(&server.url), Subject::HeartbeatGaps, 60).0.expect("answers");
+    search(&Store::jaeger(&server.url), TraceKind::HeartbeatGaps, 60).0.expect("answers");
     assert!(server.requests().concat().contains("operation_name=raft%2Eheartbeat&"));
 }
 
@@ -183,7 +183,7 @@ fn without_v3_all_pages_of_v1_are_read() {
                 ok(&json!({ "data": found.collect::<Value>() }))
             }
         });
-        let found = search(&Store::jaeger(&server.url), Subject::Elections(Some("x")), 300).0;
+        let found = search(&Store::jaeger(&server.url), TraceKind::Elections(Some("x")), 300).0;
         assert_eq!(count(found.expect("answers"), "traceID"), (3000, 3000));
     }
 }
@@ -215,13 +215,13 @@ fn a_v3_that_fails_is_not_taken_for_absent_or_empty() {
 }
 
 #[test]
-fn an_answer_that_is_not_whole_is_named() {
+fn a_partial_response_is_an_error() {
     let server = serve(|path| match path {
         "/api/services" => ok(&json!({ "data": null, "errors": [{ "msg": "shard 3" }] })),
         _ => ("404 Not Found", String::new()),
     });
-    let partly = search(&Store::jaeger(&server.url), ELECTIONS, 60).0.expect_err("a part only");
-    assert!(partly.contains("partial response") && partly.contains("shard 3"), "{partly}");
+    let error = search(&Store::jaeger(&server.url), ELECTIONS, 60).0.expect_err("a part only");
+    assert!(error.contains("partial response") && error.contains("shard 3"), "{error}");
 
     for (status, trace, expected) in [
         ("200 OK", r#"{"status":"PARTIAL","message":"max size"}"#, "1: partial response: max size"),
@@ -235,8 +235,8 @@ fn an_answer_that_is_not_whole_is_named() {
             true => ok(&json!({ "traces": [{ "traceID": "1" }] })),
             false => (status, trace.to_owned()),
         });
-        let partly = search(&Store::tempo(&server.url), ELECTIONS, 60).0.expect_err(trace);
-        assert!(partly.contains(expected), "{partly}");
+        let error = search(&Store::tempo(&server.url), ELECTIONS, 60).0.expect_err(trace);
+        assert!(error.contains(expected), "{error}");
     }
 }
 
@@ -253,7 +253,7 @@ fn a_search_that_tempo_does_not_finish_is_repeated_in_parts_or_is_an_error() {
             let found: Value = found.map(|at| json!({ "traceID": at.to_string() })).collect();
             ok(&json!({ "traces": found, "metrics": { "completedJobs": done, "totalJobs": 1 } }))
         });
-        search(&Store::tempo(&server.url), Subject::Agents, 60).0
+        search(&Store::tempo(&server.url), TraceKind::Agents, 60).0
     };
     assert_eq!(count(finishing(100).expect("answers"), "batches"), (1, 1));
     let error = finishing(0).expect_err("never finished");
@@ -317,7 +317,7 @@ fn tempo_is_asked_within_its_limits_and_for_each_trace_once() {
 
 /// What does not fit a page, however little time is asked for, is not left out in silence.
 #[test]
-fn more_than_a_backend_can_tell_is_an_error() {
+fn a_full_page_in_the_shortest_range_is_an_error() {
     let traces: Value = (0..1000).map(|id| json!({ "traceID": id.to_string() })).collect();
     let server = serve(move |_| ok(&json!({ "traces": traces })));
     let error = search(&Store::tempo(&server.url), ELECTIONS, 4).0.expect_err("always more");
@@ -325,7 +325,7 @@ fn more_than_a_backend_can_tell_is_an_error() {
 }
 
 #[test]
-fn tempo_gives_signs_of_life_in_its_searches() {
+fn alive_spans_are_read_from_tempo_search_results() {
     let server = serve(|path| {
         let range = number(path, "start")..=number(path, "end");
         let seconds = (1000..1000 + DAY).step_by(5).filter(|at| range.contains(at));
@@ -354,8 +354,8 @@ fn tempo_gives_signs_of_life_in_its_searches() {
 fn the_names_in_queries_are_those_of_the_registry() {
     use hustings::telemetry::registry::{SPAN_ATTRIBUTES, SPANS};
     let named = |name: &'static str| SPANS.iter().filter(move |span| span.name == name);
-    let sign = named(SIGN_OF_LIFE).next().expect("a span");
-    let mut attributes: BTreeSet<_> = SPAN_ATTRIBUTES.iter().chain(sign.attributes).collect();
+    let alive = named(ALIVE_SPAN).next().expect("a span");
+    let mut attributes: BTreeSet<_> = SPAN_ATTRIBUTES.iter().chain(alive.attributes).collect();
     attributes.retain(|name| !["raft.election.id", "raft.event.sequence"].contains(name));
     assert_eq!(attributes, tempo::SELECTED.iter().collect());
     assert!(named(HEARTBEAT).any(|span| span.attributes.contains(&"raft.heartbeat.gap")));
@@ -380,11 +380,11 @@ fn jaeger_is_searched_for_every_span_with_records() {
 }
 
 #[test]
-fn a_busy_backend_is_asked_again_for_a_bounded_time() {
+fn a_busy_backend_is_retried_for_a_bounded_time() {
     let ask = |refusals: &[&'static str]| {
         let mut refusals = Vec::from(refusals).into_iter();
         let server = serve(move |_| (refusals.next().unwrap_or("200 OK"), "{}".to_owned()));
-        let (found, waits) = search(&Store::tempo(&server.url), Subject::Agents, 60);
+        let (found, waits) = search(&Store::tempo(&server.url), TraceKind::Agents, 60);
         (found.err().unwrap_or_default(), waits.iter().map(Duration::as_millis).collect::<Vec<_>>())
     };
     let past = "503 X\r\nRetry-After: Sun, 06 Nov 1994 08:49:37 GMT";
@@ -422,7 +422,7 @@ fn credentials_are_sent_and_never_printed() {
 }
 
 #[test]
-fn a_header_that_is_none_is_not_repeated() {
+fn a_malformed_header_is_not_echoed() {
     let error = Client::new(&["secret".to_owned()]).err().expect("no colon");
     assert!(!error.contains("secret"));
     assert!(Client::new(&["Authorization: Bearer secret".to_owned()]).is_ok());

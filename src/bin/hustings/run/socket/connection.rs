@@ -8,7 +8,7 @@ use socket2::SockRef;
 use tokio::io::unix::AsyncFd;
 use tokio::net::UnixStream;
 
-use super::protocol::{Answer, LINE_MAX, Refusal, Request};
+use super::protocol::{LINE_MAX, Refusal, Request, Response};
 
 /// Room for a few dozen unread answers. A client that keeps to the protocol has at most two.
 const SEND_BUFFER: usize = 16 * 1024;
@@ -82,9 +82,9 @@ impl Connection {
     }
 
     /// Never waits. A client that does not read its answers is refused and disconnected.
-    pub(super) fn send(&mut self, answer: &Answer) {
+    pub(super) fn send(&mut self, response: &Response) {
         let Some(stream) = &self.stream else { return };
-        let line = answer.to_line();
+        let line = response.to_line();
         let written = match rustix::io::write(stream, &line) {
             Ok(len) if len == line.len() => return,
             Ok(len) => len,
@@ -94,7 +94,7 @@ impl Connection {
         };
         let _ = SockRef::from(stream).set_send_buffer_size(4 * SEND_BUFFER);
         let refusal =
-            Answer::refused("slow_reader", "read each answer before you send more requests");
+            Response::refused("slow_reader", "read each answer before you send more requests");
         let _ = rustix::io::write(stream, &[&line[written..], &refusal.to_line()].concat());
         (self.stream, self.unread) = (None, Vec::new());
     }

@@ -12,9 +12,9 @@ use std::time::Duration;
 use rustix::fs::{FlockOperation, OFlags, flock};
 use tokio::net::UnixListener;
 
-use crate::run::deadline::Moment;
+use crate::run::deadline::Timestamp;
 
-pub(super) const PRIVATE: u32 = 0o600;
+pub(super) const PRIVATE_MODE: u32 = 0o600;
 /// Longer than any lease: the tolerance is at most five minutes.
 const LEASE_MAX: Duration = Duration::from_secs(3600);
 
@@ -32,7 +32,7 @@ pub(super) struct LockFile {
     file: File,
     longest: Duration,
     /// When the leases of the previous process have ended.
-    pub(super) free_at: Moment,
+    pub(super) free_at: Timestamp,
 }
 
 impl Endpoint {
@@ -88,7 +88,7 @@ impl LockFile {
         let mut path = socket.as_os_str().to_owned();
         path.push(".lock");
         let mut options = File::options();
-        options.read(true).write(true).create(true).mode(PRIVATE);
+        options.read(true).write(true).create(true).mode(PRIVATE_MODE);
         let file = options.custom_flags(OFlags::NOFOLLOW.bits().cast_signed()).open(&path)?;
         if flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
             return Err(io::Error::other("another member serves it"));
@@ -101,7 +101,7 @@ impl LockFile {
         };
         let longest = longest
             .ok_or_else(|| io::Error::other(format!("{path:?} is another program's file")))?;
-        Ok(LockFile { file, longest, free_at: Moment::now().after(longest) })
+        Ok(LockFile { file, longest, free_at: Timestamp::now().after(longest) })
     }
 
     /// Call it before granting that lease. No sync is needed: the clients end with the host.

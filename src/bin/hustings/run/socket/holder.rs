@@ -9,8 +9,8 @@ use tokio::time::sleep;
 use super::Policy;
 use super::connection::{Connection, Process};
 use super::endpoint::LockFile;
-use super::protocol::{Answer, Grant, Request};
-use crate::run::deadline::{Deadline, Moment, TICK};
+use super::protocol::{Grant, Request, Response};
+use crate::run::deadline::{Deadline, TICK, Timestamp};
 
 /// A renewal is answered once the lease has grown by this, or by an eighth. It is below the longest
 /// usual heartbeat interval, so the client's lease bears the same pauses as the member's.
@@ -24,7 +24,7 @@ pub(super) struct Holder<'a> {
     /// Taken by the first answer.
     grant: Option<Grant>,
     /// When the request arrived that is not answered yet.
-    asked: Option<Moment>,
+    requested_at: Option<Timestamp>,
     /// The end of the newest lease that the client got.
     granted: Option<Deadline>,
     has_renewed: bool,
@@ -38,7 +38,7 @@ pub(super) async fn hold(
     policy: &Policy,
     client: &mut super::Client,
     lock: &mut LockFile,
-    asked: Moment,
+    requested_at: Timestamp,
 ) -> WorkEnd {
     let grant = Grant {
         fence: lead.fence().get(),
@@ -54,14 +54,14 @@ pub(super) async fn hold(
         connection: &mut client.connection,
         lock,
         grant: Some(grant),
-        asked: Some(asked),
+        requested_at: Some(requested_at),
         granted: None,
         has_renewed: false,
         stop: None,
     };
     let end = holder.run(&client.process).await;
-    if holder.asked.is_some() {
-        holder.connection.send(&Answer::Idle);
+    if holder.requested_at.is_some() {
+        holder.connection.send(&Response::Idle);
     }
     end
 }
@@ -69,9 +69,9 @@ pub(super) async fn hold(
 impl Holder<'_> {
     async fn run(&mut self, process: &Process) -> WorkEnd {
         loop {
-            if let Err(error) = self.answer(false) {
+            if let Err(error) = self.respond(false) {
                 return self
-                    .wait_out(format!("cannot write the socket's lock file: {error}"))
+                    .fail_after_lease(format!("cannot write the socket's lock file: {error}"))
                     .await;
             }
             let left = self.granted.map_or(Duration::ZERO, |granted| granted.kill.remaining());
@@ -90,9 +90,9 @@ impl Holder<'_> {
                     Some(Ok(Request::Release { error, finished })) => return self.release(error, finished),
                     Some(Ok(Request::Renew { progress })) => self.renew(progress),
                     Some(Ok(Request::Lead {})) => {
-                        self.refuse(&Answer::refused("already_leading", "send release before the next lead"));
+                        self.refuse(&Response::refused("already_leading", "send release before the next lead"));
                     }
-                    Some(Err(refusal)) => self.refuse(&Answer::Refused(refusal)),
+                    Some(Err(refusal)) => self.refuse(&Response::Refused(refusal)),
                     None => {}
                 },
                 () = process.ended() => return self.end_of_process(),
@@ -102,29 +102,31 @@ impl Holder<'_> {
     }
 
     /// Answers the request that waits, if there is news or `at_once`.
-    fn answer(&mut self, at_once: bool) -> std::io::Result<()> {
-        let Some(asked) = self.asked else { return Ok(()) };
+    fn respond(&mut self, is_forced: bool) -> std::io::Result<()> {
+        let Some(requested_at) = self.requested_at else { return Ok(()) };
         let end = self.lead.lease_end().map(|end| match end {
             Time::NEVER => hustings::clock::now() + self.policy.single_lease,
             end => end,
         });
         let Some(deadline) = end.map(Deadline::of_lease) else {
-            self.asked = None;
-            self.connection.send(&Answer::Idle);
+            self.requested_at = None;
+            self.connection.send(&Response::Idle);
             return Ok(());
         };
         let step = (deadline.terminate.remaining() / 8).clamp(Duration::from_millis(1), STEP_MAX);
         let has_grown =
             self.granted.is_none_or(|old| old.terminate.after(step) <= deadline.terminate);
-        if !(at_once || has_grown || matches!(self.stop, Some((_, false)))) {
+        if !(is_forced || has_grown || matches!(self.stop, Some((_, false)))) {
             return Ok(());
         }
         self.lock.record(deadline.kill.remaining())?;
         self.granted = self.granted.into_iter().chain([deadline]).max_by_key(|it| it.kill);
-        self.asked = None;
-        self.stop.iter_mut().for_each(|(_, is_told)| *is_told = true);
-        self.connection.send(&Answer::Leading {
-            lease_ms: millis(Duration::from_nanos(deadline.terminate.0.saturating_sub(asked.0))),
+        self.requested_at = None;
+        self.stop.iter_mut().for_each(|(_, is_notified)| *is_notified = true);
+        self.connection.send(&Response::Leading {
+            lease_ms: millis(Duration::from_nanos(
+                deadline.terminate.0.saturating_sub(requested_at.0),
+            )),
             stop: self.stop.is_some(),
             grant: self.grant.take(),
         });
@@ -132,31 +134,31 @@ impl Holder<'_> {
     }
 
     /// Each request gets one answer, in order. So a new one ends the wait of the one before.
-    fn answer_previous(&mut self) {
-        if self.answer(true).is_err() {
-            self.connection.send(&Answer::Idle);
+    fn respond_to_previous(&mut self) {
+        if self.respond(true).is_err() {
+            self.connection.send(&Response::Idle);
         }
-        self.asked = None;
+        self.requested_at = None;
     }
 
     fn renew(&mut self, progress: bool) {
-        self.answer_previous();
-        (self.asked, self.has_renewed) = (Some(Moment::now()), true);
+        self.respond_to_previous();
+        (self.requested_at, self.has_renewed) = (Some(Timestamp::now()), true);
         if progress || !self.policy.needs_progress {
             self.lead.alive();
         }
     }
 
-    fn refuse(&mut self, refusal: &Answer) {
-        self.answer_previous();
+    fn refuse(&mut self, refusal: &Response) {
+        self.respond_to_previous();
         self.connection.send(refusal);
     }
 
     fn release(&mut self, error: Option<String>, finished: bool) -> WorkEnd {
-        if self.asked.take().is_some() {
-            self.connection.send(&Answer::Idle);
+        if self.requested_at.take().is_some() {
+            self.connection.send(&Response::Idle);
         }
-        self.connection.send(&Answer::Idle);
+        self.connection.send(&Response::Idle);
         match error {
             _ if !self.lead.is_valid() => WorkEnd::Stopped,
             Some(error) => failed(&error),
@@ -176,11 +178,11 @@ impl Holder<'_> {
         });
         match release {
             Some((error, finished)) => self.release(error, finished),
-            None => self.release_unasked("the holder's process ended without a release"),
+            None => self.end_unreleased("the holder's process ended without a release"),
         }
     }
 
-    fn release_unasked(&self, reason: &str) -> WorkEnd {
+    fn end_unreleased(&self, reason: &str) -> WorkEnd {
         if self.lead.is_valid() { failed(reason) } else { WorkEnd::Stopped }
     }
 
@@ -191,17 +193,17 @@ impl Holder<'_> {
             _ if self.lead.lease_end().is_none() => WorkEnd::Killed,
             Some((LossCause::WorkStalled, _)) => WorkEnd::Stopped,
             _ if !self.connection.is_open() => {
-                self.release_unasked("the holder's connection closed without a release")
+                self.end_unreleased("the holder's connection closed without a release")
             }
             _ if !self.has_renewed => {
-                self.release_unasked("the holder did not renew its first lease")
+                self.end_unreleased("the holder did not renew its first lease")
             }
             _ => return None,
         })
     }
 
-    async fn wait_out(&mut self, reason: String) -> WorkEnd {
-        self.answer_previous();
+    async fn fail_after_lease(&mut self, reason: String) -> WorkEnd {
+        self.respond_to_previous();
         while self.granted.is_some_and(|granted| !granted.kill.has_passed()) {
             sleep(TICK).await;
         }

@@ -27,7 +27,7 @@ pub(super) enum Request {
 
 #[derive(Debug, Serialize)]
 #[serde(tag = "state", rename_all = "snake_case")]
-pub(super) enum Answer {
+pub(super) enum Response {
     /// The connection holds no leadership, and does not wait for one.
     Idle,
     Leading {
@@ -77,9 +77,9 @@ impl Request {
     }
 }
 
-impl Answer {
-    pub(super) fn refused(error: &'static str, message: impl Into<String>) -> Answer {
-        Answer::Refused(Refusal { error, message: message.into() })
+impl Response {
+    pub(super) fn refused(error: &'static str, message: impl Into<String>) -> Response {
+        Response::Refused(Refusal { error, message: message.into() })
     }
 
     pub(super) fn to_line(&self) -> Vec<u8> {
@@ -87,10 +87,10 @@ impl Answer {
         struct Line<'a> {
             v: u64,
             #[serde(flatten)]
-            answer: &'a Answer,
+            response: &'a Response,
         }
         // Numbers and texts cannot fail to be JSON.
-        let mut line = serde_json::to_vec(&Line { v: VERSION, answer: self }).unwrap_or_default();
+        let mut line = serde_json::to_vec(&Line { v: VERSION, response: self }).unwrap_or_default();
         line.push(b'\n');
         line
     }

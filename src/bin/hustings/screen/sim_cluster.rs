@@ -13,69 +13,69 @@ use hustings::observer::explain::{Answered, ElectionSummary, Recent, Round};
 use hustings::sim::{Cluster, Death, Detail};
 use hustings::types::{GroupId, NameError, Time};
 
-use super::moment::{Member, Moment};
+use super::snapshot::{Member, Snapshot};
 
 /// Between two moments that are kept.
 pub(super) const STEP: Duration = Duration::from_millis(2);
 /// Half a minute of virtual time.
-const MOMENTS_MAX: usize = 15_000;
+const SNAPSHOTS_MAX: usize = 15_000;
 /// Some hours of a cluster that has a leader, and minutes of one that has none.
 const EVENTS_MAX: usize = 50_000;
 /// So slow that a round of votes can be seen, and so quick that the first candidate has the votes
 /// before it is the turn of the next one.
-const LINK: Duration = Duration::from_millis(3);
-const WRITE: Duration = Duration::from_millis(2);
+const LINK_DELAY: Duration = Duration::from_millis(3);
+const WRITE_DELAY: Duration = Duration::from_millis(2);
 
 /// A simulated cluster, and what it was.
 #[derive(Debug)]
-pub(super) struct Simulated {
+pub(super) struct SimCluster {
     cluster: Cluster,
     pub(super) names: Vec<String>,
     /// The elections as each member saw them.
     recent: Vec<Recent>,
     /// The oldest first; never empty.
-    moments: VecDeque<Moment>,
+    snapshots: VecDeque<Snapshot>,
     pub(super) events: VecDeque<Event>,
     /// Whether the next member that campaigns is to be joined by all others.
-    splits: bool,
+    forces_split: bool,
 }
 
-impl Simulated {
+impl SimCluster {
     /// Starts `nodes` members on empty disks.
     ///
     /// # Errors
     /// [`NameError`]: never, as the names are its own.
-    pub(super) fn new(nodes: usize, seed: u64) -> Result<Simulated, NameError> {
+    pub(super) fn new(nodes: usize, seed: u64) -> Result<SimCluster, NameError> {
         let names: Vec<String> = (1..=nodes).map(|number| format!("n{number}")).collect();
         let each: Vec<&str> = names.iter().map(String::as_str).collect();
         let mut cluster = Cluster::new(seed, &each, &Timing::default(), Detail::Events)?;
-        cluster.pace(LINK, WRITE);
-        let mut simulated = Simulated {
+        cluster.pace(LINK_DELAY, WRITE_DELAY);
+        let mut simulated = SimCluster {
             cluster,
             recent: names.iter().map(|_| Recent::default()).collect(),
             names,
-            moments: VecDeque::new(),
+            snapshots: VecDeque::new(),
             events: VecDeque::new(),
-            splits: false,
+            forces_split: false,
         };
         (0..nodes).for_each(|at| simulated.start(at));
-        simulated.note();
+        simulated.take_snapshot();
         Ok(simulated)
     }
 
     /// The newest moment, or one before it.
-    pub(super) fn moment(&self, back: usize) -> Option<&Moment> {
-        self.moments.iter().rev().nth(back).or(self.moments.front())
+    pub(super) fn snapshot(&self, rewind: usize) -> Option<&Snapshot> {
+        self.snapshots.iter().rev().nth(rewind).or(self.snapshots.front())
     }
 
     /// The moments up to that one, the newest first.
-    pub(super) fn moments(&self, back: usize) -> impl Iterator<Item = &Moment> {
-        self.moments.iter().rev().skip(back)
+    pub(super) fn snapshots(&self, rewind: usize) -> impl Iterator<Item = &Snapshot> {
+        self.snapshots.iter().rev().skip(rewind)
     }
 
     /// How far one can look back.
-    pub(super) fn back_max(&self) -> usize {
-        self.moments.len().saturating_sub(1)
+    pub(super) fn rewind_max(&self) -> usize {
+        self.snapshots.len().saturating_sub(1)
     }
 
     /// What the simulator has found wrong with the protocol. Nothing moves any more then.
@@ -86,7 +86,7 @@ impl Simulated {
     /// Whether the candidates of the newest term have taken each other's votes: none of them can
     /// have enough any more.
     pub(super) fn is_split(&self) -> bool {
-        let newest = self.moments.back().map(|last| last.newest.as_slice()).unwrap_or_default();
+        let newest = self.snapshots.back().map(|last| last.newest.as_slice()).unwrap_or_default();
         let last_round = |one: &ElectionSummary| one.campaign()?.rounds.last().cloned();
         let has_lost = |one| last_round(one).is_some_and(|round| !can_win(&round));
         newest.len() > 1 && newest.iter().all(has_lost)
@@ -95,17 +95,18 @@ impl Simulated {
     /// Lets one [`STEP`] pass.
     pub(super) fn step(&mut self) {
         let end = self.cluster.now() + STEP;
-        let campaigns = |cluster: &Cluster| (0..cluster.len()).any(|at| campaigns(cluster, at));
-        if self.splits && self.cluster.run_until(STEP, campaigns) {
-            self.splits = false;
+        let any_campaigns =
+            |cluster: &Cluster| (0..cluster.len()).any(|at| is_campaigning(cluster, at));
+        if self.forces_split && self.cluster.run_until(STEP, any_campaigns) {
+            self.forces_split = false;
             for at in 0..self.names.len() {
-                if !self::campaigns(&self.cluster, at) {
+                if !is_campaigning(&self.cluster, at) {
                     self.cluster.input(at, Input::Campaign);
                 }
             }
         }
         self.cluster.run_for(end.since(self.cluster.now()));
-        self.note();
+        self.take_snapshot();
     }
 
     fn start(&mut self, at: usize) {
@@ -114,9 +115,9 @@ impl Simulated {
     }
 
     /// Keeps what is.
-    fn note(&mut self) {
+    fn take_snapshot(&mut self) {
         let events = self.cluster.take_events();
-        let is_news = !events.is_empty();
+        let has_events = !events.is_empty();
         for event in events {
             let at = self.names.iter().position(|name| *name == event.who.node.as_str());
             if let Some(recent) = at.and_then(|at| self.recent.get_mut(at)) {
@@ -127,8 +128,8 @@ impl Simulated {
         while self.events.len() > EVENTS_MAX {
             self.events.pop_front();
         }
-        let last = self.moments.back();
-        let (newest, won) = match last.filter(|_| !is_news) {
+        let last = self.snapshots.back();
+        let (newest, won) = match last.filter(|_| !has_events) {
             Some(last) => (last.newest.clone(), last.won.clone()),
             None => self.elections(last),
         };
@@ -139,16 +140,16 @@ impl Simulated {
         };
         let members = (0..self.names.len()).map(|at| Member::of(&self.cluster, at)).collect();
         let at = self.cluster.now();
-        self.moments.push_back(Moment { at, members, cuts, newest, won });
-        while self.moments.len() > MOMENTS_MAX {
-            self.moments.pop_front();
+        self.snapshots.push_back(Snapshot { at, members, cuts, newest, won });
+        while self.snapshots.len() > SNAPSHOTS_MAX {
+            self.snapshots.pop_front();
         }
     }
 
     /// The campaigns of the newest term, and the last one that made a leader.
     fn elections(
         &self,
-        last: Option<&Moment>,
+        last: Option<&Snapshot>,
     ) -> (Rc<Vec<ElectionSummary>>, Option<Rc<ElectionSummary>>) {
         let group = GroupId::default();
         let of_member = |recent: &Recent| {
@@ -171,16 +172,16 @@ impl Simulated {
 
     fn cuts(&self) -> Vec<(usize, usize)> {
         let all = 0..self.names.len();
-        let ways = all.clone().flat_map(|from| all.clone().map(move |to| (from, to)));
-        ways.filter(|(from, to)| self.cluster.is_cut(*from, *to)).collect()
+        let links = all.clone().flat_map(|from| all.clone().map(move |to| (from, to)));
+        links.filter(|(from, to)| self.cluster.is_cut(*from, *to)).collect()
     }
 }
 
 /// Whether enough voters have granted, or may still do so.
 fn can_win(round: &Round) -> bool {
-    let refused = round.requests.iter().filter(|question| {
+    let refused = round.requests.iter().filter(|request| {
         !matches!(
-            question.answer,
+            request.answer,
             Answered::Open | Answered::Reply { verdict: Verdict::Granted, .. }
         )
     });
@@ -188,13 +189,13 @@ fn can_win(round: &Round) -> bool {
         || round.voters - refused.count().min(round.voters) >= round.quorum
 }
 
-fn campaigns(cluster: &Cluster, at: usize) -> bool {
+fn is_campaigning(cluster: &Cluster, at: usize) -> bool {
     let role = cluster.node(at).map(hustings::node::Node::role);
     matches!(role, Some(Role::PreCandidate | Role::Candidate))
 }
 
 /// What one can do to it. Each says what it has done.
-impl Simulated {
+impl SimCluster {
     fn name(&self, at: usize) -> &str {
         self.names.get(at).map_or("", String::as_str)
     }
@@ -204,14 +205,14 @@ impl Simulated {
             return format!("{} is down. Press r to restart it.", self.name(at));
         }
         self.cluster.crash(at, Death::Killed);
-        self.note();
+        self.take_snapshot();
         format!("{} was killed: its connections close, and new ones are refused.", self.name(at))
     }
 
     pub(super) fn restart(&mut self, at: usize) -> String {
         self.cluster.crash(at, Death::Killed);
         self.start(at);
-        self.note();
+        self.take_snapshot();
         format!(
             "{} restarted. It does not vote until its earlier lease grants have expired.",
             self.name(at)
@@ -219,43 +220,43 @@ impl Simulated {
     }
 
     /// Cuts the members into two sides, and nothing else.
-    pub(super) fn part(&mut self, side: &BTreeSet<usize>) -> String {
+    pub(super) fn partition(&mut self, side: &BTreeSet<usize>) -> String {
         self.cluster.heal();
         let (one, other): (Vec<usize>, Vec<usize>) =
             (0..self.names.len()).partition(|at| side.contains(at));
         for a in &one {
             other.iter().for_each(|b| self.cluster.partition(*a, *b));
         }
-        self.note();
-        format!("Partition: {} | {}", self.listed(&one), self.listed(&other))
+        self.take_snapshot();
+        format!("Partition: {} | {}", self.join_names(&one), self.join_names(&other))
     }
 
     pub(super) fn cut(&mut self, from: usize, to: usize) -> String {
         self.cluster.cut(from, to);
-        self.note();
+        self.take_snapshot();
         let (from, to) = (self.name(from), self.name(to));
         format!("Messages from {from} to {to} are dropped. Messages from {to} still arrive.")
     }
 
     pub(super) fn heal(&mut self) -> String {
         self.cluster.heal();
-        self.note();
+        self.take_snapshot();
         "All links are healed.".to_owned()
     }
 
     /// Hands leadership to that member; the leader itself stands for the best successor.
     pub(super) fn transfer(&mut self, to: usize) -> String {
-        let leader = self.moment(0).and_then(Moment::leader);
+        let leader = self.snapshot(0).and_then(Snapshot::leader);
         let Some((leader, node)) = leader.and_then(|at| Some((at, self.cluster.node(at)?))) else {
             return "There is no leader to transfer from.".to_owned();
         };
         let wanted = (to != leader).then(|| self.cluster.name(to));
         match node.can_transfer(wanted) {
             Ok(successor) => {
-                let said = format!("{} hands leadership to {successor}.", self.name(leader));
+                let message = format!("{} hands leadership to {successor}.", self.name(leader));
                 self.cluster.input(leader, Input::Transfer(Some(successor)));
-                self.note();
-                said
+                self.take_snapshot();
+                message
             }
             Err(refused) => format!("{} refused the transfer: {refused}.", self.name(leader)),
         }
@@ -269,12 +270,12 @@ impl Simulated {
         for at in 0..self.names.len() {
             self.cluster.input(at, Input::Resign);
         }
-        self.splits = true;
-        self.note();
+        self.forces_split = true;
+        self.take_snapshot();
         "The leader resigns, and all members will campaign at the same time.".to_owned()
     }
 
-    pub(super) fn listed(&self, members: &[usize]) -> String {
+    pub(super) fn join_names(&self, members: &[usize]) -> String {
         members.iter().map(|at| self.name(*at)).collect::<Vec<_>>().join(" ")
     }
 

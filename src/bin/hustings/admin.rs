@@ -16,10 +16,10 @@ use hustings::types::GroupId;
 
 use super::Verdict;
 use super::output::stderr;
-use super::survey::{Reach, check_identity};
+use super::survey::{ConnectionArgs, check_identity};
 
 /// For how long an order may take beyond the timeout of a call: work must end first.
-const WORK_MAX: Duration = Duration::from_secs(55);
+const WORK_STOP_MAX: Duration = Duration::from_secs(55);
 
 /// An order, and where to begin.
 #[derive(Debug, Subcommand)]
@@ -78,7 +78,7 @@ pub(crate) struct Target {
     #[arg(long)]
     alone: bool,
     #[command(flatten)]
-    reach: Reach,
+    reach: ConnectionArgs,
 }
 
 pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> {
@@ -94,18 +94,21 @@ pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Ver
         }
     };
     let security = reach.security().map_err(io::Error::other)?;
-    let via = Via { address: &address, security: &security, limit: reach.limit() };
+    let client = AdminClient { address: &address, security: &security, timeout: reach.timeout() };
     let done = match all_groups {
-        true => groups::change_all(&via, &order, out).await?,
-        false if alone => {
-            via.send(&address, &order, group.as_ref()).await.map_err(|failure| failure.to_string())
+        true => groups::change_all(&client, &order, out).await?,
+        false if alone => client
+            .send(&address, &order, group.as_ref())
+            .await
+            .map_err(|failure| failure.to_string()),
+        false => {
+            client.execute(&order, group.as_ref()).await.map_err(|failure| failure.to_string())
         }
-        false => via.give(&order, group.as_ref()).await.map_err(|failure| failure.to_string()),
     };
     match done {
         Ok(done) => {
             writeln!(out, "{}", printable(&done))?;
-            Ok(Verdict::Held)
+            Ok(Verdict::Success)
         }
         Err(reason) => {
             out.flush()?;
@@ -116,15 +119,15 @@ pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Ver
 }
 
 /// The member through which orders are given.
-pub(crate) struct Via<'a> {
+pub(crate) struct AdminClient<'a> {
     pub(crate) address: &'a str,
     pub(crate) security: &'a Security,
-    pub(crate) limit: Duration,
+    pub(crate) timeout: Duration,
 }
 
 /// Why an order was not carried out, or may not have been.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Failure {
+pub(crate) enum CommandError {
     /// It was not sent.
     #[error("{0}")]
     NotSent(String),
@@ -136,27 +139,27 @@ pub(crate) enum Failure {
     Unanswered { address: String, error: CallError },
 }
 
-impl Via<'_> {
+impl AdminClient<'_> {
     /// Has it carried out by this member, or by the leader that it knows. Returns what was done.
     ///
     /// # Errors
     /// Why it was not.
-    pub(crate) async fn give(
+    pub(crate) async fn execute(
         &self,
         order: &Order,
         group: Option<&GroupId>,
-    ) -> Result<String, Failure> {
+    ) -> Result<String, CommandError> {
         if !order.is_for_leader() {
             return self.send(self.address, order, group).await;
         }
-        let status = self.ask(group).await?;
+        let status = self.fetch_status(group).await?;
         // Named, since the leader may start its groups in another order.
-        self.send(&self.leader(&status).await?, order, Some(&status.group)).await
+        self.send(&self.leader_address(&status).await?, order, Some(&status.group)).await
     }
 
-    async fn ask(&self, group: Option<&GroupId>) -> Result<Status, Failure> {
-        let asked = status::ask(self.address, group, self.security, self.limit).await;
-        asked.map_err(|error| Failure::NotSent(format!("{}: {error}", self.address)))
+    async fn fetch_status(&self, group: Option<&GroupId>) -> Result<Status, CommandError> {
+        let result = status::ask(self.address, group, self.security, self.timeout).await;
+        result.map_err(|error| CommandError::NotSent(format!("{}: {error}", self.address)))
     }
 
     async fn send(
@@ -164,44 +167,47 @@ impl Via<'_> {
         address: &str,
         order: &Order,
         group: Option<&GroupId>,
-    ) -> Result<String, Failure> {
-        let done = status::order(address, group, self.security, order, self.limit + WORK_MAX).await;
+    ) -> Result<String, CommandError> {
+        let done =
+            status::order(address, group, self.security, order, self.timeout + WORK_STOP_MAX).await;
         let address = address.to_owned();
         done.map_err(|error| match error {
             OrderError::Call(error @ (CallError::Refused | CallError::Tls(_))) => {
-                Failure::NotSent(format!("{address}: {error}"))
+                CommandError::NotSent(format!("{address}: {error}"))
             }
-            OrderError::Call(error) => Failure::Unanswered { address, error },
-            refused => Failure::Refused { address, reason: refused.to_string() },
+            OrderError::Call(error) => CommandError::Unanswered { address, error },
+            refused => CommandError::Refused { address, reason: refused.to_string() },
         })
     }
 
     /// The address of the leader, by that status of this member, once the leader has answered there.
-    async fn leader(&self, status: &Status) -> Result<String, Failure> {
-        let me = &status.node;
+    async fn leader_address(&self, status: &Status) -> Result<String, CommandError> {
+        let queried = &status.node;
         let Some(leader) = &status.leader else {
-            return Err(Failure::NotSent(format!(
-                "{me} knows no leader, and this command needs one. Nothing was sent: check `hustings status`, and retry once a leader is elected"
+            return Err(CommandError::NotSent(format!(
+                "{queried} knows no leader, and this command needs one. Nothing was sent: check `hustings status`, and retry once a leader is elected"
             )));
         };
-        if leader == me {
+        if leader == queried {
             return Ok(self.address.to_owned());
         }
         let known = status.member(leader).and_then(|member| member.address.clone());
         let address = known.ok_or_else(|| {
-            Failure::NotSent(format!("{me} does not know the address of the leader, {leader}"))
+            CommandError::NotSent(format!(
+                "{queried} does not know the address of the leader, {leader}"
+            ))
         })?;
-        let answer = status::ask(&address, Some(&status.group), self.security, self.limit).await;
+        let answer = status::ask(&address, Some(&status.group), self.security, self.timeout).await;
         check_identity(&answer, &status.cluster, leader).map_err(|error| {
-            Failure::NotSent(format!(
-                "this command is for the leader, {leader}, which cannot be reached from here at {address} ({error}). Nothing was sent. If {} is a forwarded port, forward one to {leader} instead of {me} and repeat the command",
+            CommandError::NotSent(format!(
+                "this command is for the leader, {leader}, which cannot be reached from here at {address} ({error}). Nothing was sent. If {} is a forwarded port, forward one to {leader} instead of {queried} and repeat the command",
                 self.address
             ))
         })?;
         // It may have handed over meanwhile. Terms rise, so this ends.
         match answer {
             Ok(newer) if newer.term > status.term && newer.leader.is_some() => {
-                Box::pin(Via { address: &address, ..*self }.leader(&newer)).await
+                Box::pin(AdminClient { address: &address, ..*self }.leader_address(&newer)).await
             }
             _ => Ok(address),
         }

@@ -4,7 +4,7 @@ use hustings::message::CallError;
 use hustings::status::Status;
 use serde_json::json;
 
-use super::super::play::tests::drawn;
+use super::super::sim_view::tests::drawn;
 use super::*;
 
 fn name(node: &str) -> NodeId {
@@ -18,38 +18,38 @@ fn status(node: &str, leader: &str, term: u64) -> Status {
             "heard_ms": 12, "disk": "good", "lag": 0, "willingness": "willing", "says": null,
         })
     };
-    let told = format!("{leader} elected leader of T{term}\n  a granted");
+    let summary = format!("{leader} elected leader of T{term}\n  a granted");
     let status = json!({
         "version": "0.1.0", "cluster": "demo", "group": "main", "groups": ["main"], "node": node,
         "role": if node == leader { "leader" } else { "follower" }, "term": term, "leader": leader,
         "leader_ms": 65_000, "advertised": null, "health": "healthy", "ready": true, "unready": null,
         "working": if node == leader { "yes" } else { "no" },
         "members": [member("a"), member("b"), member("c")], "conditions": [],
-        "elections": [{"candidate": leader, "term": term, "ago_ms": 65_000, "told": told}],
+        "elections": [{"candidate": leader, "term": term, "ago_ms": 65_000, "told": summary}],
     });
     serde_json::from_value(status).expect("a status")
 }
 
 /// `a` and `b` answer, `c` does not.
-fn told(leader: &str, term: u64) -> Survey {
+fn survey_of(leader: &str, term: u64) -> Survey {
     let mut group = Group::default();
     for node in ["a", "b"] {
-        group.answers.insert(name(node), status(node, leader, term));
+        group.statuses.insert(name(node), status(node, leader, term));
     }
-    group.silent.insert(name("c"), ("c:7300".to_owned(), CallError::Refused));
-    Survey { groups: [("demo/main".to_owned(), group)].into(), nowhere: Vec::new() }
+    group.unreachable.insert(name("c"), ("c:7300".to_owned(), CallError::Refused));
+    Survey { groups: [("demo/main".to_owned(), group)].into(), unanswered: Vec::new() }
 }
 
-fn watched() -> (Watched, Sender<News>, UnboundedReceiver<Ordered>) {
-    let (news, receiver) = mpsc::channel();
-    let (orders, ordered) = unbounded_channel();
-    (Watched::new(receiver, orders), news, ordered)
+fn view() -> (LiveView, Sender<Update>, UnboundedReceiver<AdminRequest>) {
+    let (updates, receiver) = mpsc::channel();
+    let (request_tx, request_rx) = unbounded_channel();
+    (LiveView::new(receiver, request_tx), updates, request_rx)
 }
 
 #[test]
-fn what_members_say_stays_text_on_the_screen_and_in_lines() {
-    let mut survey = told("a", 3);
-    for status in survey.groups.values_mut().flat_map(|group| group.answers.values_mut()) {
+fn control_characters_from_members_are_escaped() {
+    let mut survey = survey_of("a", 3);
+    for status in survey.groups.values_mut().flat_map(|group| group.statuses.values_mut()) {
         let hostile = || Some("x\x1b\n\u{202e}y".to_owned());
         (status.advertised, status.unready, status.members[0].says) =
             (hostile(), hostile(), hostile());
@@ -61,10 +61,10 @@ fn what_members_say_stays_text_on_the_screen_and_in_lines() {
     let printed = String::from_utf8(printed).expect("UTF-8");
     assert_eq!(printed.matches(escaped).count(), 4, "{printed}");
 
-    let (mut watched, news, _ordered) = watched();
-    news.send(News::Survey(survey)).expect("somebody listens");
-    watched.pass(Duration::from_secs(1));
-    let screen = drawn(&watched, 120, 40).join("\n");
+    let (mut view, updates, _request_rx) = view();
+    updates.send(Update::Survey(survey)).expect("somebody listens");
+    view.advance(Duration::from_secs(1));
+    let screen = drawn(&view, 120, 40).join("\n");
     assert_eq!(screen.matches(escaped).count(), 4, "{screen}");
     for shown in [printed, screen] {
         assert!(
@@ -76,12 +76,12 @@ fn what_members_say_stays_text_on_the_screen_and_in_lines() {
 
 #[test]
 fn members_their_leader_and_their_elections_are_shown() {
-    let (mut watched, news, _ordered) = watched();
-    news.send(News::Survey(told("a", 3))).expect("somebody listens");
-    watched.pass(Duration::from_secs(1));
-    news.send(News::Survey(told("b", 4))).expect("somebody listens");
-    watched.pass(Duration::from_secs(30));
-    let lines = drawn(&watched, 80, 24);
+    let (mut view, updates, _request_rx) = view();
+    updates.send(Update::Survey(survey_of("a", 3))).expect("somebody listens");
+    view.advance(Duration::from_secs(1));
+    updates.send(Update::Survey(survey_of("b", 4))).expect("somebody listens");
+    view.advance(Duration::from_secs(30));
+    let lines = drawn(&view, 80, 24);
     assert_eq!(lines[1], " b leads term 4 for 1m 5s, work is running");
     assert_eq!(lines[2], " b elected leader of T4, 1m 5s ago");
     let row = |cells: &str| {
@@ -99,9 +99,9 @@ fn members_their_leader_and_their_elections_are_shown() {
 }
 
 #[test]
-fn an_order_is_given_after_a_yes_and_not_before() {
-    let (mut watched, _news, mut ordered) = watched();
-    watched.take(told("b", 4));
+fn an_admin_command_is_sent_only_after_confirmation() {
+    let (mut view, _updates, mut request_rx) = view();
+    view.apply_survey(survey_of("b", 4));
     for (keys, order) in [
         ("1ty", Some(Order::Transfer { to: Some(name("a")) })),
         ("2ty", Some(Order::Transfer { to: None })),
@@ -110,34 +110,34 @@ fn an_order_is_given_after_a_yes_and_not_before() {
         ("rt", None),
         ("y", None),
     ] {
-        let last = keys.chars().map(|key| watched.press(KeyCode::Char(key))).last();
+        let last = keys.chars().map(|key| view.handle_key(KeyCode::Char(key))).last();
         assert_eq!(last, Some(false), "{keys} closes nothing");
-        let given = ordered.try_recv().ok();
+        let given = request_rx.try_recv().ok();
         assert_eq!(given.map(|given| given.order), order, "{keys}");
     }
 }
 
 #[test]
-fn the_help_has_room_on_a_small_screen() {
-    let (mut watched, _news, _ordered) = watched();
-    watched.press(KeyCode::Char('?'));
-    let lines = drawn(&watched, 80, 24);
+fn the_help_fits_an_80x24_screen() {
+    let (mut view, _updates, _request_rx) = view();
+    view.handle_key(KeyCode::Char('?'));
+    let lines = drawn(&view, 80, 24);
     for text in HELP.lines() {
         assert!(lines.iter().any(|line| line.trim() == text.trim()), "{text}: {lines:#?}");
     }
 }
 
 #[test]
-fn nobody_answers() {
-    let (mut watched, _news, mut ordered) = watched();
-    assert_eq!(drawn(&watched, 80, 24)[1], " Connecting ...");
-    watched.take(Survey {
-        nowhere: vec![("x:1".to_owned(), CallError::Refused)],
+fn without_replies_the_error_is_shown_and_no_command_is_sent() {
+    let (mut view, _updates, mut request_rx) = view();
+    assert_eq!(drawn(&view, 80, 24)[1], " Connecting ...");
+    view.apply_survey(Survey {
+        unanswered: vec![("x:1".to_owned(), CallError::Refused)],
         ..Survey::default()
     });
-    let lines = drawn(&watched, 80, 24);
+    let lines = drawn(&view, 80, 24);
     assert_eq!(lines[1..3], [" No member answers", " x:1: connection refused"]);
-    watched.press(KeyCode::Char('t'));
-    watched.press(KeyCode::Char('y'));
-    assert!(ordered.try_recv().is_err());
+    view.handle_key(KeyCode::Char('t'));
+    view.handle_key(KeyCode::Char('y'));
+    assert!(request_rx.try_recv().is_err());
 }

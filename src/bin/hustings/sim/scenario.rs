@@ -29,71 +29,71 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verdict> {
-    let mut worst = Verdict::Held;
+    let mut worst = Verdict::Success;
     for file in &arguments.stories {
-        let verdict = tell(file, arguments, out)?;
+        let verdict = run_scenario(file, arguments, out)?;
         worst = worst.max(verdict);
     }
     Ok(worst)
 }
 
-fn tell(file: &Path, arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verdict> {
+fn run_scenario(file: &Path, arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verdict> {
     let shown = file.display().to_string();
     let text = match fs::read_to_string(file) {
         Ok(text) => text,
-        Err(error) => return refuse(&format!("{shown}: {error}")),
+        Err(error) => return print_error(&format!("{shown}: {error}")),
     };
-    let told = match Story::parse(&shown, &text) {
+    let result = match Story::parse(&shown, &text) {
         Ok(story) => story.tell(),
-        Err(error) => return refuse(&pointed_out(&error, &text)),
+        Err(error) => return print_error(&annotate_error(&error, &text)),
     };
     if !arguments.quiet && !arguments.json {
         if arguments.stories.len() > 1 {
             writeln!(out, "==> {shown}")?;
         }
-        write!(out, "{}", told.text)?;
+        write!(out, "{}", result.text)?;
         out.flush()?;
     }
     let has_output = text.lines().any(|line| line.starts_with('|'));
-    let differs = !arguments.rewrite && has_output && told.text != text;
-    let difference = if differs { told.difference(&text) } else { Vec::new() };
+    let differs = !arguments.rewrite && has_output && result.text != text;
+    let difference = if differs { result.difference(&text) } else { Vec::new() };
     if arguments.rewrite
-        && told.text != text
-        && let Err(error) = fs::write(file, &told.text)
+        && result.text != text
+        && let Err(error) = fs::write(file, &result.text)
     {
-        return refuse(&format!("{shown}: {error}"));
+        return print_error(&format!("{shown}: {error}"));
     }
-    let holds = told.failures.is_empty() && !differs;
+    let holds = result.failures.is_empty() && !differs;
     if !arguments.json {
-        told.failures.iter().try_for_each(|failure| writeln!(stderr(), "{shown}: {failure}"))?;
+        result.failures.iter().try_for_each(|failure| writeln!(stderr(), "{shown}: {failure}"))?;
         if differs {
             let legend = "- expected, + actual; --rewrite updates the file";
             writeln!(stderr(), "{shown}: the output differs ({legend}):")?;
         }
         difference.iter().try_for_each(|line| writeln!(stderr(), "{line}"))?;
     } else if !(arguments.quiet && holds) {
-        let failures = told.failures.iter().map(|it| json!({ "line": it.line, "text": it.text }));
+        let failures = result.failures.iter().map(|it| json!({ "line": it.line, "text": it.text }));
         let report = json!({
             "file": shown,
             "verdict": if holds { "holds" } else { "failed" },
-            "output": told.text,
+            "output": result.text,
             "failures": failures.collect::<Value>(),
             "difference": difference,
         });
         writeln!(out, "{report}")?;
         out.flush()?;
     }
-    Ok(if holds { Verdict::Held } else { Verdict::Failed })
+    Ok(if holds { Verdict::Success } else { Verdict::Failed })
 }
 
 /// Standard output was flushed before: the two streams stay in order.
-fn refuse(text: &str) -> io::Result<Verdict> {
+fn print_error(text: &str) -> io::Result<Verdict> {
     writeln!(stderr(), "{text}")?;
-    Ok(Verdict::Unreadable)
+    Ok(Verdict::InvalidInput)
 }
 
 /// The error, the line in question, and a caret below the word in question.
-fn pointed_out(error: &ParseError, text: &str) -> String {
+fn annotate_error(error: &ParseError, text: &str) -> String {
     let line = text.lines().nth(error.line.saturating_sub(1)).unwrap_or_default();
     let number = error.line.to_string();
     let margin = " ".repeat(number.len());
@@ -112,20 +112,20 @@ fn pointed_out(error: &ParseError, text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn refused(text: &str) -> String {
-        pointed_out(&Story::parse("s.txt", text).expect_err("refused"), text)
+    fn error_of(text: &str) -> String {
+        annotate_error(&Story::parse("s.txt", text).expect_err("refused"), text)
     }
 
     #[test]
-    fn the_caret_stands_below_the_word() {
-        let said = refused("nodes a b\n\ncut a ->\tzoë # why");
+    fn the_caret_points_at_the_invalid_word() {
+        let message = error_of("nodes a b\n\ncut a ->\tzoë # why");
         let expected = "s.txt:3:10: expected a node of a b, found zoë\n  |\n3 | cut a ->\tzoë # why\n  |         \t^^^";
-        assert_eq!(said, expected);
+        assert_eq!(message, expected);
     }
 
     #[test]
-    fn the_end_of_a_line_has_a_place_too() {
-        let said = refused("nodes a b\nrun");
-        assert!(said.ends_with("2 | run\n  |    ^"), "{said}");
+    fn the_caret_points_at_the_end_of_an_incomplete_line() {
+        let message = error_of("nodes a b\nrun");
+        assert!(message.ends_with("2 | run\n  |    ^"), "{message}");
     }
 }

@@ -10,12 +10,12 @@ use crate::storage::file::slot::Slot;
 impl Settings {
     pub(super) fn check_data(&self, member: &Member) -> Result<(), SettingsError> {
         let Some(data) = &self.data else { return Ok(()) };
-        let wrong = |problem| self.wrong("data", problem).works(example("data"));
+        let invalid = |problem| self.error("data", problem).suggest(example("data"));
         if data.as_os_str().is_empty() {
-            return Err(wrong("the path is empty".to_owned()));
+            return Err(invalid("the path is empty".to_owned()));
         }
         let existing = data.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
-        check_directory(existing).map_err(wrong)?;
+        check_directory(existing).map_err(invalid)?;
         let Some(Slot { owner, state, .. }) = self.stored() else { return Ok(()) };
         for (key, given, stored) in [
             ("cluster", &member.cluster, owner.cluster.as_str()),
@@ -25,17 +25,18 @@ impl Settings {
                 let problem = format!(
                     "{given} differs from {stored}, which is stored in {}; see {}",
                     data.display(),
-                    self.cited("data")
+                    self.cite("data")
                 );
-                let words = "It cannot be renamed. Use an empty directory for a new member, or set";
-                return Err(self.wrong(key, problem).with(words, key, stored));
+                let remedy =
+                    "It cannot be renamed. Use an empty directory for a new member, or set";
+                return Err(self.error(key, problem).advise(remedy, key, stored));
             }
         }
         let members = state.record.map_or(0, |record| record.members.len());
         if self.single && self.listen.is_none() && members > 1 {
-            let problem = format!("{} holds a cluster of {members} members", self.cited("data"));
-            let words = "Use an empty directory, or replace single with";
-            return Err(self.wrong("single", problem).with(words, "peers", example("peers")));
+            let problem = format!("{} holds a cluster of {members} members", self.cite("data"));
+            let remedy = "Use an empty directory, or replace single with";
+            return Err(self.error("single", problem).advise(remedy, "peers", example("peers")));
         }
         Ok(())
     }
@@ -69,7 +70,7 @@ impl Settings {
             _ if is_created(parent) => Ok(()),
             _ => check_directory(parent),
         };
-        checked.map_err(|problem| self.wrong("journal", problem).works(example("journal")))
+        checked.map_err(|problem| self.error("journal", problem).suggest(example("journal")))
     }
 }
 

@@ -13,11 +13,11 @@ use hustings::trace::explain::spoken;
 use hustings::types::{NodeId, Time};
 
 use super::lanes::{Mark, Sample};
-use super::text::{listed, ms};
+use super::text::{format_ms, join_names};
 
 /// A cluster at one moment.
 #[derive(Debug, Clone)]
-pub(super) struct Moment {
+pub(super) struct Snapshot {
     pub(super) at: Time,
     pub(super) members: Vec<Member>,
     /// The ways that are cut: from, to.
@@ -38,23 +38,23 @@ pub(super) struct Member {
     pub(super) leader: Option<usize>,
     /// When it campaigns, unless a leader is heard before.
     pub(super) timer: Option<Duration>,
-    pub(super) bond: Bond,
+    pub(super) lease: LeaseState,
 }
 
 /// What binds a member: the lease of a leader, or what a voter has promised.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Bond {
+pub(super) enum LeaseState {
     None,
     /// An elected leader whose first record is not committed yet.
     Unconfirmed,
     /// Promises to a former leader run for that long.
-    Former(Duration),
+    Waiting(Duration),
     /// Nobody else can act as leader for that long, whatever happens.
-    Alone(Duration),
+    Exclusive(Duration),
     /// It has given its lease up.
-    GivenUp,
+    Released,
     /// It votes for no rival of that leader.
-    Promise(usize, Duration),
+    Granted(usize, Duration),
     /// It has forgotten its promises, and votes for nobody.
     Quarantine(Duration),
 }
@@ -63,18 +63,18 @@ impl Member {
     pub(super) fn of(cluster: &Cluster, at: usize) -> Member {
         let Some(node) = cluster.node(at) else {
             let (vote, leader, timer) = (None, None, None);
-            return Member { role: None, term: 0, vote, leader, timer, bond: Bond::None };
+            return Member { role: None, term: 0, vote, leader, timer, lease: LeaseState::None };
         };
-        let place = |name: &NodeId| (0..cluster.len()).find(|at| cluster.name(*at) == name);
+        let index_of = |name: &NodeId| (0..cluster.len()).find(|at| cluster.name(*at) == name);
         let (now, role) = (cluster.now(), node.role());
         let waits = role == Role::Follower && node.deadline() != Time::NEVER;
         Member {
             role: Some(role),
             term: node.term().0,
-            vote: node.hard_state().voted_for.as_ref().and_then(place),
-            leader: node.leader().and_then(place),
+            vote: node.hard_state().voted_for.as_ref().and_then(index_of),
+            leader: node.leader().and_then(index_of),
             timer: waits.then(|| node.deadline().since(now)),
-            bond: Bond::of(node, now, place),
+            lease: LeaseState::of(node, now, index_of),
         }
     }
 
@@ -87,34 +87,34 @@ impl Member {
     }
 }
 
-impl Bond {
-    fn of(node: &Node, now: Time, place: impl Fn(&NodeId) -> Option<usize>) -> Bond {
+impl LeaseState {
+    fn of(node: &Node, now: Time, index_of: impl Fn(&NodeId) -> Option<usize>) -> LeaseState {
         if let Some(lease) = node.lease() {
             return match lease.committed_at == Time::NEVER {
-                _ if lease.revoked => Bond::GivenUp,
-                true => Bond::Unconfirmed,
-                false if lease.begin() > now => Bond::Former(lease.begin().since(now)),
-                false => Bond::Alone(lease.end.since(now)),
+                _ if lease.revoked => LeaseState::Released,
+                true => LeaseState::Unconfirmed,
+                false if lease.begin() > now => LeaseState::Waiting(lease.begin().since(now)),
+                false => LeaseState::Exclusive(lease.end.since(now)),
             };
         }
         let promises = node.promises();
         let quarantine = promises.quarantine(now);
         if !quarantine.is_zero() {
-            return Bond::Quarantine(quarantine);
+            return LeaseState::Quarantine(quarantine);
         }
         let promise = promises.current().filter(|promise| promise.until > now);
         let bound = promise.and_then(|promise| {
-            Some(Bond::Promise(place(&promise.to.node)?, promise.until.since(now)))
+            Some(LeaseState::Granted(index_of(&promise.to.node)?, promise.until.since(now)))
         });
-        bound.unwrap_or(Bond::None)
+        bound.unwrap_or(LeaseState::None)
     }
 }
 
-impl Moment {
+impl Snapshot {
     /// Before there is anybody.
-    pub(super) fn at(at: Time) -> Moment {
+    pub(super) fn at(at: Time) -> Snapshot {
         let (cuts, newest) = (Rc::default(), Rc::default());
-        Moment { at, members: Vec::new(), cuts, newest, won: None }
+        Snapshot { at, members: Vec::new(), cuts, newest, won: None }
     }
 
     /// The leader of the newest term that has one. An older one may not know of it yet.
@@ -140,8 +140,8 @@ impl Moment {
     }
 
     /// Why it does, or why nobody does.
-    pub(super) fn why(&self, names: &[String]) -> String {
-        let Some(leader) = self.leader() else { return self.why_nobody(names) };
+    pub(super) fn explanation(&self, names: &[String]) -> String {
+        let Some(leader) = self.leader() else { return self.explain_no_leader(names) };
         let former = self.members.iter().enumerate().find(|(at, one)| one.leads() && *at != leader);
         if let Some((at, former)) = former {
             let name = names.get(at).map_or("", String::as_str);
@@ -160,13 +160,13 @@ impl Moment {
         Some((won, won.campaign()?))
     }
 
-    fn why_nobody(&self, names: &[String]) -> String {
+    fn explain_no_leader(&self, names: &[String]) -> String {
         let (all, needed) = (self.members.len(), self.members.len() / 2 + 1);
         let running = self.members.iter().filter(|member| member.role.is_some()).count();
         if running < needed {
             return format!("An election needs {needed} of {all} members. Running: {running}.");
         }
-        if (0..all).all(|at| self.reached(at) < needed) {
+        if (0..all).all(|at| self.reachable_count(at) < needed) {
             return format!(
                 "No member reaches {needed} of {all}, itself included: heal the network."
             );
@@ -177,16 +177,16 @@ impl Moment {
             found.map(|(_, name)| name.as_str()).collect::<Vec<_>>()
         };
         let verb = |names: &[&str]| if names.len() == 1 { "asks" } else { "ask" };
-        let (stand, ask) = (of_role(Role::Candidate), of_role(Role::PreCandidate));
-        if !stand.is_empty() {
+        let (candidates, pre_voting) = (of_role(Role::Candidate), of_role(Role::PreCandidate));
+        if !candidates.is_empty() {
             return format!(
                 "{} {} for votes: {needed} of {all} are needed.",
-                listed(&stand),
-                verb(&stand)
+                join_names(&candidates),
+                verb(&candidates)
             );
         }
-        if !ask.is_empty() {
-            return format!("{} {} for pre-votes.", listed(&ask), verb(&ask));
+        if !pre_voting.is_empty() {
+            return format!("{} {} for pre-votes.", join_names(&pre_voting), verb(&pre_voting));
         }
         let timers = self.members.iter().zip(names);
         let next = timers.filter_map(|(member, name)| Some((member.timer?, name))).min();
@@ -194,7 +194,7 @@ impl Moment {
             Some((left, name)) => {
                 format!(
                     "{name} campaigns in {}, unless it hears from a leader first.",
-                    ms(left).trim()
+                    format_ms(left).trim()
                 )
             }
             None => "The members are connecting to each other.".to_owned(),
@@ -202,7 +202,7 @@ impl Moment {
     }
 
     /// How many members hear this one and are heard by it, itself included.
-    fn reached(&self, at: usize) -> usize {
+    fn reachable_count(&self, at: usize) -> usize {
         let runs = |at: usize| self.members.get(at).is_some_and(|member| member.role.is_some());
         let open = |other: usize| {
             !self.cuts.contains(&(at, other)) && !self.cuts.contains(&(other, at)) && runs(other)
@@ -231,11 +231,11 @@ impl Moment {
         let side = |at: usize| all.clone().filter(|to| !is_cut(at, *to)).collect::<Vec<_>>();
         let sides: BTreeSet<Vec<usize>> = all.clone().map(side).collect();
         let members: usize = sides.iter().map(Vec::len).sum();
-        let told = |side: &Vec<usize>| {
+        let side_text = |side: &Vec<usize>| {
             let names = side.iter().filter_map(|at| names.get(*at));
             names.map(String::as_str).collect::<Vec<_>>().join(" ")
         };
-        (members == self.members.len()).then(|| sides.iter().map(told).collect())
+        (members == self.members.len()).then(|| sides.iter().map(side_text).collect())
     }
 }
 
@@ -245,15 +245,15 @@ fn elected_by(won: &ElectionSummary, campaign: &Campaign) -> String {
     let mut voters = vec![won.candidate.as_str()];
     voters.extend(granted(round));
     let (count, all) = (voters.len(), round.voters);
-    format!("Elected by {} ({count} of {all} votes): {}.", listed(&voters), cause(campaign))
+    format!("Elected by {} ({count} of {all} votes): {}.", join_names(&voters), cause(campaign))
 }
 
 /// Who granted, but for the candidate itself.
 fn granted(round: &Round) -> impl Iterator<Item = &str> {
-    let granted = round.requests.iter().filter(|question| {
-        matches!(&question.answer, Answered::Reply { verdict: Verdict::Granted, .. })
+    let granted = round.requests.iter().filter(|request| {
+        matches!(&request.answer, Answered::Reply { verdict: Verdict::Granted, .. })
     });
-    granted.map(|question| question.to.as_str())
+    granted.map(|request| request.to.as_str())
 }
 
 /// Why it campaigned.

@@ -12,14 +12,14 @@ use ratatui::crossterm::event::KeyCode;
 use ratatui::text::Line;
 
 use super::super::Verdict;
-use super::card::card;
 use super::draw::panel_width;
+use super::election_table::election_table;
 use super::export::export;
 use super::lanes::Lanes;
-use super::moment::{Bond, Member, Moment};
-use super::simulated::{STEP, Simulated};
-use super::text::{fit, gauge, ms};
-use super::{Panel, Scene, View, number, terminal};
+use super::sim_cluster::{STEP, SimCluster};
+use super::snapshot::{LeaseState, Member, Snapshot};
+use super::text::{ellipsize, format_ms, gauge};
+use super::{Panel, Scene, View, member_index, terminal};
 
 const KEYS: &[(&str, &str)] = &[
     ("↑ ↓", "select"),
@@ -56,12 +56,13 @@ for a while. Grants from a majority give the leader an exclusive lease.
 
 Try: press k on the leader. Then press p, and isolate the new leader.";
 
-const SPLIT: &str = "Split vote: each voted for itself. Space resumes; random timeouts decide.";
+const SPLIT_MESSAGE: &str =
+    "Split vote: each voted for itself. Space resumes; random timeouts decide.";
 
 /// How far an arrow goes back.
-const STRIDE: usize = 5;
+const REWIND_STEP: usize = 5;
 /// How much virtual time a column of the lanes is.
-const COLUMN: Duration = Duration::from_millis(25);
+const COLUMN_TIME: Duration = Duration::from_millis(25);
 /// How many lines of the log are made ready.
 const LOG_MAX: usize = 100;
 
@@ -87,26 +88,26 @@ fn parse_speed(text: &str) -> Result<f64, String> {
 }
 
 pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verdict> {
-    if !terminal::is_there() {
+    if !terminal::is_available() {
         let reason = "this screen needs a terminal. `cargo run --example watch` prints an election without one";
-        return super::super::unusable(out, reason);
+        return super::super::reject_input(out, reason);
     }
     let nodes = usize::try_from(arguments.nodes).unwrap_or(1);
-    let cluster = match Simulated::new(nodes, arguments.seed) {
+    let cluster = match SimCluster::new(nodes, arguments.seed) {
         Ok(cluster) => cluster,
-        Err(error) => return super::super::unusable(out, &error.to_string()),
+        Err(error) => return super::super::reject_input(out, &error.to_string()),
     };
-    let mut play = Play::new(cluster, arguments.speed, PathBuf::from("."));
-    terminal::show(&mut play)?;
-    for page in &play.pages {
+    let mut view = SimView::new(cluster, arguments.speed, PathBuf::from("."));
+    terminal::show(&mut view)?;
+    for page in &view.pages {
         writeln!(out, "{}", page.display())?;
     }
-    Ok(Verdict::Held)
+    Ok(Verdict::Success)
 }
 
 /// What a key needs to know before it does something.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Question {
+enum Prompt {
     /// Who is on the side of the chosen member?
     Sides(BTreeSet<usize>),
     /// Whom does the chosen member not reach?
@@ -115,37 +116,38 @@ enum Question {
 
 /// The screen of a simulated cluster.
 #[derive(Debug)]
-struct Play {
-    cluster: Simulated,
+struct SimView {
+    cluster: SimCluster,
     speed: f64,
     /// Virtual time that is due.
-    owed: Duration,
+    pending_time: Duration,
     is_paused: bool,
     /// Whether time is to stop as soon as a vote is split.
     awaits_split: bool,
     /// How many moments before the newest one is shown.
-    back: usize,
-    chosen: usize,
-    question: Option<Question>,
-    said: String,
+    rewind: usize,
+    selected: usize,
+    prompt: Option<Prompt>,
+    message: String,
     shows_help: bool,
     began: SystemTime,
     directory: PathBuf,
     pages: Vec<PathBuf>,
 }
 
-impl Play {
-    fn new(cluster: Simulated, speed: f64, directory: PathBuf) -> Play {
-        Play {
+impl SimView {
+    fn new(cluster: SimCluster, speed: f64, directory: PathBuf) -> SimView {
+        SimView {
             cluster,
             speed,
-            owed: Duration::ZERO,
+            pending_time: Duration::ZERO,
             is_paused: false,
             awaits_split: false,
-            back: 0,
-            chosen: 0,
-            question: None,
-            said: "Press k to kill a member, p to partition the network, or ? for help.".to_owned(),
+            rewind: 0,
+            selected: 0,
+            prompt: None,
+            message: "Press k to kill a member, p to partition the network, or ? for help."
+                .to_owned(),
             shows_help: false,
             began: SystemTime::now(),
             directory,
@@ -154,152 +156,152 @@ impl Play {
     }
 
     /// What a key does to the cluster, which is shown as it is now.
-    fn act(&mut self, act: impl FnOnce(&mut Simulated, usize) -> String) {
-        self.back = 0;
-        self.said = act(&mut self.cluster, self.chosen);
+    fn apply(&mut self, apply: impl FnOnce(&mut SimCluster, usize) -> String) {
+        self.rewind = 0;
+        self.message = apply(&mut self.cluster, self.selected);
         if self.is_paused {
-            self.said += " Space resumes.";
+            self.message += " Space resumes.";
         }
     }
 
-    fn look(&mut self, back: usize) {
+    fn rewind_to(&mut self, rewind: usize) {
         self.is_paused = true;
-        self.back = back.min(self.cluster.back_max());
-        self.said = "Space returns to the present and resumes.".to_owned();
+        self.rewind = rewind.min(self.cluster.rewind_max());
+        self.message = "Space returns to the present and resumes.".to_owned();
     }
 
-    fn choose(&mut self, at: usize) {
+    fn select(&mut self, at: usize) {
         if at < self.cluster.names.len() {
-            self.chosen = at;
+            self.selected = at;
         }
     }
 
     /// A key while something is asked.
-    fn answer(&mut self, question: Question, key: KeyCode) {
-        let number = number(key).filter(|at| *at < self.cluster.names.len());
-        match (question, key, number) {
-            (Question::Sides(mut side), _, Some(at)) => {
+    fn answer_prompt(&mut self, prompt: Prompt, key: KeyCode) {
+        let member_index = member_index(key).filter(|at| *at < self.cluster.names.len());
+        match (prompt, key, member_index) {
+            (Prompt::Sides(mut side), _, Some(at)) => {
                 if !side.remove(&at) {
                     side.insert(at);
                 }
-                self.question = Some(Question::Sides(side));
+                self.prompt = Some(Prompt::Sides(side));
             }
-            (Question::Sides(side), KeyCode::Enter, _) => {
-                self.act(|cluster, _| cluster.part(&side));
+            (Prompt::Sides(side), KeyCode::Enter, _) => {
+                self.apply(|cluster, _| cluster.partition(&side));
             }
-            (Question::Target, _, Some(to)) if to != self.chosen => {
-                self.act(|cluster, from| cluster.cut(from, to));
+            (Prompt::Target, _, Some(to)) if to != self.selected => {
+                self.apply(|cluster, from| cluster.cut(from, to));
             }
-            (_, KeyCode::Esc | KeyCode::Char('q'), _) => self.said.clear(),
-            (question, ..) => self.question = Some(question),
+            (_, KeyCode::Esc | KeyCode::Char('q'), _) => self.message.clear(),
+            (prompt, ..) => self.prompt = Some(prompt),
         }
     }
 
-    fn asked(&self, question: &Question) -> String {
-        let chosen = self.cluster.listed(&[self.chosen]);
-        match question {
-            Question::Sides(side) => {
+    fn prompt_text(&self, prompt: &Prompt) -> String {
+        let selected = self.cluster.join_names(&[self.selected]);
+        match prompt {
+            Prompt::Sides(side) => {
                 let (one, other): (Vec<usize>, Vec<usize>) =
                     (0..self.cluster.names.len()).partition(|at| side.contains(at));
                 format!(
                     "Partition {} | {}?  Digits move members, Enter applies, Esc cancels.",
-                    self.cluster.listed(&one),
-                    self.cluster.listed(&other)
+                    self.cluster.join_names(&one),
+                    self.cluster.join_names(&other)
                 )
             }
-            Question::Target => {
-                format!("Drop messages from {chosen} to which member?  Press its number, or Esc.")
+            Prompt::Target => {
+                format!("Drop messages from {selected} to which member?  Press its number, or Esc.")
             }
         }
     }
 
     fn export(&mut self) {
         let written = export(&self.cluster.events, self.began, &self.directory);
-        self.said = match written {
+        self.message = match written {
             Ok(page) => {
                 let page = std::path::absolute(&page).unwrap_or(page);
-                let said = format!("Written: {}", page.display());
+                let message = format!("Written: {}", page.display());
                 self.pages.push(page);
-                said
+                message
             }
             Err(reason) => reason,
         };
     }
 
-    fn log(&self, moment: &Moment, width: usize) -> Panel {
+    fn log(&self, snapshot: &Snapshot, width: usize) -> Panel {
         let names = self.cluster.names.iter().map(|name| name.chars().count());
         let names = names.max().unwrap_or(0);
-        let past = self.cluster.events.iter().rev().filter(|event| event.at <= moment.at);
+        let past = self.cluster.events.iter().rev().filter(|event| event.at <= snapshot.at);
         let shown = past.filter(|event| !event.kind.is_routine()).take(LOG_MAX);
         let line = |event| {
             let line = notation::Line { event, origin: Time(0), width: names }.to_string();
-            Line::from(fit(&line, width))
+            Line::from(ellipsize(&line, width))
         };
         let mut lines: Vec<Line<'static>> = shown.map(line).collect();
         lines.reverse();
-        Panel { title: "Events".to_owned(), lines, least: 0, is_log: true }
+        Panel { title: "Events".to_owned(), lines, min_lines: 0, is_log: true }
     }
 }
 
-impl View for Play {
-    fn pass(&mut self, elapsed: Duration) {
+impl View for SimView {
+    fn advance(&mut self, elapsed: Duration) {
         if self.is_paused || self.shows_help {
             return;
         }
-        self.owed += elapsed.mul_f64(self.speed);
-        while self.owed >= STEP {
-            self.owed -= STEP;
+        self.pending_time += elapsed.mul_f64(self.speed);
+        while self.pending_time >= STEP {
+            self.pending_time -= STEP;
             self.cluster.step();
             if self.awaits_split && self.cluster.is_split() {
                 self.awaits_split = false;
                 self.is_paused = true;
-                self.owed = Duration::ZERO;
-                self.said = SPLIT.to_owned();
+                self.pending_time = Duration::ZERO;
+                self.message = SPLIT_MESSAGE.to_owned();
             }
         }
         if let Some(violation) = self.cluster.violation() {
             self.is_paused = true;
-            self.said = format!("The simulator has found a bug: {violation}");
+            self.message = format!("The simulator has found a bug: {violation}");
         }
     }
 
-    fn press(&mut self, key: KeyCode) -> bool {
+    fn handle_key(&mut self, key: KeyCode) -> bool {
         if self.shows_help {
             self.shows_help = false;
             return false;
         }
-        if let Some(question) = self.question.take() {
-            self.answer(question, key);
+        if let Some(prompt) = self.prompt.take() {
+            self.answer_prompt(prompt, key);
             return false;
         }
-        if let Some(at) = number(key) {
-            self.choose(at);
+        if let Some(at) = member_index(key) {
+            self.select(at);
             return false;
         }
         match key {
             KeyCode::Char('q') | KeyCode::Esc => return true,
-            KeyCode::Char('k') => self.act(Simulated::kill),
-            KeyCode::Char('r') => self.act(Simulated::restart),
-            KeyCode::Char('h') => self.act(|cluster, _| cluster.heal()),
-            KeyCode::Char('t') => self.act(Simulated::transfer),
+            KeyCode::Char('k') => self.apply(SimCluster::kill),
+            KeyCode::Char('r') => self.apply(SimCluster::restart),
+            KeyCode::Char('h') => self.apply(|cluster, _| cluster.heal()),
+            KeyCode::Char('t') => self.apply(SimCluster::transfer),
             KeyCode::Char('s') => {
-                self.act(|cluster, _| cluster.split_vote());
+                self.apply(|cluster, _| cluster.split_vote());
                 self.awaits_split = true;
             }
-            KeyCode::Char('p') => self.question = Some(Question::Sides([self.chosen].into())),
-            KeyCode::Char('o') => self.question = Some(Question::Target),
+            KeyCode::Char('p') => self.prompt = Some(Prompt::Sides([self.selected].into())),
+            KeyCode::Char('o') => self.prompt = Some(Prompt::Target),
             KeyCode::Char('e') => self.export(),
             KeyCode::Char('?') => self.shows_help = true,
             KeyCode::Char(' ') => {
                 self.is_paused = !self.is_paused;
                 self.awaits_split = false;
-                self.back = 0;
-                self.said.clear();
+                self.rewind = 0;
+                self.message.clear();
             }
-            KeyCode::Up => self.choose(self.chosen.saturating_sub(1)),
-            KeyCode::Down => self.choose(self.chosen + 1),
-            KeyCode::Left => self.look(self.back + STRIDE),
-            KeyCode::Right => self.look(self.back.saturating_sub(STRIDE)),
+            KeyCode::Up => self.select(self.selected.saturating_sub(1)),
+            KeyCode::Down => self.select(self.selected + 1),
+            KeyCode::Left => self.rewind_to(self.rewind + REWIND_STEP),
+            KeyCode::Right => self.rewind_to(self.rewind.saturating_sub(REWIND_STEP)),
             _ => {}
         }
         false
@@ -308,45 +310,47 @@ impl View for Play {
     fn scene(&self, width: usize) -> Scene {
         let names = &self.cluster.names;
         let now = self.cluster.now();
-        let empty = Moment::at(now);
-        let moment = self.cluster.moment(self.back).unwrap_or(&empty);
+        let empty = Snapshot::at(now);
+        let snapshot = self.cluster.snapshot(self.rewind).unwrap_or(&empty);
         let columns = width.saturating_sub(Lanes::margin(names) + 2);
-        let unit = u64::try_from(COLUMN.as_nanos()).unwrap_or(u64::MAX);
-        let span = COLUMN * u32::try_from(columns).unwrap_or(u32::MAX);
-        let seen = self.cluster.moments(self.back).take_while(|one| moment.at.since(one.at) < span);
-        let lanes = Lanes::new(names.clone(), seen.map(Moment::sample), moment.at.0, unit, columns);
+        let unit = u64::try_from(COLUMN_TIME.as_nanos()).unwrap_or(u64::MAX);
+        let span = COLUMN_TIME * u32::try_from(columns).unwrap_or(u32::MAX);
+        let past =
+            self.cluster.snapshots(self.rewind).take_while(|one| snapshot.at.since(one.at) < span);
+        let lanes =
+            Lanes::new(names.clone(), past.map(Snapshot::sample), snapshot.at.0, unit, columns);
         let panel = panel_width(width);
-        let rows = names.iter().zip(&moment.members);
-        let said = match &self.question {
-            Some(question) => self.asked(question),
-            None => self.said.clone(),
+        let rows = names.iter().zip(&snapshot.members);
+        let message = match &self.prompt {
+            Some(prompt) => self.prompt_text(prompt),
+            None => self.message.clone(),
         };
         let header = ["member", "role", "term", "vote", "election timer", "lease or lease grant"];
         Scene {
-            about: format!("simulated cluster, {} x real time", self.speed),
-            clock: self.clock(moment),
-            headline: moment.headline(names),
-            is_led: moment.leader().is_some(),
-            why: moment.why(names),
+            subject: format!("simulated cluster, {} x real time", self.speed),
+            clock: self.clock(snapshot),
+            headline: snapshot.headline(names),
+            has_leader: snapshot.leader().is_some(),
+            explanation: snapshot.explanation(names),
             header: header.map(str::to_owned).to_vec(),
             rows: rows.map(|(name, one)| (one.mark(), cells(name, one, names, width))).collect(),
-            chosen: self.chosen,
-            note: moment.network(names),
+            selected: self.selected,
+            note: snapshot.network(names),
             lanes,
-            panels: vec![card(&moment.newest, names, panel), self.log(moment, panel)],
-            said,
-            is_question: self.question.is_some(),
+            panels: vec![election_table(&snapshot.newest, names, panel), self.log(snapshot, panel)],
+            message,
+            is_prompt: self.prompt.is_some(),
             keys: KEYS,
             help: self.shows_help.then_some(HELP),
         }
     }
 }
 
-impl Play {
-    fn clock(&self, moment: &Moment) -> String {
+impl SimView {
+    fn clock(&self, snapshot: &Snapshot) -> String {
         let seconds = |at: Time| format!("{:.3} s", at.since(Time(0)).as_secs_f64());
-        let shown = seconds(moment.at);
-        match (self.back, self.is_paused) {
+        let shown = seconds(snapshot.at);
+        match (self.rewind, self.is_paused) {
             (0, false) => shown,
             (0, true) => format!("paused at {shown}"),
             _ => format!("back at {shown} of {}", seconds(self.cluster.now())),
@@ -363,16 +367,16 @@ fn cells(name: &str, member: &Member, names: &[String], width: usize) -> Vec<Str
         return [name, "down"].map(str::to_owned).to_vec();
     };
     let timer = member.timer.map(|left| gauge(left, timing.election_timeout_max, bar));
-    let bond = match &member.bond {
-        Bond::None => String::new(),
-        Bond::Unconfirmed => "not confirmed yet".to_owned(),
-        Bond::Former(left) => format!("former lease ends in {}", ms(*left).trim()),
-        Bond::Alone(left) => format!("{} exclusive", gauge(*left, timing.promise, bar)),
-        Bond::GivenUp => "released".to_owned(),
-        Bond::Promise(to, left) => {
+    let lease = match &member.lease {
+        LeaseState::None => String::new(),
+        LeaseState::Unconfirmed => "not confirmed yet".to_owned(),
+        LeaseState::Waiting(left) => format!("former lease ends in {}", format_ms(*left).trim()),
+        LeaseState::Exclusive(left) => format!("{} exclusive", gauge(*left, timing.promise, bar)),
+        LeaseState::Released => "released".to_owned(),
+        LeaseState::Granted(to, left) => {
             format!("{} to {}", gauge(*left, timing.promise, bar), name_of(*to))
         }
-        Bond::Quarantine(left) => format!("cannot vote for {}", ms(*left).trim()),
+        LeaseState::Quarantine(left) => format!("cannot vote for {}", format_ms(*left).trim()),
     };
     vec![
         name.to_owned(),
@@ -380,7 +384,7 @@ fn cells(name: &str, member: &Member, names: &[String], width: usize) -> Vec<Str
         member.term.to_string(),
         member.vote.map_or("-", name_of).to_owned(),
         timer.unwrap_or_else(|| "-".to_owned()),
-        bond,
+        lease,
     ]
 }
 

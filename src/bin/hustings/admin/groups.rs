@@ -7,30 +7,30 @@ use hustings::status::Order;
 use hustings::trace::printable;
 use hustings::types::GroupId;
 
-use super::{Failure, Via};
+use super::{AdminClient, CommandError};
 
 /// Prints a line for each group, and returns a summary: an error unless every group is as ordered.
 pub(super) async fn change_all(
-    via: &Via<'_>,
+    client: &AdminClient<'_>,
     order: &Order,
     out: &mut dyn Write,
 ) -> io::Result<Result<String, String>> {
-    let groups = match via.ask(None).await {
+    let groups = match client.fetch_status(None).await {
         Ok(status) if status.groups.is_empty() => vec![status.group],
         Ok(status) => status.groups,
         Err(failure) => return Ok(Err(failure.to_string())),
     };
     let (mut changed, mut unchanged, mut failed) = (Vec::new(), Vec::new(), Vec::new());
     for group in &groups {
-        let (list, said) = match change(via, order, group, out).await? {
+        let (list, outcome) = match change_group(client, order, group, out).await? {
             Ok(_) => (&mut changed, "changed".to_owned()),
-            Err(Failure::Refused { reason, .. }) if is_done_already(&reason) => {
+            Err(CommandError::Refused { reason, .. }) if is_already_applied(&reason) => {
                 (&mut unchanged, format!("not changed: {reason}"))
             }
             Err(failure) => (&mut failed, format!("failed: {failure}")),
         };
         list.push(group.as_str());
-        writeln!(out, "{group}: {}", printable(&said))?;
+        writeln!(out, "{group}: {}", printable(&outcome))?;
     }
     let lists = [("changed", &changed), ("not changed", &unchanged), ("failed", &failed)];
     let lists = lists.iter().filter(|(_, groups)| !groups.is_empty());
@@ -47,39 +47,39 @@ pub(super) async fn change_all(
     })
 }
 
-async fn change(
-    via: &Via<'_>,
+async fn change_group(
+    client: &AdminClient<'_>,
     order: &Order,
     group: &GroupId,
     out: &mut dyn Write,
-) -> io::Result<Result<String, Failure>> {
-    let status = match via.ask(Some(group)).await {
+) -> io::Result<Result<String, CommandError>> {
+    let status = match client.fetch_status(Some(group)).await {
         Ok(status) => status,
         Err(failure) => return Ok(Err(failure)),
     };
-    let leader = match via.leader(&status).await {
+    let leader = match client.leader_address(&status).await {
         Ok(leader) => leader,
         Err(failure) => return Ok(Err(failure)),
     };
     if !matches!(order, Order::RemoveMember { node } if status.leader.as_ref() == Some(node)) {
-        return Ok(via.send(&leader, order, Some(group)).await);
+        return Ok(client.send(&leader, order, Some(group)).await);
     }
     // A leader that reports no work state is of release b7a8ccd, and knows only the plain transfer.
-    let at_leader = Via { address: &leader, ..*via };
-    let hand_over = match at_leader.ask(Some(group)).await {
+    let at_leader = AdminClient { address: &leader, ..*client };
+    let hand_over = match at_leader.fetch_status(Some(group)).await {
         Ok(status) if status.work.is_some() => Order::HandOverForRemoval,
         Ok(_) => Order::Transfer { to: None },
         Err(failure) => return Ok(Err(failure)),
     };
-    match via.send(&leader, &hand_over, Some(group)).await {
+    match client.send(&leader, &hand_over, Some(group)).await {
         Ok(done) => writeln!(out, "{group}: handed over, {}", printable(&done))?,
         Err(failure) => return Ok(Err(failure)),
     }
     // The former leader has heard its successor; the member that was asked first may not have yet.
-    Ok(at_leader.give(order, Some(group)).await)
+    Ok(at_leader.execute(order, Some(group)).await)
 }
 
-fn is_done_already(reason: &str) -> bool {
+fn is_already_applied(reason: &str) -> bool {
     let refusals = [MembershipRefused::AlreadyMember, MembershipRefused::NotAMember];
     refusals.iter().any(|refusal| refusal.to_string() == reason)
 }
