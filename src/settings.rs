@@ -84,9 +84,9 @@ pub struct Settings {
     pub fastest_heartbeat: Option<Duration>,
     /// Overrides individual protocol timeouts.
     pub timing: TimingSettings,
-    /// When work starts.
+    /// The stage of leadership at which work starts.
     pub start_when: Option<StartWhen>,
-    /// How long work may take to end at a handover.
+    /// The time that work may take to stop at a handover.
     pub drain_limit: Option<Duration>,
     /// Work that shows no progress for this long is stopped and handed over.
     pub work_timeout: Option<Duration>,
@@ -129,7 +129,7 @@ pub struct StatefulSetSettings {
     pub port: Option<u16>,
     /// The set's `ordinals.start`.
     pub first_ordinal: Option<u32>,
-    /// How long a pod that joined later may be silent until the leader removes it.
+    /// The time that a pod which joined later may be silent before the leader removes it.
     pub remove_after: Option<Duration>,
 }
 
@@ -141,7 +141,8 @@ pub struct TimingSettings {
     pub election_timeout_min: Option<Duration>,
     /// The longest election timeout.
     pub election_timeout_max: Option<Duration>,
-    /// How long a follower refuses other candidates after a heartbeat.
+    /// The length of a lease grant: the time after a heartbeat in which a follower refuses other
+    /// candidates.
     pub promise: Option<Duration>,
     /// The longest lease grant that a leader may ask for.
     pub promise_max: Option<Duration>,
@@ -153,7 +154,7 @@ pub struct TimingSettings {
     pub drift_ppm: Option<u32>,
 }
 
-/// Where each key was read. It serves errors only, and takes no part in comparisons.
+/// The source of each key. Used only in errors, and ignored in comparisons.
 #[derive(Clone, Default)]
 struct Origins(BTreeMap<&'static str, Origin>);
 
@@ -219,7 +220,7 @@ impl Settings {
         Ok(())
     }
 
-    /// Whether a key has another value than its default.
+    /// Whether `key` is set.
     fn has(&self, key: &str) -> bool {
         Key::named(key).and_then(|key| (key.write)(self)).is_some()
     }
@@ -237,7 +238,7 @@ impl Settings {
         SettingsError::new(key, self.source_of(key), problem.into())
     }
 
-    /// A key with its source, for an error about another key.
+    /// Formats `key (source)`, for an error about another key.
     fn cite(&self, key: &str) -> String {
         format!("{key} ({})", self.source_of(key))
     }

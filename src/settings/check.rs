@@ -31,7 +31,7 @@ const EXCLUSIVE: &[(&str, &str, &str)] = &[
     ("insecure", "tls", "with TLS no plaintext member is accepted"),
 ];
 
-/// A key, and the one without which it has no effect.
+/// Pairs of a key and the key that it requires.
 const DEPENDENCIES: &[(&str, &str)] = &[
     ("operators", "tls"),
     ("local_admin", "insecure"),
@@ -43,7 +43,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("statefulset.remove_after", "statefulset.service"),
 ];
 
-/// Who this member is, with the defaults filled in.
+/// This member's identity and addresses, with the defaults filled in.
 pub(super) struct Member {
     pub(super) cluster: String,
     pub(super) id: String,

@@ -1,5 +1,5 @@
-//! `Deserialize` and `Serialize`. An error is raised while its key is read, so that the format can
-//! add the line.
+//! `Deserialize` and `Serialize` for [`Settings`]. Errors are raised while their key is read, so
+//! that the format can add the line number.
 
 use std::fmt;
 
@@ -99,7 +99,7 @@ impl<'de> DeserializeSeed<'de> for NameIn<'_> {
     }
 }
 
-/// The format knows the source better.
+/// Omits the source, since the format adds a more precise position.
 fn de_error<E: Error>(error: &SettingsError) -> E {
     E::custom(error.without_source())
 }

@@ -1,4 +1,4 @@
-//! The variables `HUSTINGS_*`.
+//! Reads settings from the `HUSTINGS_*` environment variables.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -7,9 +7,9 @@ use super::{Key, Settings, SettingsError, Source};
 
 const PREFIX: &str = "HUSTINGS_";
 
-/// What `hustings run` gives its child, beside `NODE` and `CLUSTER`.
+/// The variables that `hustings run` sets for its child, besides `NODE` and `CLUSTER`.
 const RUN_VARIABLES: &[&str] = &["ALIVE_FILE", "FENCE", "SOCKET", "TERM"];
-/// What steers this crate's own tests and benchmarks, beside `TEST_*` and `OPERATOR=1`.
+/// The variables of this crate's tests and benchmarks, besides `TEST_*` and `OPERATOR=1`.
 const TEST_VARIABLES: &[&str] = &[
     "BIAS",
     "FAULTS",
@@ -91,7 +91,7 @@ impl Settings {
     }
 }
 
-/// Removes what env files leave: `docker run --env-file` keeps quotes and a carriage return.
+/// `docker run --env-file` leaves quotes and a carriage return in a value.
 fn trim_and_unquote(text: &str) -> &str {
     let text = text.trim();
     let unquoted = |quote| text.strip_prefix(quote)?.strip_suffix(quote);
@@ -106,7 +106,7 @@ fn is_foreign(name: &str, value: &OsStr) -> bool {
     RUN_VARIABLES.contains(&name) || is_of_tests || is_service_link(name, value)
 }
 
-/// Kubernetes sets these in every pod for a Service called `hustings` or `hustings-*`.
+/// Whether Kubernetes set this variable for a Service called `hustings` or `hustings-*`.
 fn is_service_link(name: &str, value: &OsStr) -> bool {
     let words: Vec<&str> = name.split('_').collect();
     let is_link = |pair: &[&str]| match pair {

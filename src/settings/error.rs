@@ -5,15 +5,15 @@ use std::path::PathBuf;
 
 use super::Key;
 
-/// Where a setting came from.
+/// The source of a setting's value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Source {
-    /// Nowhere: it is missing.
+    /// The setting is not set.
     Unset,
     /// The application assigned the field.
     Code,
-    /// It was deserialized. [`Settings::in_file`](super::Settings::in_file) names the file.
+    /// The value was deserialized. [`Settings::in_file`](super::Settings::in_file) names the file.
     Configuration,
     /// A configuration file.
     File {
@@ -34,7 +34,7 @@ pub enum Source {
 pub struct SettingsError {
     key: String,
     origin: Source,
-    /// What is wrong, and what to do.
+    /// The problem and its remedy.
     text: String,
 }
 
@@ -45,7 +45,7 @@ impl SettingsError {
         &self.key
     }
 
-    /// Where its value came from.
+    /// The source of the key's value.
     #[must_use]
     pub fn origin(&self) -> &Source {
         &self.origin
@@ -80,7 +80,7 @@ impl SettingsError {
         self.advise(&format!("Or, {purpose}, set"), key, value)
     }
 
-    /// Adds a remedy: the words, and a setting in the syntax of this error's source.
+    /// Appends `remedy`, followed by a setting in the syntax of this error's source.
     pub(super) fn advise(mut self, remedy: &str, key: &str, value: &str) -> SettingsError {
         if let Some(key) = Key::named(key) {
             self.text += &format!(". {remedy} {}", self.origin.setting(key, value));
@@ -102,7 +102,7 @@ impl Source {
         }
     }
 
-    /// How this source sets the key to the value.
+    /// Formats `key = value` in the syntax of this source.
     fn setting(&self, key: &Key, value: &str) -> String {
         let in_file = match value {
             _ if key.is_list() => format!("{} = {:?}", key.name, Vec::from_iter(value.split(','))),

@@ -1,4 +1,4 @@
-//! Checks the settings against this machine's files. Nothing is written.
+//! Checks the data directory and the journal's path. Nothing is written.
 
 use std::path::Path;
 
@@ -48,7 +48,7 @@ impl Settings {
         lists_others && record.is_some_and(|record| record.members.len() == 1)
     }
 
-    /// A state in the data directory. The start reports files that cannot be read.
+    /// Reads the first state in the data directory. The elector's start reports read errors.
     fn stored(&self) -> Option<Slot> {
         recovery::read(self.data.as_ref()?).ok()?.states.into_iter().next()
     }

@@ -13,7 +13,7 @@ pub struct Key {
     pub example: &'static str,
     /// The default, in words.
     pub default: &'static str,
-    /// What it does, in one line.
+    /// A one-line description.
     pub meaning: &'static str,
     pub(super) read: fn(&mut Settings, &Value) -> Result<(), String>,
     pub(super) write: fn(&Settings) -> Option<serde_json::Value>,
@@ -112,26 +112,27 @@ const GUESSES: &[(&str, &[&str])] = &[
 ];
 
 impl Key {
-    /// Every key.
+    /// Returns all keys of [`Settings`].
     #[must_use]
     pub fn all() -> &'static [Key] {
         KEYS
     }
 
-    /// Its environment variable: `HUSTINGS_TIMING_PROMISE`.
+    /// Returns the key's environment variable, such as `HUSTINGS_TIMING_PROMISE`.
     #[must_use]
     pub fn variable(&self) -> String {
         format!("HUSTINGS_{}", normalize(self.name).to_ascii_uppercase())
     }
 
-    /// Its flag in `hustings run`: `--timing-promise`. That of a list is singular, and is repeated.
+    /// Returns the key's flag in `hustings run`, such as `--timing-promise`. The flag of a list is
+    /// singular, and is repeated for each item.
     #[must_use]
     pub fn flag(&self) -> String {
         let name = if self.is_list() { self.name.trim_end_matches('s') } else { self.name };
         format!("--{}", name.replace(['.', '_'], "-"))
     }
 
-    /// Whether its value is a list.
+    /// Whether the key's value is a list.
     #[must_use]
     pub fn is_list(&self) -> bool {
         matches!(self.name, "peers" | "operators")
@@ -168,7 +169,7 @@ impl Key {
     }
 }
 
-/// From 0 to 1. A name that starts with the other, as `listen_address` does, is close to it.
+/// Scores from 0 to 1. A name that extends the other, like `listen_address`, scores at least 0.7.
 fn similarity(written: &str, name: &str) -> f64 {
     let edits = strsim::normalized_damerau_levenshtein(written, name);
     let extends = |long: &str, short| long.strip_prefix(short).is_some_and(|s| s.starts_with('_'));

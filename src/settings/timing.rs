@@ -6,7 +6,7 @@ use super::value::format_duration;
 use super::{Key, Settings, SettingsError, Source, TOLERATE_PAUSES, TimingSettings};
 use crate::config::{ConfigError, Timing};
 
-/// Who sets one of these chooses the length of the lease, so that the default tolerance is off.
+/// The keys that determine the lease length. Setting one turns off the default tolerance.
 const LEASE_KEYS: [&str; 5] = [
     "heartbeat",
     "fastest_heartbeat",
@@ -15,7 +15,7 @@ const LEASE_KEYS: [&str; 5] = [
     "timing.promise",
 ];
 
-/// The values that an error tries after the key's example, to name one that works.
+/// The values that an error tries after the key's example, to suggest a valid one.
 const CANDIDATES: &str = "10ms 20ms 50ms 100ms 200ms 500ms 1s 2s 3s 5s 10s 30s 1m 5m 30m off";
 
 impl Settings {
@@ -81,7 +81,7 @@ impl Settings {
 }
 
 impl TimingSettings {
-    /// Times that are not set follow those that are, so that one line is enough.
+    /// Overrides `base`. Unset timeouts are derived from the set ones, so that one key is enough.
     fn applied_to(&self, base: &Timing) -> Timing {
         let min = self.election_timeout_min.or(self.promise);
         let min = min.or(self.election_timeout_max.map(|max| max / 2));
@@ -100,7 +100,7 @@ impl TimingSettings {
     }
 }
 
-/// The time that is most likely wrong, and the problem without the builder's remedy.
+/// Returns the field that is most likely wrong, and the problem without the builder's remedy.
 fn diagnosis(error: &ConfigError) -> (&'static str, String) {
     match error {
         ConfigError::Clash { smaller: (small, low), larger: (large, high), .. } => {

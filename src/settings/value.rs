@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 
 use crate::elector::StartWhen;
 
-/// A longer duration is a wrong unit: `5M` is five months.
+/// A longer duration is most likely a wrong unit: `5M` is five months.
 const DURATION_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// A value of any format. Integers and booleans are kept as text.
@@ -24,10 +24,10 @@ pub(super) enum Value {
 
 /// The type of a field of the settings.
 pub(super) trait Field: Sized {
-    /// The error says what is wrong with the value.
+    /// Parses a value. The error says what is wrong with it.
     fn read(value: &Value) -> Result<Self, String>;
 
-    /// `None` for the default.
+    /// Returns the value as JSON, or `None` if it is unset.
     fn write(&self) -> Option<Json>;
 }
 
@@ -69,7 +69,7 @@ pub(super) fn unexpanded_syntax(text: &str) -> Option<String> {
     Some(format!("{} {problem}", quoted(text)))
 }
 
-/// A duration as the settings accept it: `1m30s`.
+/// Formats a duration in the syntax of the settings: `1m30s`.
 pub(super) fn format_duration(duration: Duration) -> String {
     humantime::format_duration(duration).to_string().replace(' ', "")
 }

@@ -1,4 +1,4 @@
-//! What operators have members do.
+//! The admin commands `transfer`, `resign`, `campaign`, `add-member` and `remove-member`.
 
 mod groups;
 
@@ -18,7 +18,7 @@ use super::Verdict;
 use super::output::stderr;
 use super::survey::{ConnectionArgs, check_identity};
 
-/// For how long an order may take beyond the timeout of a call: work must end first.
+/// Added to the call timeout, because the leader's work must stop first.
 const WORK_STOP_MAX: Duration = Duration::from_secs(55);
 
 /// An order, and where to begin.
@@ -118,17 +118,16 @@ pub(crate) async fn run(command: Command, out: &mut dyn Write) -> io::Result<Ver
     }
 }
 
-/// The member through which orders are given.
+/// Sends admin commands through the member at `address`.
 pub(crate) struct AdminClient<'a> {
     pub(crate) address: &'a str,
     pub(crate) security: &'a Security,
     pub(crate) timeout: Duration,
 }
 
-/// Why an order was not carried out, or may not have been.
+/// An admin command failed, or its outcome is unknown.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CommandError {
-    /// It was not sent.
     #[error("{0}")]
     NotSent(String),
     #[error("{address}: {reason}")]
@@ -140,10 +139,7 @@ pub(crate) enum CommandError {
 }
 
 impl AdminClient<'_> {
-    /// Has it carried out by this member, or by the leader that it knows. Returns what was done.
-    ///
-    /// # Errors
-    /// Why it was not.
+    /// Sends `order` to this member, or to its leader if needed. Returns the reply's text.
     pub(crate) async fn execute(
         &self,
         order: &Order,
@@ -153,7 +149,7 @@ impl AdminClient<'_> {
             return self.send(self.address, order, group).await;
         }
         let status = self.fetch_status(group).await?;
-        // Named, since the leader may start its groups in another order.
+        // Name the group, since the leader's first group may be a different one.
         self.send(&self.leader_address(&status).await?, order, Some(&status.group)).await
     }
 
@@ -180,7 +176,7 @@ impl AdminClient<'_> {
         })
     }
 
-    /// The address of the leader, by that status of this member, once the leader has answered there.
+    /// Returns the address of the leader that `status` names, after checking that it replies there.
     async fn leader_address(&self, status: &Status) -> Result<String, CommandError> {
         let queried = &status.node;
         let Some(leader) = &status.leader else {
@@ -204,7 +200,7 @@ impl AdminClient<'_> {
                 self.address
             ))
         })?;
-        // It may have handed over meanwhile. Terms rise, so this ends.
+        // Follow a handover that happened meanwhile. Terms rise, so the recursion ends.
         match answer {
             Ok(newer) if newer.term > status.term && newer.leader.is_some() => {
                 Box::pin(AdminClient { address: &address, ..*self }.leader_address(&newer)).await

@@ -1,4 +1,4 @@
-//! What agents did: `hustings request`, `costs` and `graph`.
+//! `hustings request`, `costs` and `graph`: reports on the spans of agents.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -127,14 +127,14 @@ fn select(
     let Some(id) = trace else {
         return newest(&|request| task.is_none_or(|task| request.task.as_deref() == Some(task)));
     };
-    // The trace of a repeated submission stands for the task that ran.
+    // A repeated submission has a trace of its own: select the request that ran its task.
     let in_trace = acts.iter().filter(|act| act.trace == id);
     let tasks: BTreeSet<_> = in_trace.filter_map(|act| act.task.as_ref()).collect();
     newest(&|request| request.acts.iter().any(|act| matches_trace_id(act, id)))
         .or_else(|| newest(&|request| request.task.as_ref().is_some_and(|it| tasks.contains(it))))
 }
 
-/// Says what is missing, what is there, and what would be read.
+/// Formats an error with what was wanted, what the input has, and the supported conventions.
 fn not_found(wanted: &str, acts: &[Act]) -> String {
     let agents = acts.iter().filter(|act| matches!(act.kind, Kind::Worked | Kind::Asked)).count();
     let found = [(agents, "agent span"), (acts.len() - agents, "task span")];
@@ -146,11 +146,10 @@ fn pluralize(count: u64, what: &str) -> String {
     format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }
 
-/// Some calls together.
 #[derive(Debug, Default)]
 struct CallTotals {
     cost: Cost,
-    /// How many of them are model calls whose tokens are unknown.
+    /// The number of model calls whose token usage is unknown.
     without_usage: u64,
 }
 
@@ -183,7 +182,7 @@ impl CallTotals {
     }
 }
 
-/// A sum for each name, and the sum of all.
+/// Returns the totals for each agent, model or leader, and the grand total.
 fn totals_by(acts: &[Act], by: GroupBy) -> (BTreeMap<Option<Name>, CallTotals>, CallTotals) {
     let key = |row: &Row| match by {
         GroupBy::Agent => row.agent.clone(),

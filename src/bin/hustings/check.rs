@@ -1,4 +1,4 @@
-//! `hustings check` and `hustings who`.
+//! `hustings check` verifies the safety rules, and `hustings who` counts the votes of a term.
 
 use std::io::{self, Write};
 

@@ -1,4 +1,4 @@
-//! `hustings disk`.
+//! `hustings disk`: shows a data directory, or recovers a cluster from one surviving disk.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -101,7 +101,6 @@ impl From<io::Error> for Failure {
     }
 }
 
-/// A directory without a state belongs to no member.
 fn read_states(directory: &Path) -> Result<Contents, StorageError> {
     let contents = read(directory)?;
     if contents.states.is_empty() {
@@ -258,7 +257,6 @@ fn recover_json(arguments: &Recover, plan: Plan, out: &mut dyn Write) -> Result<
     Ok(if arguments.yes { Verdict::Success } else { Verdict::Failed })
 }
 
-/// The members that a recovery removes.
 fn removed_members(slot: &Slot) -> Vec<&str> {
     let members = slot.state.record.iter().flat_map(|record| &record.members);
     members.filter(|it| it.node != slot.owner.node).map(|it| it.node.as_str()).collect()

@@ -1,4 +1,4 @@
-//! `hustings drain` and `undrain`.
+//! `hustings drain` and `undrain`: keep work off a member, or allow it again.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::Verdict;
 use crate::output::stderr;
 use crate::survey::ConnectionArgs;
 
-/// How long a drain may take beyond the timeout of a call. The member answers within its drain limit.
+/// Added to the call timeout. The member itself replies within its drain limit.
 const DRAIN_MAX: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug, Subcommand)]
@@ -82,7 +82,7 @@ impl Target {
         })
     }
 
-    /// The address at which the member answers.
+    /// Returns the address of the member to drain, after checking that this member replies there.
     async fn resolve_address(&self, security: &Security) -> Result<String, String> {
         let ask = async |address| status::ask(address, None, security, self.reach.timeout()).await;
         let first =
@@ -102,7 +102,7 @@ impl Target {
         let Some(address) = &known.address else {
             return Err(format!("{} does not know the address of {member}. {remedy}", first.node));
         };
-        // From behind a forwarded port, that address may lead anywhere.
+        // Behind a forwarded port, the listed address may reach a different process.
         match ask(address).await {
             Ok(reply) if (&reply.cluster, &reply.node) == (&first.cluster, member) => {
                 Ok(address.clone())

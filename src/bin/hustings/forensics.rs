@@ -1,4 +1,5 @@
-//! What answers a person from exported traces: `hustings explain`, `why`, `terms`, `state`, `stats`.
+//! Incident reports from journals and traces: `hustings explain`, `why`, `terms`, `merge`, `state`
+//! and `stats`.
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -90,10 +91,10 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
     }
 }
 
-/// Reads everything, or says why nothing can be told.
 fn read_lean_histories(input: &Input, around: Option<u128>) -> Result<Vec<History>, String> {
     let mut histories = Histories::lean();
-    // Jaeger gives these only with all heartbeats, and the answer must not depend on the source.
+    // Jaeger returns gaps only along with all heartbeats, and a report must not depend on its
+    // source.
     input.records(around, &mut |record| match record.fact {
         hustings::trace::Fact::HeartbeatGap { .. } => {}
         _ => histories.add(record),
@@ -142,7 +143,7 @@ fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Resu
         explain_each(&histories, wanted)
     });
     let mut explained = explained.map_err(io::Error::other)?;
-    // The newest stands last, where a terminal leaves the eye.
+    // Print the newest incident last, next to the shell prompt.
     explained.sort_by_key(|review| review.explanation.as_ref().map(|explanation| explanation.from));
     let input = &arguments.asked.input;
     for (at, review) in explained.iter_mut().enumerate() {
@@ -168,7 +169,7 @@ fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Resu
     Ok(Verdict::Success)
 }
 
-/// Fails only if no group has it.
+/// Reviews the wanted incident in each group. Fails only if no group has it.
 fn explain_each(histories: &[History], wanted: Wanted) -> Result<Vec<Review>, String> {
     let (mut explained, mut reasons) = (Vec::new(), Vec::new());
     for history in histories {
@@ -259,7 +260,7 @@ fn term_rows(history: &History) -> Vec<(Moment, [String; 8])> {
 mod tests {
     use super::*;
 
-    /// Two members, each with what it says at a second of the first minute.
+    /// Builds OTLP JSON lines from `(second, node, application status)` triples.
     fn spans(states: &[(u64, &str, &str)]) -> String {
         let text = |key: &str, value: &str| serde_json::json!({ "key": key, "value": { "stringValue": value } });
         let line = |(number, (second, node, status)): (u64, &(u64, &str, &str))| {

@@ -1,4 +1,4 @@
-//! What `--help` adds to the descriptions of commands and flags: groups, examples and exit codes.
+//! Adds command groups, examples and exit codes to the `--help` that clap generates.
 
 mod table;
 
@@ -20,14 +20,13 @@ Exit status:
 
 `hustings COMMAND --help` shows a command's flags, examples and exact exit codes.";
 
-/// The help of one command.
 struct Entry {
-    /// As it is typed, without `hustings`. A subcommand comes after its parent.
+    /// The command's path without `hustings`, such as `sim run`. A subcommand follows its parent.
     name: &'static str,
-    /// Its line in `hustings --help`. Empty for a subcommand, which its parent lists.
+    /// The line in `hustings --help`. Empty for a subcommand, which its parent lists.
     summary: &'static str,
     notes: &'static str,
-    /// A command line without `hustings`, and what it does unless that is obvious.
+    /// Pairs of a command line without `hustings`, and an optional explanation.
     examples: &'static [(&'static str, &'static str)],
     exits: &'static [(u8, &'static str)],
 }
@@ -46,7 +45,7 @@ pub(crate) fn apply(root: Command) -> Command {
     AGENTS.iter().fold(root, |root, entry| root.mut_subcommand(entry.name, without_members))
 }
 
-/// Hides what concerns running members, which serve no agent spans.
+/// Hides the flags for querying running members, which serve no agent spans.
 fn without_members(command: Command) -> Command {
     command.mut_args(|argument| match argument.get_id().as_str() {
         "timeout" | "tls" => argument.hide(true),

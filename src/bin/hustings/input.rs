@@ -1,4 +1,4 @@
-//! Where traces come from: files, running members, and the backends that have them.
+//! The input of the report commands: files, running members, Jaeger and Tempo.
 
 mod agents;
 mod files;
@@ -28,9 +28,8 @@ use live::{LiveJournals, MissingJournal};
 use scan::{Flaws, Scan};
 use selection::{Selection, Window};
 
-/// How far back a backend is asked without `--since`.
 const SINCE_DEFAULT: Duration = Duration::from_secs(3600);
-/// What belongs to one trace is looked for so long before and after it.
+/// The time before and after a trace that is searched for related traces.
 const TRACE_MARGIN: Duration = Duration::from_secs(600);
 
 /// Where the traces are.
@@ -92,12 +91,13 @@ pub(crate) struct StoreArgs {
 }
 
 impl Input {
-    /// Gives away each record and each flaw: of the whole time, or of that around a trace. If there is
-    /// no record, it prints why, and leaves the verdict to the caller.
+    /// Passes each record and each flaw (an unusable line or file) to `each`. With `trace`,
+    /// backends are searched only near that trace. If there is no record, prints the reason and
+    /// leaves the exit status to the caller.
     ///
     /// # Errors
-    /// A flag is wrong or selects nothing, or a backend does not answer with everything: what follows
-    /// from the rest would look whole.
+    /// A flag is invalid or selects nothing, or a backend's response is partial. A report on
+    /// partial data would look complete.
     pub(crate) fn read(&self, trace: Option<u128>, each: Each<'_>) -> Result<(), String> {
         let mut scan = Scan::new(self, Reader::new())?;
         scan.records(trace, each)?;
@@ -111,11 +111,11 @@ impl Input {
         Ok(())
     }
 
-    /// Gives away each record, and tells the first flaws.
+    /// Passes each record to `take`, and prints warnings for the first flaws.
     ///
     /// # Errors
-    /// As [`read`](Input::read); there is no record; or a file cannot be opened: without the side of
-    /// one member the rest would be wrong, and not look so.
+    /// As [`read`](Input::read), or there is no record, or a file cannot be opened. A report that
+    /// lacks one member's file would be wrong without showing it.
     pub(crate) fn records(
         &self,
         trace: Option<u128>,
@@ -127,10 +127,8 @@ impl Input {
         scan.finish(flaws, not_found)
     }
 
-    /// Gives away each record, and gives back what agents did in the same time.
-    ///
-    /// # Errors
-    /// As [`records`](Input::records).
+    /// Passes each record to `take`, and returns the agent spans of the same period.
+    /// Fails like [`records`](Input::records).
     pub(crate) fn records_and_acts(
         &self,
         take: &mut dyn FnMut(Record),
@@ -143,16 +141,14 @@ impl Input {
         let mut note = |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.add(flaw), drop);
         self.stores.read_acts(self.range()?, &mut scan.reader, &mut note)?;
         let mut acts = scan.reader.take_acts();
-        // A request that no leader took on names no group: the commands place it.
+        // Do not filter by group: a request that no leader accepted names none, and the commands
+        // assign it.
         Selection::new(self.window_of_acts(None)?, None, None).retain(&mut acts);
         scan.finish(flaws, not_found).map(|()| acts)
     }
 
     /// Passes each record to `take`, and returns the states that workers have published. The input
-    /// may have only one of the two.
-    ///
-    /// # Errors
-    /// As [`records`](Input::records).
+    /// may have only one of the two. Fails like [`records`](Input::records).
     pub(crate) fn records_and_workers(
         &self,
         take: &mut dyn FnMut(Record),
@@ -168,21 +164,19 @@ impl Input {
         scan.finish(flaws, not_found).map(|()| workers)
     }
 
-    /// The value of `--until`.
     pub(crate) fn until(&self) -> Option<Moment> {
         self.window().ok()?.until
     }
 
-    /// Up to when the cluster is asked about: `--until`, or else now. Running members have recorded
-    /// nothing beyond their own clocks.
+    /// The earlier of `--until` and the clocks of the queried members, or else now.
     pub(crate) fn observed_until(&self) -> Moment {
         let until = self.until();
         let fetched = self.live().ok().and_then(|live| live.borrow().complete_until());
         until.into_iter().chain(fetched).min().unwrap_or_else(now)
     }
 
-    /// The members that gave no journal and have no records in another input: of one cluster and
-    /// group, or of all. Call it after reading.
+    /// Returns the members that sent no journal and have no records in another input. `scope`
+    /// limits them to one cluster and group. Call it after reading.
     pub(crate) fn missing(&self, scope: Option<(&str, &str)>) -> Vec<MissingJournal> {
         let mut missing = self.live().map(|live| live.borrow().missing.clone()).unwrap_or_default();
         missing.retain(|it| scope.is_none_or(|(cluster, group)| it.is_in_group(cluster, group)));
@@ -212,7 +206,7 @@ impl Input {
         report
     }
 
-    /// Takes the id of a trace out of the files: whatever looks like one and is no file.
+    /// Removes the first argument if it is a trace ID, names no file, and is not the only input.
     pub(crate) fn take_trace_id(&mut self) -> Option<u128> {
         let first =
             self.files.first().filter(|_| self.files.len() > 1 || self.stores.is_any_given())?;
@@ -221,7 +215,7 @@ impl Input {
         Some(id)
     }
 
-    /// Takes a name out of the files: the first, if it is none, and others follow.
+    /// Removes the first argument, as a task name, if it names no file and is not the only input.
     pub(crate) fn take_name(&mut self) -> Option<String> {
         let first =
             self.files.first().filter(|_| self.files.len() > 1 || self.stores.is_any_given())?;
@@ -230,7 +224,7 @@ impl Input {
         Some(name)
     }
 
-    /// Where a person looks at a trace: its page in Jaeger, or what to search for.
+    /// Returns the trace's URL in the Jaeger UI, or without `--jaeger` its ID.
     pub(crate) fn trace_link(&self, trace: u128) -> String {
         let id = format!("{trace:032x}");
         match self.stores.jaeger.as_deref().map(Store::jaeger) {
@@ -275,7 +269,7 @@ impl Input {
         let parse = |flag: &str, text: &str, base: Moment| {
             Moment::parse(text, base).map_err(|reason| format!("{flag} {reason}"))
         };
-        // A time of day is meant on the day of the files, as with --at.
+        // A bare time of day refers to the day of the newest record, as with --at.
         let members_now = self.live()?.borrow().now();
         let (now, newest) = (members_now.unwrap_or_else(now), OnceCell::new());
         let base = |text: &str| {
@@ -298,7 +292,7 @@ impl Input {
         }
     }
 
-    /// The time of the newest record in the files that can be read twice.
+    /// The time of the newest record in regular files and directories. Pipes cannot be read twice.
     fn newest(&self) -> Option<Moment> {
         let stored = self.files.iter().filter(|file| file.is_file() || file.is_dir());
         let (mut reader, mut newest) = (Reader::new().with_acts(), None);
@@ -308,13 +302,13 @@ impl Input {
         newest.max(reader.take_acts().iter().map(|act| act.end).max()).map(Moment)
     }
 
-    /// What backends are asked for.
+    /// The time range of backend searches.
     fn range(&self) -> Result<Range, String> {
         let until = self.observed_until();
         Ok(Range { from: self.window()?.since.unwrap_or(until.before(SINCE_DEFAULT)), until })
     }
 
-    /// A backend returns whole traces, also beyond the range that it was asked for.
+    /// The time filter for agent spans, since a backend's traces may extend beyond the range.
     fn window_of_acts(&self, trace: Option<u128>) -> Result<Window, String> {
         let Range { from, until } = self.range()?;
         let queried = Window { since: Some(from), until: Some(until) };
@@ -348,7 +342,6 @@ impl StoreArgs {
         Ok(())
     }
 
-    /// Reads what agents did.
     fn read_acts(&self, range: Range, reader: &mut Reader, each: Each<'_>) -> Result<(), String> {
         let client = Client::new(&self.header)?;
         for store in self.given_stores() {
@@ -373,13 +366,13 @@ fn now() -> Moment {
     Moment::default().after(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
-/// Tempo drops the leading zeros of an id, and some ids have 64 bits only.
+/// Accepts 12 to 32 hex digits: Tempo drops leading zeros, and some IDs have only 64 bits.
 fn parse_trace_id(text: &str) -> Option<u128> {
     let is_id = (12..=32).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_hexdigit());
     u128::from_str_radix(text, 16).ok().filter(|_| is_id)
 }
 
-/// The time in which a trace has its neighbours.
+/// Returns the time range of a trace's records, widened by [`TRACE_MARGIN`].
 fn range_around_trace(answer: &[u8]) -> Option<Range> {
     let mut walls = Vec::new();
     Reader::new().read("a trace", answer, &mut |read| {

@@ -74,12 +74,10 @@ enum Command {
     },
 }
 
-/// How a command ended.
+/// The result of a command, which determines the exit status. Ordered from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Verdict {
-    /// Every check passed.
     Success,
-    /// A check failed.
     Failed,
     /// Evidence is missing.
     Inconclusive,
@@ -95,7 +93,7 @@ fn main() -> ExitCode {
     let matches = command().try_get_matches();
     let arguments = match matches.and_then(|matches| Arguments::from_arg_matches(&matches)) {
         Ok(arguments) => arguments,
-        // It repeats an argument, which may be a name from a directory listing.
+        // Escape the error: it quotes an argument, which may be an untrusted file name.
         Err(error) if error.use_stderr() => {
             let _ = write!(output::stderr(), "{}", error.render());
             return ExitCode::from(2);
@@ -124,7 +122,7 @@ fn main() -> ExitCode {
         Ok(Verdict::Success) => ExitCode::SUCCESS,
         Ok(Verdict::Failed) => ExitCode::from(1),
         Ok(Verdict::Inconclusive | Verdict::InvalidInput) => ExitCode::from(2),
-        // Whoever reads has seen enough: `hustings ... | head`.
+        // The reader closed the pipe, as in `hustings ... | head`.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         // A failed write, or invalid input that a command wrapped with `io::Error::other`.
         Err(error) => {
@@ -149,7 +147,7 @@ fn block_on(result: impl Future<Output = io::Result<Verdict>>) -> io::Result<Ver
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(result)
 }
 
-/// A file that was named cannot be used.
+/// Prints an error about invalid arguments or input, after flushing `out`.
 fn reject_input(out: &mut dyn Write, reason: &str) -> io::Result<Verdict> {
     out.flush()?;
     let _ = writeln!(output::stderr(), "error: {reason}");

@@ -1,11 +1,12 @@
-//! The last guard before a terminal: control characters that a command has not escaped itself.
+//! Escapes any control characters that are left in output before it reaches a terminal.
 
 use std::io::{self, Write};
 
 use hustings::trace::printable;
 
-/// Writes a control character as `\u001b`. JSON can hold one only within a string, where that is the
-/// same value. Newlines pass, and so do tabs, which stories may contain.
+/// A writer that escapes control characters as `\u001b`. In JSON they occur only within strings,
+/// where the escape has the same value. Newlines pass, and so do tabs, which scenario files may
+/// contain.
 #[derive(Debug)]
 pub(crate) struct Escaped<W> {
     to: W,
@@ -71,7 +72,7 @@ impl<W: Write> Write for Escaped<W> {
 mod tests {
     use super::*;
 
-    /// The same, wherever the bytes are cut into writes.
+    /// Escapes `bytes`, and asserts that the result does not depend on how writes are split.
     fn escaped(bytes: &[u8]) -> String {
         let in_pieces = |len: usize| {
             let mut out = Escaped::new(Vec::new());

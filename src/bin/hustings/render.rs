@@ -1,4 +1,4 @@
-//! `hustings render`.
+//! `hustings render`: draws elections as HTML, SVG or Mermaid.
 
 use std::fs;
 use std::io::{self, Write};
@@ -57,7 +57,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
         return reject_input(out, &format!("{shown} cannot be written: {error}"));
     }
     let (elections, size) = (chart.elections(), drawn.len().div_ceil(1000));
-    // Only the page shows tasks.
+    // Only the HTML page shows tasks.
     let tasks = if drawn.starts_with("<!doctype") { chart.tasks() } else { 0 };
     if *json {
         let summary = serde_json::json!({
@@ -98,7 +98,7 @@ mod tests {
 {"v":2,"event":{"at":7,"sequence":1,"who":{"cluster":"demo","group":"main","node":"b","incarnation":3},"term":4,"role":"leader","leader":"b","voted_for":"b","kind":{"event":"elected","barrier":{"secs":0,"nanos":0}}}}
 "#;
 
-    /// Draws a journal with that text, and gives back how it ended and what was written.
+    /// Renders `journal`, and returns the verdict and the written file.
     fn draw(journal: &str, output: &str, group: Option<&str>) -> (Verdict, Option<String>) {
         let folder = tempfile::tempdir().expect("a folder");
         let (file, output) = (folder.path().join("b.journal"), folder.path().join(output));

@@ -4,8 +4,8 @@
 //! command and ends it before the lease does, even if the supervisor is stopped or killed. The
 //! supervisor does the same if the guard is.
 //!
-//! With `--standby` the command runs on every member, and as a sidecar there is none. Clients then
-//! ask for leadership on a Unix socket, and end their work themselves.
+//! With `--standby` the command runs on every member, and a sidecar has no command. In both modes
+//! clients request leadership on a Unix socket, and stop their work themselves.
 //!
 //! The supervisor and the elector share one thread, so a supervisor that is stuck cannot keep
 //! leadership or answer a probe. Nothing on that thread writes to the log directly.

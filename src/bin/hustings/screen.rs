@@ -1,8 +1,7 @@
-//! Screens that stay: a cluster as it lives, simulated (`hustings sim watch`) or real
+//! Full-screen terminal views of a simulated cluster (`hustings sim watch`) or a real one
 //! (`hustings watch --tui`).
 //!
-//! `terminal` takes the terminal and gives it back. A [`View`] tells what there is to see as a
-//! [`Scene`], which is text, and `draw` puts that in its places.
+//! `terminal` runs the event loop. A [`View`] produces a [`Scene`] of text, which `draw` lays out.
 
 mod draw;
 mod election_table;
@@ -24,61 +23,55 @@ use lanes::{Lanes, Mark};
 pub(crate) use live_view::watch;
 pub(crate) use sim_view::{Arguments, run as watch_sim};
 
-/// What is watched, and what keys do to it.
+/// The state behind a screen, and its key bindings.
 trait View {
-    /// Real time has passed.
     fn advance(&mut self, elapsed: Duration);
 
-    /// What there is to see now, for a screen of so many columns.
+    /// Returns the current content for a screen of `width` columns.
     fn scene(&self, width: usize) -> Scene;
 
-    /// A key was pressed. Returns whether the screen is to close.
+    /// Handles a key press. Returns whether to quit.
     fn handle_key(&mut self, key: KeyCode) -> bool;
 }
 
-/// What a screen shows.
 #[derive(Debug)]
 struct Scene {
-    /// What is watched: the left of the first line.
+    /// The left part of the title line.
     subject: String,
-    /// The time, and whether it passes: the right of the first line.
+    /// The right part of the title line: the simulated time, or the name of a live group.
     clock: String,
-    /// Who leads, in a few words.
+    /// A line that names the leader.
     headline: String,
-    /// Whether anybody does.
     has_leader: bool,
-    /// Why.
+    /// The reason for the headline, such as how the leader was elected.
     explanation: String,
-    /// The names of the columns.
     header: Vec<String>,
-    /// The members, each with its cells.
     rows: Vec<(Mark, Vec<String>)>,
-    /// The member that keys are about.
     selected: usize,
-    /// What concerns all members.
+    /// A line below the table about the whole cluster.
     note: String,
     lanes: Lanes,
     panels: Vec<Panel>,
-    /// What became of the last key, or what is asked before it does something.
+    /// The result of the last key press, or a prompt.
     message: String,
     is_prompt: bool,
     keys: &'static [(&'static str, &'static str)],
-    /// Explains the screen, and hides it meanwhile.
+    /// The help text, which replaces the content while it is open.
     help: Option<&'static str>,
 }
 
-/// A text with a title.
+/// A titled block of text below the timeline.
 #[derive(Debug, Default)]
 struct Panel {
     title: String,
     lines: Vec<Line<'static>>,
-    /// How many of them are worth more than a lane for each member.
+    /// The number of lines that take priority over the per-member lanes when space is short.
     min_lines: usize,
-    /// Where there is no room for all lines, the last ones are shown instead of the first.
+    /// If not all lines fit, show the last ones instead of the first.
     is_log: bool,
 }
 
-/// `1` is the first member.
+/// Maps the key `1` to index 0, and so on.
 fn member_index(key: KeyCode) -> Option<usize> {
     let KeyCode::Char(digit) = key else { return None };
     digit.to_digit(10)?.checked_sub(1).and_then(|at| usize::try_from(at).ok())

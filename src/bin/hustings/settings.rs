@@ -23,8 +23,8 @@ pub(crate) struct Flags {
 }
 
 impl Flags {
-    /// Flags over variables over the file. The result is checked, its port is free, and nothing
-    /// was written.
+    /// Merges the settings: flags override variables, which override the file. Checks the result
+    /// and that its port is free. Writes nothing.
     pub(crate) fn resolve(&self) -> Result<Settings, String> {
         let file = self.config.as_deref().map(read).transpose()?;
         self.apply_to(file.unwrap_or_default()).map_err(|error| error.to_string())
@@ -141,7 +141,7 @@ fn read(path: &Path) -> Result<Settings, String> {
     Ok(settings.in_file(path, |key| offset_of(table.get_ref(), key).map(line)))
 }
 
-/// Decodes UTF-8, or UTF-16 with a byte order mark.
+/// Reads the file as UTF-8, or as UTF-16 with a byte order mark.
 fn read_text(path: &Path) -> Result<String, String> {
     let (mut bytes, mut decoded) = (Vec::new(), Vec::new());
     let read =
@@ -154,7 +154,7 @@ fn read_text(path: &Path) -> Result<String, String> {
     Ok(String::from_utf8_lossy(&decoded).replace("\r\n", "\n").replace('\r', "\n"))
 }
 
-/// Where a key such as `timing.promise` is written.
+/// Returns the byte offset of a key such as `timing.promise` in the file.
 fn offset_of(table: &DeTable<'_>, key: &str) -> Option<usize> {
     table.iter().find_map(|(name, value)| {
         match (key.strip_prefix(&**name.get_ref())?, value.get_ref()) {

@@ -1,4 +1,4 @@
-//! `hustings sim`.
+//! `hustings sim`: the subcommands that run the simulator.
 
 use std::io::{self, Write};
 
@@ -33,12 +33,10 @@ pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> 
     }
 }
 
-/// How many threads to use by default.
 fn jobs_default() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Reads `--jobs`.
 fn parse_jobs(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(jobs @ 1..=1024) => Ok(jobs),

@@ -1,4 +1,4 @@
-//! `hustings status`.
+//! `hustings status`: prints each group's leader, members and problems.
 
 pub(crate) mod partial;
 mod work;
@@ -109,7 +109,7 @@ pub(crate) fn print(survey: &Survey, elections: bool, out: &mut dyn Write) -> io
     Ok(())
 }
 
-/// How the leader was elected, as it told it itself; or else what became of the newest election.
+/// Summarizes the leader's own election, or else the newest one.
 pub(crate) fn last_election(group: &Group) -> Option<String> {
     let status = group.reporter()?;
     let own = status.elections.iter().rev().find(|election| election.candidate == status.node);
@@ -151,8 +151,8 @@ pub(crate) fn several_leaders(group: &Group) -> Option<String> {
 const HEADER: [&str; 9] =
     ["member", "address", "role", "term", "ready", "disk", "traces", "work", "note"];
 
-/// Why elections are not exported: a line for each reason, with the members that give it. None of
-/// them makes a cluster unhealthy.
+/// Returns a line for each reason that elections are not exported, with the affected members. These
+/// do not make a cluster unhealthy.
 fn missing_traces(group: &Group) -> Vec<String> {
     let mut members: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for status in group.statuses.values() {
@@ -209,12 +209,11 @@ fn rows(group: &Group) -> Vec<Vec<String>> {
     rows
 }
 
-/// What is wrong, each with what to do.
 pub(crate) fn problems(group: &Group) -> Vec<String> {
     [faults(group), mismatches(group)].concat()
 }
 
-/// The troubles that make the command fail.
+/// The problems that make the command fail.
 fn faults(group: &Group) -> Vec<String> {
     let mut problems = Vec::new();
     let (leader, several) = (group.leader(), several_leaders(group));
@@ -240,7 +239,7 @@ fn faults(group: &Group) -> Vec<String> {
     problems
 }
 
-/// Differences between members. They are no fault, because a rolling restart passes through them.
+/// Differences in timing or version. They are not faults, since a rolling restart causes them.
 fn mismatches(group: &Group) -> Vec<String> {
     let mut differences = Vec::new();
     for status in group.statuses.values() {

@@ -1,7 +1,6 @@
-//! Jaeger and Tempo, asked for the traces of elections over their APIs.
+//! Clients for the trace stores Jaeger and Tempo.
 //!
-//! An answer that is not whole is an error: what follows from a part of the traces would look as if it
-//! followed from all.
+//! A partial response is an error, because a report on some of the traces would look complete.
 
 use std::time::Duration;
 
@@ -24,7 +23,6 @@ const HEARTBEAT: &str = "raft.heartbeat";
 /// The state that a worker has published.
 const WORKER_STATE: &str = "agent.state";
 
-/// From one moment to another.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Range {
     pub(crate) from: Moment,
@@ -32,30 +30,28 @@ pub(crate) struct Range {
 }
 
 impl Range {
-    /// Whether a wall-clock time is in it. Both ends count, as with `--since` and `--until`.
+    /// Whether `wall` (Unix nanoseconds) is in the range, which includes both ends as `--until`
+    /// does.
     pub(crate) fn contains(self, wall: u64) -> bool {
         (self.from.0..=self.until.0).contains(&wall)
     }
 }
 
-/// The spans that start in a range and last at least so long.
+/// Selects the spans that start in `range` and last at least `min_duration`.
 #[derive(Debug, Clone, Copy)]
 struct StartFilter {
     range: Range,
     min_duration: Option<Duration>,
 }
 
-/// Which traces to look for.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum TraceKind<'a> {
-    /// What members export, perhaps of one cluster. Sampled heartbeats are left out.
+    /// The members' traces, optionally of one cluster, without sampled heartbeats.
     Elections(Option<&'a str>),
-    /// The heartbeats that ended a gap, where `Elections` lacks them: Jaeger cannot search for them,
-    /// so this costs all heartbeats.
+    /// The heartbeats that ended a gap, where `Elections` lacks them. Jaeger cannot filter for
+    /// them, so this fetches all heartbeats.
     HeartbeatGaps,
-    /// Those of what agents did.
     Agents,
-    /// The states that workers have published.
     WorkerStates,
 }
 
@@ -86,7 +82,6 @@ impl TraceKind<'_> {
     }
 }
 
-/// A backend, by its address.
 #[derive(Debug)]
 pub(crate) enum Store {
     Jaeger(Address),
@@ -108,7 +103,6 @@ impl Store {
         &address.url
     }
 
-    /// One trace, whole.
     pub(crate) fn trace(&self, client: &Client, id: u128) -> Result<Vec<u8>, String> {
         match self {
             Store::Jaeger(address) => jaeger::trace(client.at(address), id),
@@ -116,8 +110,8 @@ impl Store {
         }
     }
 
-    /// All traces of that kind with a span that overlaps the range. They are whole, and traces of other
-    /// clusters and times may be among them.
+    /// Passes all matching traces with a span that overlaps `range` to `each`. The traces are
+    /// complete, and may include some of other clusters and times.
     pub(crate) fn search(
         &self,
         client: &Client,

@@ -1,4 +1,5 @@
-//! Asks the members of a cluster, beginning with those that are named.
+//! Collects the status of every member, starting from the given addresses and following the member
+//! lists in the replies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -33,7 +34,7 @@ impl ConnectionArgs {
         Duration::from_millis(self.timeout.unwrap_or(2_000))
     }
 
-    /// One of these flags that was given.
+    /// Returns the name of a connection flag that was given, if any.
     pub(crate) fn given_flag(&self) -> Option<&'static str> {
         #[cfg(feature = "tls-no-provider")]
         if self.tls.is_some() {
@@ -42,10 +43,7 @@ impl ConnectionArgs {
         self.timeout.map(|_| "--timeout")
     }
 
-    /// How connections are protected.
-    ///
-    /// # Errors
-    /// Why the certificates cannot be used.
+    /// Returns mutual TLS with `--tls`, or else plaintext. Fails if the files cannot be loaded.
     pub(crate) fn security(&self) -> Result<Security, String> {
         #[cfg(feature = "tls-no-provider")]
         if let Some(directory) = &self.tls {
@@ -56,54 +54,52 @@ impl ConnectionArgs {
     }
 }
 
-/// What came of asking one cluster or several.
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
-    /// By `<cluster>/<group>`.
+    /// The groups, by `<cluster>/<group>`.
     pub(crate) groups: BTreeMap<String, Group>,
-    /// Addresses where nobody answered, of whom nothing else is known.
+    /// The addresses that did not reply, and that belong to no known member.
     pub(crate) unanswered: Vec<(String, CallError)>,
 }
 
 /// One group as its members see it.
 #[derive(Debug, Default)]
 pub(crate) struct Group {
-    /// Those that answered.
     pub(crate) statuses: BTreeMap<NodeId, Status>,
-    /// Where they answered: at their own address, if that works from here.
+    /// The address at which each member replied, preferably its listed one.
     pub(crate) reached_at: BTreeMap<NodeId, String>,
-    /// Those that did not, and what came of it.
+    /// The address and error of each member that did not reply.
     pub(crate) unreachable: BTreeMap<NodeId, (String, CallError)>,
-    /// Why the lack of an answer says nothing about a member, if that is so.
+    /// Set if a missing reply does not imply that the member is down.
     pub(crate) partial: Option<PartialView>,
 }
 
-/// Why only the members at the given addresses have answered.
+/// The reason that only the members at the given addresses replied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PartialView {
     /// The members' addresses do not work from here, as behind a forwarded port.
     Forwarded,
-    /// The others were not asked.
+    /// `--alone` was given.
     NotQueried,
 }
 
-/// Whom to ask, about which group; and who should answer there, by cluster and name.
+/// An address to query, and the group to query it about.
 type Query = (String, Option<GroupId>);
+/// The member that should reply at an address, if known.
 type ExpectedMember = Option<(ClusterId, NodeId)>;
 
-/// Asks at these addresses, and then whoever is named in the answers.
+/// Queries `addresses`, and then every member listed in the replies.
 pub(crate) async fn survey(addresses: &[String], security: &Security, timeout: Duration) -> Survey {
     Surveyor::new(addresses, security, timeout, false).survey().await
 }
 
-/// Asks again and again, also once the members at the given addresses are gone.
+/// Repeats surveys. Remembers discovered members, in case those at the given addresses stop.
 pub(crate) struct Surveyor<'a> {
     addresses: &'a [String],
     security: &'a Security,
     timeout: Duration,
-    /// Asks at the given addresses only.
     is_given_only: bool,
-    /// The members that the last answers listed.
+    /// The members listed in the last replies.
     found: Vec<(Query, ExpectedMember)>,
 }
 
@@ -127,8 +123,8 @@ impl<'a> Surveyor<'a> {
             };
             let Group { statuses, unreachable, .. } = group;
             let is_listed = |node: &NodeId| statuses.values().any(|it| it.member(node).is_some());
-            // Reached elsewhere: an address that members have of each other need not lead there
-            // from here.
+            // Drop the members that replied at another address: the listed one may not work from
+            // here.
             unreachable.retain(|node, _| !statuses.contains_key(node) && is_listed(node));
             group.partial = group.partial.filter(|_| !group.absent().is_empty());
         }
@@ -146,7 +142,7 @@ impl<'a> Surveyor<'a> {
         survey
     }
 
-    /// Also returns who has answered at which address.
+    /// Runs all queries concurrently. Also returns each address with the member that replied there.
     async fn query_all(&self) -> (Survey, BTreeSet<(String, NodeId)>) {
         let (mut survey, mut answered) = (Survey::default(), BTreeSet::new());
         let mut queried: BTreeSet<Query> = BTreeSet::new();
@@ -202,7 +198,7 @@ impl<'a> Surveyor<'a> {
     }
 }
 
-/// A question to each member that this one lists.
+/// Returns a query for each member that `status` lists with an address.
 fn member_queries(status: &Status) -> impl Iterator<Item = (Query, ExpectedMember)> {
     status.members.iter().filter_map(|member| {
         let query = (member.address.clone()?, Some(status.group.clone()));
@@ -210,10 +206,8 @@ fn member_queries(status: &Status) -> impl Iterator<Item = (Query, ExpectedMembe
     })
 }
 
-/// Checks that this member has answered. From another network, its address may lead to another one.
-///
-/// # Errors
-/// Why it has not.
+/// Checks that the reply came from `node` of `cluster`. From another network, a member's address
+/// may reach a different process.
 pub(crate) fn check_identity(
     answer: &Result<Status, CallError>,
     cluster: &ClusterId,
@@ -236,8 +230,7 @@ fn is_local(address: &str) -> bool {
 }
 
 impl Group {
-    /// Whether no member has answered at the address that it is listed with, not even those that
-    /// have answered elsewhere.
+    /// Whether no member replied at its listed address, not even one that replied elsewhere.
     fn is_forwarded(&self, answered: &BTreeSet<(String, NodeId)>) -> bool {
         // A port that is forwarded under its own number also answers at a local address. Without a
         // leader, the others may well be down.
@@ -253,12 +246,12 @@ impl Group {
         })
     }
 
-    /// The members that have not answered.
+    /// The members that did not reply.
     pub(crate) fn absent(&self) -> Vec<&NodeId> {
         self.members().into_iter().filter(|node| !self.statuses.contains_key(*node)).collect()
     }
 
-    /// The leader of the newest term that any of them names, and who names it.
+    /// The leader with the highest term that any status names, and that term.
     pub(crate) fn leader(&self) -> Option<(&NodeId, u64)> {
         let named = self
             .statuses
@@ -267,7 +260,7 @@ impl Group {
         named.max_by_key(|(_, term)| *term)
     }
 
-    /// Those that say that they lead.
+    /// The statuses of the members that claim to lead.
     pub(crate) fn leaders(&self) -> Vec<&Status> {
         self.statuses
             .values()
@@ -275,7 +268,7 @@ impl Group {
             .collect()
     }
 
-    /// What the leader says, if it answers; otherwise what somebody says who knows it.
+    /// The status that represents the group: the leader's, or else one that names the same leader.
     pub(crate) fn reporter(&self) -> Option<&Status> {
         let leader = self.leader().map(|(leader, _)| leader);
         leader
@@ -283,13 +276,13 @@ impl Group {
             .or_else(|| self.statuses.values().find(|status| status.leader.as_ref() == leader))
     }
 
-    /// Where a member is reached, as the others say.
+    /// A member's address according to the member lists.
     pub(crate) fn address_of(&self, node: &NodeId) -> Option<&str> {
         let known = self.statuses.values().filter_map(|status| status.member(node));
         known.filter_map(|member| member.address.as_deref()).next()
     }
 
-    /// Every member that answers or is listed.
+    /// Every member that replied or is listed.
     pub(crate) fn members(&self) -> BTreeSet<&NodeId> {
         let listed = self.statuses.values().flat_map(|status| &status.members);
         listed
@@ -300,7 +293,7 @@ impl Group {
     }
 }
 
-/// `12s`, `3m 12s`, `5h 2m`, `3d 4h`.
+/// Formats milliseconds as `12s`, `3m 12s`, `5h 2m` or `3d 4h`.
 pub(crate) fn format_age(ms: u64) -> String {
     let s = ms / 1_000;
     match s {

@@ -32,10 +32,8 @@ pub(crate) struct Watch {
     pub(crate) reach: ConnectionArgs,
 }
 
-/// Between two questions to the members.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Prints each change, until it is interrupted.
 pub(crate) async fn run(arguments: Watch, out: &mut dyn Write) -> io::Result<Verdict> {
     let Watch { addresses, reach, json, alone, .. } = arguments;
     let security = reach.security().map_err(io::Error::other)?;
@@ -53,13 +51,13 @@ pub(crate) async fn run(arguments: Watch, out: &mut dyn Write) -> io::Result<Ver
     }
 }
 
-/// What is known, by its subject.
+/// The current state of each subject: a group, a member, a condition or an address.
 pub(crate) type Facts = BTreeMap<String, Fact>;
 
 #[derive(Debug, PartialEq)]
 pub(crate) struct Fact {
     state: String,
-    /// The same for programs: an object, or null.
+    /// Extra fields for `--json`: an object, or null.
     fields: Value,
 }
 
@@ -69,7 +67,7 @@ impl From<String> for Fact {
     }
 }
 
-/// What is new and what is over, each as a line with the time of day.
+/// Returns a timestamped line for each subject whose state changed or that disappeared.
 pub(crate) fn changes(previous: &Facts, facts: &Facts) -> Vec<String> {
     let time = time_of_day(SystemTime::now());
     let has_changed = |(subject, fact): &(&str, Option<&Fact>)| {
@@ -95,13 +93,13 @@ fn changes_json(previous: &Facts, facts: &Facts) -> Vec<String> {
     let line = |(subject, fact): (&str, Option<&Fact>)| {
         let fields = fact.and_then(|fact| fact.fields.as_object());
         let state = fact.map(|fact| fact.state.as_str());
-        // Texts and numbers: nothing in it can fail to be JSON.
+        // Serializing strings and numbers cannot fail.
         serde_json::to_string(&Line { at_unix_ms, fields, state, subject }).unwrap_or_default()
     };
     differences(previous, facts).map(line).collect()
 }
 
-/// Each subject that has changed, with `None` if it is over.
+/// Returns each changed subject, with `None` if it has disappeared.
 fn differences<'f>(
     previous: &'f Facts,
     facts: &'f Facts,
@@ -112,7 +110,7 @@ fn differences<'f>(
     changed.chain(removed.map(|subject| (subject.as_str(), None)))
 }
 
-/// What is worth a line when it changes.
+/// Extracts the states whose changes are printed.
 pub(crate) fn facts(survey: &Survey) -> Facts {
     let mut facts = Facts::new();
     for (name, group) in &survey.groups {

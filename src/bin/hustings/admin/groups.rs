@@ -1,4 +1,4 @@
-//! `--all-groups`: one change of the members in each group, each through its own leader.
+//! `--all-groups`: applies a membership change to each group, through that group's leader.
 
 use std::io::{self, Write};
 
@@ -9,7 +9,7 @@ use hustings::types::GroupId;
 
 use super::{AdminClient, CommandError};
 
-/// Prints a line for each group, and returns a summary: an error unless every group is as ordered.
+/// Prints a line per group, and returns a summary: an error if any group failed or none changed.
 pub(super) async fn change_all(
     client: &AdminClient<'_>,
     order: &Order,
@@ -39,7 +39,7 @@ pub(super) async fn change_all(
     let summary = summary.join("; ");
     Ok(match (failed.is_empty(), changed.is_empty()) {
         (true, false) => Ok(summary),
-        // As with one group: the name may be mistyped.
+        // An error, as with a single group: the member's name may be mistyped.
         (true, true) => Err(summary),
         (false, _) => {
             Err(format!("{summary}. Repeat the command to change only the remaining groups"))
@@ -75,7 +75,7 @@ async fn change_group(
         Ok(done) => writeln!(out, "{group}: handed over, {}", printable(&done))?,
         Err(failure) => return Ok(Err(failure)),
     }
-    // The former leader has heard its successor; the member that was asked first may not have yet.
+    // The former leader knows its successor; the member that was queried first may not yet.
     Ok(at_leader.execute(order, Some(group)).await)
 }
 

@@ -1,4 +1,4 @@
-//! The output of `--json`. What a trace does not state is `null`.
+//! The `--json` output of the agent commands. A value that the trace lacks is `null`.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ pub(super) fn sum(CallTotals { cost, without_usage }: &CallTotals) -> Value {
     })
 }
 
-/// No call has 0 input tokens, but an embedding has 0 output tokens.
+/// Maps unrecorded counts to `None`. No call has 0 input tokens, but an embedding has 0 output.
 fn known_tokens([input, output]: [u64; 2]) -> [Option<u64>; 2] {
     [(input > 0).then_some(input), (input > 0 || output > 0).then_some(output)]
 }
@@ -41,7 +41,6 @@ pub(super) fn details(found: &Request, details: &RequestDetails<'_>) -> Value {
     merge(merge(request(found), details.to_json()), json!({ "triggered": triggered }))
 }
 
-/// Returns one object with the fields of both.
 fn merge(mut object: Value, more: Value) -> Value {
     if let (Value::Object(fields), Value::Object(more)) = (&mut object, more) {
         fields.extend(more);

@@ -70,7 +70,7 @@ pub(super) fn run(arguments: &State, out: &mut dyn Write) -> io::Result<Verdict>
         if history.is_some() {
             table(&rows(&MemberState::COLUMNS, Snapshot::member_rows), out)?;
         }
-        // Not every group is one of agents.
+        // Omit the table if the group has no agents.
         let agents = rows(&AgentState::COLUMNS, Snapshot::agent_rows);
         if agents.len() > 1 {
             table(&agents, out)?;
@@ -122,9 +122,9 @@ impl Snapshot {
     }
 }
 
-/// A row for each member that differs: `follower > leader`, and `=` for what does not.
+/// Returns a row for each member that differs: `follower > leader`, or `=` in an unchanged cell.
 fn differences(now: &Rows, then: &Rows, columns: &[&str]) -> Vec<Vec<String>> {
-    // When somebody spoke last differs always.
+    // The time of the last record always differs, so it is not compared.
     let is_compared = |at: &usize| columns.get(*at) != Some(&"last record");
     let absent: Vec<String> = columns.iter().map(|_| "-".to_owned()).collect();
     let names: std::collections::BTreeSet<&String> = now.keys().chain(then.keys()).collect();

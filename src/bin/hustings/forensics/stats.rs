@@ -24,7 +24,7 @@ pub(super) fn run(arguments: &StatsArgs, out: &mut dyn Write) -> io::Result<Verd
     for (at, history) in histories.iter().enumerate() {
         let mut stats = trace::stats(history);
         let group = group_name(history);
-        // What no leader took on is of the only group.
+        // A request that no leader accepted names no group. Count it if there is only one.
         let is_in_group = |request: &&Request| match request.group() {
             Some(name) => name == group,
             None => histories.len() == 1,

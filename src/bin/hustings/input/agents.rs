@@ -8,15 +8,12 @@ use super::scan::{Flaws, Scan};
 use super::{Input, TRACE_MARGIN, files, parse_trace_id, warn};
 use crate::store::{Client, Range};
 
-/// The spans that these commands read.
+/// Names the supported span conventions in errors.
 pub(crate) const CONVENTIONS: &str = "hustings reads OpenTelemetry's GenAI conventions (gen_ai.*), \
     OpenLLMetry (traceloop.*, llm.*), OpenInference and the spans of hustings::agent";
 
 impl Input {
-    /// Returns what agents did.
-    ///
-    /// # Errors
-    /// As [`records`](Input::records), and if there are no agent spans.
+    /// Returns the spans of agents and tasks. Fails like [`Input::records`], or if there are none.
     pub(crate) fn acts(&self) -> Result<Vec<Act>, String> {
         self.read_agents(Reader::new().with_acts(), None).map(|(acts, _)| acts)
     }
@@ -92,7 +89,7 @@ impl Input {
     }
 }
 
-/// Whether the act is in that trace, or its task has a name that looks like that trace id.
+/// Whether the span is in trace `id`, or its task's name parses as `id`.
 pub(crate) fn matches_trace_id(act: &Act, id: u128) -> bool {
     act.trace == id || act.task.as_deref().and_then(parse_trace_id) == Some(id)
 }

@@ -13,20 +13,19 @@ use super::format::{self, Format};
 use super::protobuf::Protobuf;
 use super::stream::{ExpansionLimit, Peeked, Zstd};
 
-/// More layers than a compressed archive of compressed protobuf files has.
+/// The nesting limit. A compressed archive of compressed protobuf files stays below it.
 const LAYERS_MAX: usize = 6;
-/// How many flaws of one file are kept.
 const FLAWS_MAX: usize = 1000;
-/// How many files of one kind are named.
+/// The number of files that a message names per skip reason.
 const NAMES_MAX: usize = 12;
 
 /// A file that was read, or a member of an archive.
 #[derive(Debug)]
 pub(super) struct Visit {
     pub(super) name: String,
-    /// What it is, if it has neither spans nor lines of a journal.
+    /// Set if the file has neither spans nor journal lines: a description of its content.
     pub(super) skip_reason: Option<String>,
-    /// Whether the user gave it as evidence, or it is evidence that is damaged.
+    /// Skipping the file is a flaw: the user named it, or it looks like damaged input.
     pub(super) is_required: bool,
 }
 
@@ -37,7 +36,7 @@ pub(super) fn read(paths: &[PathBuf], reader: &mut Reader, each: Each<'_>) -> Ve
     files.visited
 }
 
-/// Reads downloaded journals, and frees each before the next.
+/// Frees each downloaded journal before it reads the next.
 pub(super) fn read_fetched(
     journals: Vec<(String, Vec<u8>)>,
     reader: &mut Reader,
@@ -48,7 +47,7 @@ pub(super) fn read_fetched(
     files.visited
 }
 
-/// Whether a data directory has a file of this name beside its journal.
+/// Whether this is the name of a file other than the journal that members keep in a data directory.
 pub(super) fn is_member_file(path: impl AsRef<Path>) -> bool {
     let name = path.as_ref().file_name().unwrap_or_default().to_string_lossy();
     let name = name.strip_suffix(".new").unwrap_or(&name);
@@ -63,7 +62,7 @@ fn is_state_file(name: &str) -> bool {
     name.starts_with("group") && name.ends_with(".state")
 }
 
-/// Names files, and what they are: ``"`a`, `b` (it looks like ...); `c` (it is empty)"``.
+/// Lists files grouped by skip reason: `a, b (it looks like ...); c (it is empty)`.
 pub(super) fn describe<'s>(visited: impl Iterator<Item = &'s Visit>, otherwise: &str) -> String {
     let mut kinds: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for Visit { name, skip_reason, .. } in visited {
@@ -83,15 +82,15 @@ struct Walker<'f> {
     reader: &'f mut Reader,
     each: Each<'f>,
     visited: Vec<Visit>,
-    /// Links may lead in a circle.
+    /// The directories already visited, since symbolic links may form a cycle.
     directories: HashSet<PathBuf>,
 }
 
-/// Where a stream comes from.
+/// The name and nesting depth of a stream that is being unpacked.
 #[derive(Clone, Copy)]
 struct Origin<'o> {
     name: &'o str,
-    /// Whether it is an argument, and not in a directory or an archive.
+    /// Named on the command line, rather than found in a directory or an archive.
     is_argument: bool,
     layers: usize,
     expansion: &'o ExpansionLimit,

@@ -1,11 +1,11 @@
-//! Tells the format of a file by its first bytes, and names those that cannot be read.
+//! Detects a file's format from its first bytes, and describes unsupported formats.
 
 use super::protobuf;
 
 const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
 const UTF_32: &str = "it looks like UTF-32; convert it with `iconv -f UTF-32 -t UTF-8`";
 
-/// Formats by the bytes that they begin with.
+/// The magic bytes of unsupported binary formats, each with a message.
 const SIGNATURES: &[(&[u8], &str)] = &[
     (b"PK\x03\x04", "it looks like a zip archive; unpack it with `unzip` and pass the directory"),
     (b"\xfd7zXZ\0", "it looks like xz; unpack it with `xz -d`"),
@@ -23,7 +23,7 @@ const SIGNATURES: &[(&[u8], &str)] = &[
     (b"\0\0\xfe\xff", UTF_32),
 ];
 
-/// Text formats by something near their beginning. The first match counts.
+/// Substrings that identify unsupported text formats, each with a message. The first match wins.
 const TEXT_MARKERS: &[(&[&str], &str)] = &[
     (
         &["\"localEndpoint\"", "\"binaryAnnotations\""],
@@ -63,12 +63,11 @@ pub(super) enum Format {
     Tar,
     Protobuf,
     Utf16 {
-        /// The byte order mark, if the file has none.
         missing_bom: &'static [u8],
     },
-    /// What it looks like, and the remedy.
+    /// An unsupported format, with a description and a remedy.
     Other(&'static str),
-    /// Anything else may have evidence in some line.
+    /// Anything else. Some of its lines may be journal lines or spans.
     Text,
 }
 
@@ -76,7 +75,7 @@ impl Format {
     pub(super) fn of(head: &[u8]) -> Format {
         let has = |at: usize, bytes: &[u8]| head.get(at..).is_some_and(|it| it.starts_with(bytes));
         let zeros = |from: usize| head.iter().skip(from).step_by(2).filter(|it| **it == 0).count();
-        // Nearly all characters of evidence are ASCII.
+        // Journals and spans are nearly all ASCII, so in UTF-16 every second byte is zero.
         let is_wide = |high: usize| zeros(high) > head.len() / 4 && zeros(1 - high) == 0;
         if has(257, b"ustar") {
             Format::Tar
@@ -100,7 +99,7 @@ impl Format {
     }
 }
 
-/// What a file without evidence looks like, and the remedy. `None` if it does look like evidence.
+/// Describes a file without events, with a remedy. `None` if it looks like a journal or spans.
 pub(super) fn guess(head: &[u8]) -> Option<&'static str> {
     let text = String::from_utf8_lossy(head);
     let text = text.trim_start_matches('\u{feff}').trim();

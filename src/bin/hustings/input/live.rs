@@ -17,10 +17,10 @@ use crate::survey::{ConnectionArgs, Group, PartialView, Survey, survey};
 
 const COPY_REMEDY: &str = "copy its journal from its host, and pass that file too";
 
-/// The outcome of asking the members.
+/// The journals downloaded from running members, and the members that sent none.
 #[derive(Debug, Default)]
 pub(super) struct LiveJournals {
-    /// Each journal, and its name in messages.
+    /// Each journal's name in messages, and its content.
     pub(super) journals: Vec<(String, Vec<u8>)>,
     pub(super) missing: Vec<MissingJournal>,
     /// The wall clocks of the members that gave a journal, in ascending order.
@@ -31,7 +31,7 @@ pub(super) struct LiveJournals {
 #[derive(Debug, Clone)]
 pub(crate) struct MissingJournal {
     member: Member,
-    /// A stable name for programs.
+    /// The machine-readable reason.
     code: &'static str,
     reason: String,
     remedy: &'static str,
@@ -39,10 +39,10 @@ pub(crate) struct MissingJournal {
 
 #[derive(Debug, Clone, Default)]
 struct Member {
-    /// Its cluster and node; `None` if only a given address is known.
+    /// The cluster and node names; `None` if only an address from the command line is known.
     name: Option<(String, String)>,
     address: Option<String>,
-    /// Each as `CLUSTER/GROUP`.
+    /// The member's groups, each as `CLUSTER/GROUP`.
     groups: BTreeSet<String>,
 }
 
@@ -86,7 +86,7 @@ impl LiveJournals {
         Ok(live)
     }
 
-    /// The present by the members' clocks. This machine's clock may differ from theirs.
+    /// The median of the members' wall clocks, from which this machine's clock may differ.
     pub(super) fn now(&self) -> Option<Moment> {
         self.clocks.get(self.clocks.len() / 2).copied()
     }
@@ -214,13 +214,13 @@ impl Member {
 }
 
 impl MissingJournal {
-    /// Whether it belongs in the report on this group, which may be named `main (founding ...)`.
+    /// Whether the member is in `group`, which may be named `main (founding ...)`.
     pub(super) fn is_in_group(&self, cluster: &str, group: &str) -> bool {
         let plain = group.split_once(" (founding ").map_or(group, |(plain, _)| plain);
         self.member.name.is_none() || self.member.groups.contains(&format!("{cluster}/{plain}"))
     }
 
-    /// Whether records of that node from another input make up for it.
+    /// Whether records of `node` from another input replace this journal.
     pub(super) fn is_replaced_by(&self, cluster: &str, node: &str) -> bool {
         self.member.name.as_ref().is_some_and(|name| name.0 == cluster && name.1 == node)
     }

@@ -1,5 +1,5 @@
-//! OTLP protobuf as lines of OTLP JSON, one for each span. Only one span is decoded at a time: decoded,
-//! a message may be a hundred times as large.
+//! Converts OTLP protobuf to OTLP JSON, one line per span. Spans are decoded one at a time, because
+//! a decoded message may be a hundred times as large.
 
 use std::io::{self, BufRead, Cursor, Read};
 
@@ -19,12 +19,12 @@ const SPAN_MAX: usize = 4 * 1024 * 1024;
 
 /// The key of field 1: the `ResourceSpans` of an export, their resource, the scope of `ScopeSpans`.
 const FIELD_1: u8 = 0x0a;
-/// Of field 2: the `ScopeSpans` of `ResourceSpans`, and their spans.
+/// The key of field 2: the `ScopeSpans` of `ResourceSpans`, and their spans.
 const FIELD_2: u8 = 0x12;
-/// Of field 3: the schema URL of both.
+/// The key of field 3: the schema URL of both.
 const FIELD_3: u8 = 0x1a;
 
-/// Whether an export begins like this, with or without its length.
+/// Whether `head` starts like an OTLP export, with or without a length prefix.
 pub(super) fn is_export_start(mut head: &[u8]) -> bool {
     skip_length(&mut head).is_ok()
         && head.try_get_u8() == Ok(FIELD_1)
@@ -39,12 +39,11 @@ pub(super) struct Protobuf<R> {
     line: Cursor<Vec<u8>>,
 }
 
-/// `ResourceSpans` or `ScopeSpans`.
+/// A partly read `ResourceSpans` or `ScopeSpans` message.
 #[derive(Default)]
 struct Container {
     /// The resource or the scope, as JSON.
     head: String,
-    /// The fields that were not read yet.
     rest: Bytes,
 }
 
@@ -54,7 +53,7 @@ impl<R: BufRead> Protobuf<R> {
         Protobuf { from, resource, scope, line: Cursor::default() }
     }
 
-    /// Empty at the end.
+    /// Returns the next span as a JSON line, or an empty string at the end of the input.
     fn next_line(&mut self) -> io::Result<String> {
         loop {
             if let Some(span) = next_field(&mut self.scope.rest, FIELD_2)? {
@@ -109,14 +108,15 @@ impl<R: BufRead> Read for Protobuf<R> {
 }
 
 impl Container {
-    /// Fields may come in any order.
+    /// Decodes the resource or scope in field 1, which need not come first.
     fn of<Head: Message + Default + Serialize>(rest: Bytes) -> io::Result<Container> {
         let head: Head = decode(next_field(&mut rest.clone(), FIELD_1)?.unwrap_or_default())?;
         Ok(Container { head: serde_json::to_string(&head)?, rest })
     }
 }
 
-/// Takes fields up to the next one with that key. All fields of a [`Container`] have a length.
+/// Consumes fields up to the next one with the key `wanted`, and returns that one. All fields of a
+/// [`Container`] are length-delimited.
 fn next_field(fields: &mut Bytes, wanted: u8) -> io::Result<Option<Bytes>> {
     while fields.has_remaining() {
         let mut number =

@@ -8,9 +8,8 @@ use super::selection::Selection;
 use super::{Input, warn};
 use crate::store::{Range, Store, TraceKind};
 
-/// How many broken lines are told one by one.
+/// The number of flaws that get a warning of their own.
 const FLAWS_MAX: usize = 5;
-/// The progress line is updated once for this many events.
 const PROGRESS_EVERY: u64 = 50_000;
 const NO_ELECTIONS: &str = "it has no election events; for agent spans use `hustings costs`";
 
@@ -19,12 +18,12 @@ pub(super) struct Scan<'r> {
     input: &'r Input,
     pub(super) reader: Reader,
     pub(super) selection: Selection<'r>,
-    /// What backends are asked for.
+    /// The searches to run on each backend.
     pub(super) subjects: Vec<TraceKind<'r>>,
     pub(super) visited: Vec<Visit>,
     pub(super) selected: u64,
     pub(super) open_failed: bool,
-    /// The lines that are no evidence, summed up for each file.
+    /// Lines that are neither journal lines nor spans, summarized per file.
     foreign: Vec<Flaw>,
 }
 
@@ -98,7 +97,7 @@ impl<'r> Scan<'r> {
         self.not_found_error("hustings events", NO_ELECTIONS)
     }
 
-    /// Says where `what` was looked for. `otherwise` describes a file that could be read.
+    /// Lists where `what` was searched for. `otherwise` describes a file that was readable.
     pub(super) fn not_found_error(&self, what: &str, otherwise: &str) -> String {
         if let Some(reason) = self.selection.empty_reason() {
             return reason;
@@ -121,7 +120,7 @@ impl<'r> Scan<'r> {
         format!("no {what} found in {}", places.join("; "))
     }
 
-    /// Warns of what was passed over, and gives a flaw for each file that should have been evidence.
+    /// Warns of skipped files and lines. A file that should have had events becomes a flaw.
     pub(super) fn report_skipped(self, each: Each<'_>) {
         let mut skipped = Vec::new();
         for visited in &self.visited {
@@ -145,7 +144,8 @@ impl<'r> Scan<'r> {
         }
     }
 
-    /// Tells the flaws. `nothing` says why nothing was found.
+    /// Prints the flaws as warnings. Fails if a file could not be opened, if `--strict` rejects a
+    /// flaw or a missing journal, or with `not_found`.
     pub(super) fn finish(self, mut flaws: Flaws, not_found: Option<String>) -> Result<(), String> {
         let (input, is_strict) = (self.input, self.input.strict);
         if not_found.is_none() {
@@ -169,7 +169,7 @@ impl<'r> Scan<'r> {
     }
 }
 
-/// What could not be read.
+/// The unusable lines and files of a scan. Line 0 marks a file that could not be opened.
 #[derive(Default)]
 pub(super) struct Flaws {
     unopened: Option<Flaw>,
@@ -188,7 +188,7 @@ impl Flaws {
     }
 }
 
-/// Tells the first of so many flaws one by one.
+/// Prints the first few of `count` flaws, and the number of the others.
 fn warn_of_flaws(flaws: &[Flaw], count: usize) {
     flaws.iter().take(FLAWS_MAX).for_each(|flaw| warn(&flaw.to_string()));
     if count > FLAWS_MAX {

@@ -1,4 +1,4 @@
-//! What `--since`, `--until`, `--cluster` and `--group` select, and the error if that is nothing.
+//! The filters `--since`, `--until`, `--cluster` and `--group`, and the error if nothing matches.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -6,7 +6,7 @@ use hustings::trace::agents::Act;
 use hustings::trace::explain::Moment;
 use hustings::trace::{Name, Record, printable};
 
-/// The time that was asked for. An end that was not given is open.
+/// The selected time range. `None` is unbounded.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Window {
     pub(super) since: Option<Moment>,
@@ -25,13 +25,13 @@ pub(super) struct Selection<'s> {
     pub(super) window: Window,
     cluster: Option<&'s str>,
     group: Option<&'s str>,
-    /// The clusters and groups of what was left out for them.
+    /// The cluster and group names that the filters rejected.
     excluded_groups: BTreeSet<(Name, Name)>,
-    /// The time of what was left out for its time.
+    /// The earliest and latest times that the window rejected, in Unix nanoseconds.
     excluded_times: Option<(u64, u64)>,
-    /// How many records were left out for having no time.
+    /// The number of records rejected for having no wall-clock time.
     pub(super) untimed: u64,
-    /// How many acts were left out for naming no cluster.
+    /// The number of agent spans rejected for naming no cluster.
     ungrouped: u64,
 }
 
@@ -54,8 +54,7 @@ impl<'s> Selection<'s> {
         }
     }
 
-    /// Keeps the acts that overlap the time. They belong to the group whose leader had a part in
-    /// their trace.
+    /// Filters agent spans. A span belongs to the group whose leader took part in its trace.
     pub(super) fn retain(&mut self, acts: &mut Vec<Act>) {
         if self.cluster.is_some() || self.group.is_some() {
             let mut is_accepted = |act: &&Act| {
@@ -73,7 +72,7 @@ impl<'s> Selection<'s> {
         acts.retain(|act| self.accepts_time(act.start, act.end));
     }
 
-    /// Why nothing was taken; `None` if nothing was left out either.
+    /// Explains an empty result. `None` if the filters rejected nothing.
     pub(super) fn empty_reason(&self) -> Option<String> {
         let Window { since, until } = self.window;
         if let Some((first, last)) = self.excluded_times {
@@ -145,8 +144,8 @@ impl<'s> Selection<'s> {
     }
 }
 
-/// Whether `asked` is that name, as it is or as it is printed. `main` stands for all its foundings,
-/// and the hash of one may be cut short.
+/// Whether `filter` equals `name`, raw or escaped. `main` also matches `main (founding HASH)` of
+/// every bootstrap, and a prefix of the hash is enough.
 fn name_matches(filter: &str, name: &str) -> bool {
     if filter == name || filter == printable(name) {
         return true;

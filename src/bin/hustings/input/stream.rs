@@ -1,4 +1,4 @@
-//! Readers between a file and its text.
+//! `Read` adapters for peeking, limiting decompression and decoding zstd.
 
 use std::cell::Cell;
 use std::io::{self, BufRead, Cursor, Read};
@@ -6,14 +6,13 @@ use std::io::{self, BufRead, Cursor, Read};
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
-/// How many bytes tell the format.
 const HEAD_LEN: u64 = 4096;
-/// A file may unpack to so many bytes, and to [`RATIO_MAX`] times its size more.
+/// A file may unpack to this many bytes plus [`RATIO_MAX`] times its size.
 const UNPACKED_ALLOWANCE: u64 = 32 * 1024 * 1024;
-/// Traces shrink 10 to 50 times.
+/// The largest accepted compression ratio. That of traces is 10 to 50.
 const RATIO_MAX: u64 = 400;
 
-/// A stream whose first bytes can be looked at.
+/// A reader whose first bytes can be inspected before they are read.
 pub(super) struct Peeked<'p> {
     head: Cursor<Vec<u8>>,
     rest: &'p mut dyn Read,
@@ -32,7 +31,6 @@ impl<'p> Peeked<'p> {
         self.head.get_ref()
     }
 
-    /// Why it could not be read to its end.
     pub(super) fn failure(&self) -> Option<&str> {
         self.failure.as_deref()
     }
@@ -52,7 +50,7 @@ impl Read for Peeked<'_> {
     }
 }
 
-/// Stops a decompression bomb: compares what a file unpacks to with how much of it was read.
+/// Stops a decompression bomb by comparing the bytes unpacked with the bytes read.
 #[derive(Default)]
 pub(super) struct ExpansionLimit {
     input: Cell<u64>,
@@ -86,8 +84,8 @@ impl<F: FnMut(&mut [u8]) -> io::Result<usize>> Read for ReadFn<F> {
     }
 }
 
-/// Skips the four bytes of length that the collector's file exporter writes before a message, and
-/// says whether they were there. No message begins with so small a byte.
+/// Skips the four-byte length that the collector's file exporter writes before a message, and
+/// returns whether there was one. No message begins with a byte below 8.
 pub(super) fn skip_length(from: &mut impl BufRead) -> io::Result<bool> {
     let has_length = from.fill_buf()?.first().is_some_and(|first| *first < 8);
     if has_length {
@@ -102,7 +100,7 @@ pub(super) struct Zstd<R> {
     frame: FrameDecoder,
     /// The first byte that was unpacked.
     first: Option<u8>,
-    /// Of the frame that is being read: whether it is one export of the collector.
+    /// Whether the current frame had the collector's length prefix. `None` between frames.
     is_export: Option<bool>,
 }
 

@@ -17,7 +17,7 @@ pub(super) struct AliveFile {
     path: PathBuf,
     /// The file as it was when the command started, which the command may keep open.
     opened: File,
-    /// Of the path, and of the open file.
+    /// The last seen stamps of `path` and of `opened`.
     stamps: [Option<Stamp>; 2],
 }
 
@@ -31,15 +31,15 @@ impl AliveFile {
         &self.path
     }
 
-    /// Gives the next command a new file, whatever the last one did to its own.
+    /// Creates a fresh file for the next run, since the previous command may have altered it.
     pub(super) fn renew(&mut self) -> io::Result<()> {
         self.opened = recreate(&self.path)?;
         self.stamps = self.read_stamps();
         Ok(())
     }
 
-    /// Whether the file has changed since the last call. Creates it again if it was removed, as a
-    /// cleaner of temporary files does.
+    /// Whether the file has changed since the last call. Recreates it if it was removed, for
+    /// example by a cleaner of temporary files.
     pub(super) fn was_touched(&mut self) -> bool {
         let mut stamps = self.read_stamps();
         let was_touched = stamps[0].is_some() && stamps != self.stamps;

@@ -17,12 +17,11 @@ use super::guard_handle::GuardHandle;
 use super::reaper::{Reaper, SWEEP_LIMIT};
 use super::signals::{STOP_SIGNALS, Signals};
 
-/// How long after the drain limit the guard may take to report.
+/// The time after the drain limit within which the guard must report.
 pub(super) const REPORT_LIMIT: Duration = Duration::from_secs(1);
-/// How often the alive file is read, at most.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(40);
 
-/// What outlasts the runs of the command.
+/// Runs the command through the guard, and holds the state that persists between runs.
 pub(super) struct Runner {
     pub(super) signals: Signals,
     pub(super) reaper: Reaper,
@@ -32,7 +31,7 @@ pub(super) struct Runner {
     pub(super) stop: StopPolicy,
     /// `stop_signal` is set, so the command gets no other signal to stop.
     pub(super) has_stop_signal: bool,
-    /// A signal has asked this member to leave.
+    /// A signal has asked this member to shut down.
     pub(super) is_shutting_down: bool,
 }
 
@@ -40,11 +39,10 @@ struct Attempt<'a> {
     lead: &'a Leadership,
     group: Option<Pid>,
     lease_end: Time,
-    /// The newest deadline sent to the guard.
     sent: Deadline,
-    /// The newest one that the guard has confirmed.
+    /// The newest of the `sent` deadlines that the guard has confirmed.
     confirmed: Deadline,
-    /// Set once the command was asked to end.
+    /// The time by which the guard must report the command's end. Set when a stop is requested.
     drain_deadline: Option<Timestamp>,
 }
 
@@ -95,7 +93,6 @@ impl Runner {
         ending
     }
 
-    /// Whether this signal ends the member.
     pub(super) fn is_stop_signal(&self, signal: Signal) -> bool {
         STOP_SIGNALS.contains(&signal) || signal.as_raw() == self.stop.signal
     }
@@ -122,7 +119,8 @@ impl Runner {
         }
     }
 
-    /// Fails if the guard ends, or misses a deadline.
+    /// Starts the command and renews its deadline until it ends. Returns the ending, and whether
+    /// processes survived SIGKILL. Fails if the guard exits or misses a deadline.
     async fn watch(
         &mut self,
         elector: &Elector,
@@ -156,7 +154,7 @@ impl Runner {
                 progress_due = Timestamp::now().after(PROGRESS_INTERVAL);
                 self.read_progress(lead);
             }
-            // The less is left, the sooner a renewal must reach the guard.
+            // Poll faster near the deadline, so that a renewal reaches the guard in time.
             let tick = (attempt.backstop().remaining() / 32).clamp(Duration::from_millis(1), TICK);
             tokio::select! {
                 biased;
@@ -208,7 +206,7 @@ impl Attempt<'_> {
         GuardCommand::Stop(signal)
     }
 
-    /// When the supervisor kills the command itself.
+    /// The time at which the supervisor kills the command itself.
     fn backstop(&self) -> Timestamp {
         let lease = self.sent.backstop.min(self.confirmed.backstop);
         lease.min(self.drain_deadline.unwrap_or(Timestamp::NEVER))

@@ -17,10 +17,10 @@ use tokio::net::UnixStream;
 
 use super::deadline::Deadline;
 
-/// The variable in which the guard gets the secret.
+/// The environment variable that passes the secret to the guard.
 pub(super) const SECRET_VAR: &str = "HUSTINGS_GUARD_SECRET";
 
-/// From the supervisor to the guard.
+/// A message from the supervisor to the guard.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum GuardCommand {
     Start {
@@ -35,7 +35,6 @@ pub(super) enum GuardCommand {
     Forward(i32),
 }
 
-/// What differs between starts of the command.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Launch {
     pub(super) environment: Vec<(String, OsString)>,
@@ -45,18 +44,17 @@ pub(super) struct Launch {
     pub(super) discards: [bool; 2],
 }
 
-/// How the command is asked to stop.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct StopPolicy {
     pub(super) signal: i32,
     /// The signal goes to the process group, and not only to the command's own process.
     pub(super) to_group: bool,
     pub(super) drain_limit: Duration,
-    /// How long a command without a lease deadline may outlive the supervisor.
+    /// The time that a command without a lease deadline may outlive the supervisor.
     pub(super) orphan_limit: Duration,
 }
 
-/// From the guard to the supervisor.
+/// A message from the guard to the supervisor.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum GuardReport {
     /// The first report, with the secret.
@@ -70,18 +68,18 @@ pub(super) enum GuardReport {
     },
 }
 
-/// Why the command no longer runs.
+/// The reason that the command no longer runs.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Ending {
-    /// It exited by itself, with this status.
+    /// Exited by itself, with this status.
     Exited(i32),
-    /// A signal ended it, and it had not been asked to stop.
+    /// Terminated by this signal, without a stop request.
     Signaled(i32),
-    /// It could not be started or watched, for this reason.
+    /// Could not be started or monitored, for this reason.
     Error(String),
-    /// It ended after it was asked to.
+    /// Exited after a stop request.
     Stopped,
-    /// It was asked to end, and had to be killed.
+    /// Had to be killed after a stop request.
     Killed,
     /// The lease was not renewed in time.
     Lapsed,
@@ -102,7 +100,7 @@ impl Channel {
         Ok(Channel { socket, unread: Vec::new() })
     }
 
-    /// Never waits. Fails if the peer has ended, or has stopped reading.
+    /// Sends without blocking. Fails if the peer has exited or has stopped reading.
     pub(super) fn send(&self, message: &impl Serialize) -> io::Result<()> {
         let mut line = serde_json::to_vec(message)?;
         line.push(b'\n');
@@ -110,7 +108,7 @@ impl Channel {
         if is_whole { Ok(()) } else { Err(ErrorKind::WouldBlock.into()) }
     }
 
-    /// Never waits. Asks the socket and not the runtime, which may be behind after a pause.
+    /// Receives without blocking. Bypasses tokio, whose readiness may be stale after a pause.
     pub(super) fn receive<T: DeserializeOwned>(&mut self) -> io::Result<Option<T>> {
         loop {
             if let Some(end) = self.unread.iter().position(|byte| *byte == b'\n') {
@@ -127,7 +125,6 @@ impl Channel {
         }
     }
 
-    /// Waits for the next message.
     pub(super) async fn next<T: DeserializeOwned>(&mut self) -> io::Result<T> {
         loop {
             match self.receive()? {
@@ -146,7 +143,7 @@ impl Channel {
     }
 }
 
-/// On Linux an abstract address, which needs no writable directory.
+/// Returns the socket's address. On Linux it is abstract, which needs no writable directory.
 pub(super) fn address(name: &OsStr) -> PathBuf {
     match cfg!(target_os = "linux") {
         true => format!("\0{}", name.display()).into(),

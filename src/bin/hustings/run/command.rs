@@ -19,7 +19,7 @@ use super::deadline::Timestamp;
 /// The first argument of the launcher.
 pub(super) const ROLE: &str = "__exec";
 
-/// This program in another role.
+/// Returns a `Command` that runs this executable as the guard or the launcher.
 pub(super) fn this_program(role: &str) -> io::Result<Command> {
     // This path names the running program even after an upgrade has replaced its file.
     let path =
@@ -29,7 +29,7 @@ pub(super) fn this_program(role: &str) -> io::Result<Command> {
     Ok(command)
 }
 
-/// Starts the command in a process group of its own, unless `lapses` passes first.
+/// Starts the command in a process group of its own, unless `expires_at` passes first.
 pub(super) fn spawn(
     command: &[OsString],
     launch: Launch,
@@ -72,7 +72,7 @@ pub(super) fn broken_streams() -> [bool; 2] {
     streams.map(|stream| stream.revents().intersects(PollFlags::ERR | PollFlags::HUP))
 }
 
-/// The launcher: becomes the command, or returns why it did not.
+/// Runs as the launcher: replaces this process with the command, or returns an error message.
 pub(super) fn exec(arguments: &[OsString]) -> String {
     let [guard, expires_at, program, arguments @ ..] = arguments else {
         return format!("`{ROLE}` is internal: use `hustings run`");
@@ -92,7 +92,7 @@ fn number(argument: &OsStr) -> Option<u64> {
     argument.to_str()?.parse().ok()
 }
 
-/// Finds the usual mistakes at the start, and not at the first failover.
+/// Checks `program` at startup, so that a mistake does not wait for the first failover.
 pub(super) fn check(program: &OsStr) -> Result<(), String> {
     let checked = locate(program).and_then(|file| check_script(&file));
     checked.map_err(|reason| format!("cannot run {program:?}: {reason}"))

@@ -1,4 +1,5 @@
-//! When the command must end, on a clock that processes share and that counts suspend.
+//! The deadlines for stopping the command, on a clock that all processes share and that counts
+//! suspend.
 
 use std::time::Duration;
 
@@ -39,10 +40,10 @@ impl Timestamp {
     }
 }
 
-/// What happens unless the lease is renewed.
+/// The times at which the command is signalled unless the lease is renewed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Deadline {
-    /// The guard sends SIGTERM.
+    /// The guard sends the stop signal.
     pub(super) terminate: Timestamp,
     /// The guard sends SIGKILL.
     pub(super) kill: Timestamp,
@@ -51,8 +52,8 @@ pub(super) struct Deadline {
 }
 
 impl Deadline {
-    /// For a lease that ends at `end` on the elector's clock. The margins are the library's, so a
-    /// pause that the lease bears does not end the command.
+    /// Returns the deadlines for a lease that ends at `end` on the elector's clock. The margins are
+    /// the library's, so a pause that the lease survives does not stop the command.
     pub(super) fn of_lease(end: Time) -> Deadline {
         if end == Time::NEVER {
             let never = Timestamp::NEVER;

@@ -43,7 +43,7 @@ pub(super) async fn run(arguments: &[OsString]) -> io::Result<()> {
     let channel = Channel::new(socket)?;
     channel.send(&GuardReport::Hello(secret))?;
     Guard { channel, reaper, is_orphan: false }.serve(command).await;
-    // The supervisor was killed, and could not remove it.
+    // The supervisor was killed, and could not remove its temporary directory.
     directory.into_iter().for_each(runtime_dir::remove);
     Ok(())
 }
@@ -61,7 +61,7 @@ struct Child {
     pid: Pid,
     policy: StopPolicy,
     deadline: Deadline,
-    /// Set once it was asked to end.
+    /// The end of the drain limit. Set when a stop is requested.
     drain_until: Option<Timestamp>,
     has_lapsed: bool,
     status: Option<ExitStatus>,
@@ -75,7 +75,7 @@ impl Guard {
                     let report = self.start(command, launch, stop, deadline).await;
                     self.report(&report);
                 }
-                // For a command that has ended meanwhile.
+                // A late message for a command that has already ended.
                 Ok(_) => {}
                 Err(_) => self.is_orphan = true,
             }
@@ -110,7 +110,8 @@ impl Guard {
         }
     }
 
-    /// Returns when whatever is left of the command must be killed.
+    /// Applies the supervisor's messages and the deadlines until the command has exited or must be
+    /// killed. The caller kills the remaining processes.
     async fn watch(&mut self, child: &mut Child) -> Ending {
         loop {
             self.reaper.reap(|pid, status| {
@@ -168,7 +169,7 @@ impl Guard {
         }
     }
 
-    /// A supervisor that has ended is noticed by reading.
+    /// Ignores errors: the next read detects that the supervisor has exited.
     fn report(&self, report: &GuardReport) {
         let _ = self.channel.send(report);
     }

@@ -16,7 +16,7 @@ use super::{alive_file, command, guard, runtime_dir};
 
 const START_LIMIT: Duration = Duration::from_secs(30);
 
-/// Dropping it kills the guard.
+/// The guard process and the channel to it. Dropping the handle kills the guard.
 #[derive(Debug)]
 pub(super) struct GuardHandle {
     _process: Process,
@@ -27,7 +27,7 @@ pub(super) struct GuardHandle {
 struct Process(Pid);
 
 impl GuardHandle {
-    /// Fails as soon as the guard exits.
+    /// Spawns the guard and waits for it to connect. Fails as soon as the guard exits.
     pub(super) async fn start(
         command: &[OsString],
         alive_file: Option<&Path>,
@@ -69,7 +69,7 @@ async fn accept(listener: &UnixListener, secret: &str) -> io::Result<Channel> {
 }
 
 impl Process {
-    /// Waits until it has exited, and reaps it.
+    /// Waits until the process has exited, and reaps it.
     async fn exit(&self, exits: &mut unix::Signal) -> io::Error {
         loop {
             match process::waitpid(Some(self.0), WaitOptions::NOHANG) {

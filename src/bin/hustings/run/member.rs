@@ -25,7 +25,7 @@ const ENDPOINTS: [&str; 3] = [
 ];
 const MEMBERSHIP_TICK: Duration = Duration::from_millis(100);
 
-/// An error means that the member has not started.
+/// Runs the member, and returns its exit code. An error means that it did not start.
 pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
     log_to_stderr()?;
     let settings = arguments.settings.resolve()?;
@@ -82,7 +82,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<ExitCode, String> {
         _ if supervisor.is_shutting_down() => ExitCode::SUCCESS,
         _ => fail(1, "the member stopped unexpectedly: see the log above, and start it again"),
     };
-    // Exports what is left.
+    // Flushes the remaining telemetry.
     drop(exporter);
     Ok(code)
 }
@@ -110,7 +110,8 @@ async fn serve(
     server.close().await;
 }
 
-/// A command inherits the variable from whatever started it, so it counts only for a sidecar.
+/// Returns `--socket`, or for a sidecar `HUSTINGS_SOCKET`. With a command the variable is ignored,
+/// since it may be inherited from an outer `hustings run`.
 fn socket_path(arguments: &Arguments) -> Option<PathBuf> {
     let is_sidecar = |path: &OsString| arguments.command.is_empty() && !path.is_empty();
     arguments
@@ -192,7 +193,8 @@ fn log_to_stderr() -> Result<(), String> {
     Ok(())
 }
 
-/// A signal without an endpoint is not exported, not even to localhost.
+/// Starts the OTLP exporter if an endpoint is set. Traces or metrics without an endpoint are not
+/// exported, not even to localhost.
 fn exporter() -> Result<Option<Exporter>, String> {
     let is_set = |name| {
         std::env::var_os(name)
@@ -203,7 +205,7 @@ fn exporter() -> Result<Option<Exporter>, String> {
     ENDPOINTS.into_iter().any(is_set).then(init).transpose().map_err(|error| error.to_string())
 }
 
-/// Waits until this node, having been a member, is none. One that waits to be added keeps waiting.
+/// Waits until this node is removed from the cluster. A node that has yet to join keeps waiting.
 async fn wait_until_removed(elector: &Elector) {
     let (health, node) = (elector.watch_health(), elector.status().await.node);
     while !elector.members().iter().any(|member| member.node == node)

@@ -6,9 +6,8 @@ use std::time::{Duration, Instant};
 use rustix::process::{self, Pid, Signal, WaitOptions, WaitStatus};
 use tokio::signal::unix::{self, SignalKind};
 
-/// How long killed processes may take to disappear.
 pub(super) const SWEEP_LIMIT: Duration = Duration::from_secs(5);
-/// The end of a process that is not a child sends no SIGCHLD.
+/// The polling interval of a sweep: the exit of a process that is not a child sends no SIGCHLD.
 const SWEEP_TICK: Duration = Duration::from_millis(5);
 
 #[derive(Debug)]
@@ -23,7 +22,7 @@ impl Reaper {
     pub(super) fn new() -> io::Result<Reaper> {
         #[cfg(target_os = "linux")]
         if let Err(error) = process::set_child_subreaper(Some(process::getpid())) {
-            // The guard has no log, so only the supervisor says this.
+            // The guard has no log subscriber, so only the supervisor prints this.
             tracing::warn!(
                 "cannot become a subreaper ({error}), as under QEMU or gVisor: processes that leave the \
                  command's process group will not be killed"
@@ -42,7 +41,6 @@ impl Reaper {
         self.exits.recv().await;
     }
 
-    /// Waits until a child may have ended, and reaps it.
     pub(super) async fn reap_next(&mut self) {
         self.exited().await;
         self.reap(|_, _| {});

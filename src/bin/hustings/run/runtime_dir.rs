@@ -23,14 +23,14 @@ use rustix::io::Errno;
 use rustix::process::geteuid;
 use tracing::warn;
 
-/// The variable in which the guard gets the data directory.
+/// The environment variable that passes the data directory to the guard.
 pub(super) const DATA_VAR: &str = "HUSTINGS_GUARD_DATA";
 const GUARD: &str = "guard";
 const COMMAND_LOCK: &str = "command.lock";
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 const WARN_AFTER: Duration = Duration::from_secs(1);
 
-/// Dropping it removes the directory.
+/// The member's locked temporary directory, which is removed on drop.
 #[derive(Debug)]
 pub(super) struct RuntimeDir {
     path: PathBuf,
@@ -48,7 +48,7 @@ impl RuntimeDir {
             .or_else(|error| RuntimeDir::create_in(&second, prefix).map_err(|_| error))
     }
 
-    /// The directory gets the prefix only once it is locked.
+    /// Creates the directory under another name, and gives it the prefix only once it is locked.
     fn create_in(parent: &Path, prefix: &Prefix) -> io::Result<RuntimeDir> {
         let (parent, unique) = (std::path::absolute(parent)?, rand::random::<u64>());
         let path = parent.join(format!("hustings-new-{unique:016x}"));
@@ -74,7 +74,7 @@ impl Drop for RuntimeDir {
 }
 
 impl Prefix {
-    /// A member keeps its name and address when its data directory is replaced.
+    /// Hashes the cluster, name and address, which survive a replaced data directory.
     pub(super) fn of(settings: &Settings) -> Prefix {
         let own_peer = settings.peers.iter().find(|(name, _)| Some(name) == settings.id.as_ref());
         let address = settings.listen.as_ref().or(own_peer.map(|(_, address)| address));
@@ -122,7 +122,7 @@ pub(super) async fn wait_for_orphans(prefix: &Prefix, data: Option<&Path>) {
     abandoned.iter().for_each(|path| remove(path));
 }
 
-/// The guard's locks, held until the files are dropped. A lock that cannot be had is left out: a
+/// Takes the guard's locks, which are held until the files are dropped. Failures are ignored: a
 /// full disk, or a cleaner of temporary files, must not keep the command from running.
 pub(super) fn lock_as_guard(runtime_dir: Option<&Path>, data: Option<&Path>) -> Vec<File> {
     let create = |path| File::options().append(true).create(true).mode(0o600).open(path);
@@ -138,7 +138,7 @@ pub(super) fn remove(path: &Path) {
     let _ = fs::remove_dir_all(path);
 }
 
-/// Whether it is a directory of this user, and no link.
+/// Whether `path` is a directory owned by this user, and not a symbolic link.
 pub(super) fn is_own(path: &Path) -> bool {
     fs::symlink_metadata(path)
         .is_ok_and(|found| found.is_dir() && found.uid() == geteuid().as_raw())
@@ -148,7 +148,7 @@ fn is_locked(path: &Path, probe: FlockOperation) -> bool {
     File::open(path).is_ok_and(|file| flock(&file, probe) == Err(Errno::WOULDBLOCK))
 }
 
-/// `/dev/shm` serves containers whose root file system is read-only.
+/// The candidate parent directories. `/dev/shm` is for containers with a read-only root.
 fn parents() -> [PathBuf; 2] {
     [std::env::temp_dir(), "/dev/shm".into()]
 }

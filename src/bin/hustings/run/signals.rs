@@ -8,7 +8,7 @@ use nix::sys::signal::SigSet;
 use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind};
 
-/// These end the command, and then the member. So does the configured stop signal.
+/// The signals that stop the command and then the member, besides the configured stop signal.
 pub(super) const STOP_SIGNALS: [Signal; 3] = [Signal::TERM, Signal::INT, Signal::QUIT];
 const FORWARDED: &[Signal] = &[
     Signal::HUP,
@@ -24,8 +24,8 @@ const FORWARDED: &[Signal] = &[
 pub(super) struct Signals(Vec<(Signal, unix::Signal)>);
 
 impl Signals {
-    /// From now on, none of them ends this process. A program that it starts has the defaults,
-    /// except that a signal which was ignored stays ignored in both.
+    /// Installs handlers, so that none of the signals terminates this process. Child programs get
+    /// the default dispositions. A signal that was ignored stays ignored in both.
     pub(super) fn catch() -> io::Result<Signals> {
         let ignored = ignored();
         let wanted =
@@ -49,7 +49,7 @@ impl Signals {
     }
 }
 
-/// A blocked signal is inherited, and would never arrive. Call this before any thread starts.
+/// Clears the inherited signal mask, so that signals arrive. Call it before any thread starts.
 pub(super) fn unblock_all() {
     let _ = SigSet::empty().thread_set_mask();
 }

@@ -1,4 +1,4 @@
-//! Serves the lease protocol on a Unix socket: clients wait in turn, and one holds each leadership.
+//! Serves the lease protocol on a Unix socket. Clients queue, and each leadership goes to one.
 
 mod connection;
 mod endpoint;
@@ -26,12 +26,12 @@ use self::endpoint::{Endpoint, LockFile, PRIVATE_MODE};
 use self::protocol::{Request, Response};
 use super::deadline::{TICK, Timestamp};
 
-/// Names the socket to the command, and to a sidecar.
+/// The environment variable with the socket's path, for the command and for a sidecar.
 pub(super) const ENV_VAR: &str = "HUSTINGS_SOCKET";
 /// Without a `work_timeout`, a holder is replaced once it has not renewed for this long.
 pub(super) const RENEWAL_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 const CLIENTS_MAX: usize = 128;
-/// A single member's lease has no end. Its clients get the tolerance, and this for renewals.
+/// A single member's lease never ends, so its clients get `tolerate_pauses` plus this to renew.
 const SINGLE_SLACK: Duration = Duration::from_millis(600);
 const RESTORE_EVERY: Duration = Duration::from_secs(2);
 
@@ -42,13 +42,13 @@ pub(super) struct Server {
     clients: JoinSet<()>,
 }
 
-/// Held by the client for which the member seeks or has leadership.
+/// Locked by the one client for which the member campaigns or leads.
 #[derive(Debug)]
 struct LeaderSlot {
     lock: LockFile,
-    /// The newest fence that a client got.
+    /// The newest fencing token granted to a client.
     fence: Option<u64>,
-    /// That client has released, and no other member was willing to take over.
+    /// The last client released, and no other member was willing to take over.
     is_vacant: bool,
 }
 
@@ -69,7 +69,7 @@ struct Client {
 }
 
 impl Server {
-    /// Clients can connect from now on, and are answered once [`Server::serve`] runs.
+    /// Clients can connect after this, and get responses once [`Server::serve`] runs.
     pub(super) fn bind(path: &Path, mode: Option<u32>) -> Result<Server, String> {
         let (endpoint, lock) = Endpoint::open(path, mode.unwrap_or(PRIVATE_MODE))?;
         if !lock.free_at.has_passed() {
@@ -87,7 +87,7 @@ impl Server {
         self.endpoint.path()
     }
 
-    /// Never returns. Clients that are connected are served until [`Server::close`].
+    /// Accepts clients, and never returns. Connected clients are served until [`Server::close`].
     pub(super) async fn serve(&mut self, elector: &Elector, settings: &Settings) {
         let status = elector.status().await;
         let policy = Arc::new(Policy {
@@ -102,7 +102,7 @@ impl Server {
             tokio::select! {
                 accepted = self.endpoint.listener.accept() => match accepted {
                     Ok((stream, _)) => self.admit(stream, elector, &policy),
-                    // No descriptor is left.
+                    // Out of file descriptors.
                     Err(_) => sleep(TICK).await,
                 },
                 _ = restore.tick() => self.endpoint.restore(),
@@ -130,7 +130,7 @@ impl Server {
         Connection::new(stream).send(&refusal);
     }
 
-    /// Call it after the elector has shut down. Waits until no client's lease runs.
+    /// Waits until no client holds a lease. Call it after the elector has shut down.
     pub(super) async fn close(&mut self) {
         self.slot.lock().await.lock.clear();
         self.clients.shutdown().await;
@@ -158,7 +158,8 @@ impl Client {
         }
     }
 
-    /// Waits for leadership, and holds it. Returns what the connection brought, if that ended the wait.
+    /// Waits for leadership, and holds it for the client. If a request or a disconnect interrupts
+    /// the wait, returns `Some` of what [`Connection::next`] would have returned.
     async fn lead(
         &mut self,
         elector: &Elector,
@@ -171,7 +172,7 @@ impl Client {
             while !slot.lock.free_at.has_passed() {
                 sleep(slot.lock.free_at.remaining()).await;
             }
-            // A member that has resigned would first leave the others an election timeout.
+            // After resigning, the member would otherwise wait an election timeout for the others.
             if std::mem::take(&mut slot.is_vacant) {
                 elector.campaign_now().ok()?;
             }

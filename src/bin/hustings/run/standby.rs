@@ -1,4 +1,4 @@
-//! `--standby`: runs the command on every member, whoever leads, and starts it again if it fails.
+//! `--standby`: runs the command on every member, leader or not, and restarts it if it fails.
 
 use std::io;
 use std::pin::pin;
@@ -16,16 +16,16 @@ use super::deadline::Deadline;
 
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
-/// A run of this length ends a series of failures.
+/// A run of this length resets the backoff.
 const STABLE_PERIOD: Duration = Duration::from_secs(15);
 
-/// The exits of the command since it last ran for long.
+/// The number of exits since the command last ran for [`STABLE_PERIOD`].
 #[derive(Debug, Default)]
 pub(super) struct RestartBackoff(u32);
 
 impl RestartBackoff {
-    /// Logs an exit that nobody asked for, and shows it as the member's status. Returns the wait
-    /// before the next start, if there is to be one.
+    /// Logs an unrequested exit, and publishes it as the member's status. Returns the delay before
+    /// the restart, or `None` for no restart.
     pub(super) fn record(
         &mut self,
         elector: &Elector,
@@ -55,8 +55,9 @@ impl RestartBackoff {
 }
 
 impl Runner {
-    /// Runs the command once, and returns when its processes are gone. It is stopped only after
-    /// `leaves` has completed or a signal has come, and the holder has finished its job.
+    /// Runs the command once, and returns when its processes are gone. After a stop signal or
+    /// `until`, the command is stopped only once the elector has shut down, so that the lease
+    /// holder can finish its job.
     pub(super) async fn run_standby(
         &mut self,
         elector: &Elector,

@@ -1,5 +1,5 @@
-//! Runs the command under each leadership, and tells the elector how it ended. The elector's work
-//! lifecycle decides what follows: a handover, a backoff or another start.
+//! Runs the command under each leadership, and reports to the elector how it ended. The elector's
+//! work lifecycle decides what follows: a handover, a backoff or another start.
 
 use std::ffi::OsString;
 use std::future::pending;
@@ -25,7 +25,7 @@ use super::signals::{self, Signals};
 use super::standby::RestartBackoff;
 use super::{Arguments, Restart, socket};
 
-/// How long a command outlives a single member, whose lease never ends.
+/// The time that a command may outlive a single member, whose lease never ends.
 const SINGLE_GRACE: Duration = Duration::from_millis(250);
 
 pub(super) struct Supervisor {
@@ -82,13 +82,15 @@ impl Supervisor {
         })
     }
 
-    /// Before the elector starts: a new cluster must not form beside an old command.
+    /// Waits for the command of an earlier process. Call it before the elector starts: a new
+    /// cluster must not form while an old command runs.
     pub(super) async fn wait_for_orphans(&mut self) {
         let orphans = runtime_dir::wait_for_orphans(&self.prefix, None);
         self.runner.unless_shutting_down(orphans).await;
     }
 
-    /// After the elector has started, which proves that the previous supervisor has ended.
+    /// Waits for an earlier guard on the data directory, and starts a new one. Call it after the
+    /// elector has started, which proves that the previous supervisor has ended.
     pub(super) async fn prepare(&mut self) -> Result<(), String> {
         let orphans = runtime_dir::wait_for_orphans(&self.prefix, self.data.as_deref());
         self.runner.unless_shutting_down(orphans).await;
@@ -99,13 +101,12 @@ impl Supervisor {
         self.runtime_dir.as_ref().map(RuntimeDir::path)
     }
 
-    /// Whether a signal has asked this member to leave.
     pub(super) fn is_shutting_down(&self) -> bool {
         self.runner.is_shutting_down
     }
 
-    /// Returns when a signal asks this member to leave, the elector stops, or `until` completes while
-    /// no command runs. The command has ended by then.
+    /// Campaigns and runs the command until a stop signal arrives, the elector stops, or `until`
+    /// completes while no command runs. The command has ended on return.
     pub(super) async fn run(&mut self, elector: &Elector, until: impl Future<Output = ()>) {
         let cluster = elector.status().await.cluster.to_string();
         let mut until = pin!(until);
@@ -127,7 +128,8 @@ impl Supervisor {
         }
     }
 
-    /// Like [`Supervisor::run`], while clients do the work. The command, if there is one, runs always.
+    /// Like [`Supervisor::run`], but socket clients hold leadership. The command, if any, runs
+    /// whether or not this member leads.
     pub(super) async fn run_standby(
         &mut self,
         elector: &Elector,
@@ -165,7 +167,8 @@ impl Supervisor {
         }
     }
 
-    /// A service manager may send the stop signal to every process at once. That is no failure.
+    /// Begins the shutdown if the stop signal that ended the command also reached this process. A
+    /// service manager may signal every process at once, which is not a failure of the command.
     async fn notice_shared_signal(&mut self, elector: &Elector, signal: i32) {
         if Signal::from_named_raw(signal).is_some_and(|signal| self.runner.is_stop_signal(signal)) {
             tokio::select! {
@@ -178,7 +181,7 @@ impl Supervisor {
         }
     }
 
-    /// Translates and logs the command's end. The elector logs failures.
+    /// Converts the command's ending to a [`WorkEnd`], and logs it. The elector logs failures.
     async fn work_end_of(&self, lead: &Leadership, ending: Ending) -> WorkEnd {
         let fence = lead.fence().get();
         let cause = if lead.is_valid() { None } else { Some(lead.lost().await.code()) };
@@ -227,7 +230,7 @@ impl Supervisor {
         }
     }
 
-    /// Waits for `future` while no command runs. `None` if this member is to leave.
+    /// Waits for `future` while no command runs, and keeps a guard ready. `None` on shutdown.
     async fn idle<T>(&mut self, future: impl Future<Output = T>) -> Option<T> {
         let mut future = pin!(future);
         let mut needs_guard = self.runner.guard.is_none();
@@ -289,7 +292,7 @@ impl Supervisor {
     }
 }
 
-/// Only a `work_timeout` cannot do without them.
+/// A failure is an error only with a `work_timeout`, which needs the alive file.
 fn temporary_files(
     prefix: &Prefix,
     settings: &Settings,
@@ -315,7 +318,6 @@ fn guard_start_error(error: &io::Error) -> String {
     )
 }
 
-/// Waits until an idle guard has ended.
 async fn guard_closed(guard: Option<&mut GuardHandle>) {
     let Some(guard) = guard else { return pending().await };
     while guard.channel.next::<GuardReport>().await.is_ok() {}

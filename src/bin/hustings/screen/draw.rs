@@ -1,4 +1,4 @@
-//! Puts a scene on the screen: everything is a line, and what is least needed yields first.
+//! Lays out a [`Scene`] as lines, and omits the least important parts when space is short.
 
 use std::borrow::Cow;
 
@@ -12,18 +12,15 @@ use super::lanes::LEGEND;
 use super::text::{aligned, ellipsize, wrapped};
 use super::{Panel, Scene};
 
-/// From this width on, panels stand side by side.
 const SIDE_BY_SIDE_WIDTH_MIN: usize = 140;
-/// A panel with fewer lines is not worth its title.
+/// A panel is omitted if fewer lines are left.
 const PANEL_MIN: usize = 3;
 
-/// How many lines the reason may take.
 const EXPLANATION_LINES_MAX: usize = 3;
 
 const BOLD: Style = Style::new().add_modifier(Modifier::BOLD);
 const DIM: Style = Style::new().add_modifier(Modifier::DIM);
 
-/// How wide a panel is.
 pub(super) fn panel_width(width: usize) -> usize {
     if width >= SIDE_BY_SIDE_WIDTH_MIN { width / 2 - 2 } else { width }
 }
@@ -39,7 +36,6 @@ pub(super) fn draw(frame: &mut Frame<'_>, scene: &Scene) {
     frame.render_widget(Paragraph::new(lines), area);
 }
 
-/// The whole screen.
 fn lines(scene: &Scene, width: usize, height: usize) -> Vec<Line<'static>> {
     let footer = footer(scene, width);
     let room = height.saturating_sub(footer.len());
@@ -65,7 +61,7 @@ fn body(scene: &Scene, width: usize, room: usize, lines: &mut Vec<Line<'static>>
     let members = scene.rows.len();
     let first_panel = scene.panels.first().map_or(0, |panel| panel.min_lines + 1);
     let fixed = lines.len() + members + 2 + first_panel;
-    // A lane for each member and the legend, if nothing has to go for them; then air.
+    // Show the lanes and their legend only if all else fits. Spare rows become blank lines.
     let lanes = if fixed + members + 2 <= room { members + 2 } else { 1 };
     let spare_rows = room.saturating_sub(fixed + lanes);
     let gap = |lines: &mut Vec<Line<'static>>, spare_min: usize| {
@@ -111,7 +107,7 @@ fn table(scene: &Scene, width: usize, lines: &mut Vec<Line<'static>>) {
     lines.extend(shown.zip(styles).map(|(row, style)| Line::styled(row, style)));
 }
 
-/// As many as there is room for: below each other, or two side by side.
+/// Appends the panels that fit in `room` lines, two abreast on a wide screen.
 fn panels(panels: &[Panel], width: usize, mut room: usize, lines: &mut Vec<Line<'static>>) {
     let beside = if width >= SIDE_BY_SIDE_WIDTH_MIN { 2 } else { 1 };
     for (at, row) in panels.chunks(beside).enumerate() {
@@ -127,7 +123,7 @@ fn panels(panels: &[Panel], width: usize, mut room: usize, lines: &mut Vec<Line<
     }
 }
 
-/// The second text begins at that column.
+/// Joins two blocks line by line, with `right` starting at `column`.
 fn side_by_side(
     left: Vec<Line<'static>>,
     right: Vec<Line<'static>>,
@@ -139,7 +135,7 @@ fn side_by_side(
     let join = |mut line: Line<'static>| {
         if let Some(beside) = right.next() {
             let gap = column.saturating_sub(line.width());
-            // A style of the whole line would colour what stands beside it.
+            // A line style would also colour the right block, so move it to the spans.
             let style = std::mem::take(&mut line.style);
             line.spans.iter_mut().for_each(|span| span.style = style.patch(span.style));
             line.spans.push(Span::raw(" ".repeat(gap)));
@@ -160,7 +156,7 @@ fn panel_lines(panel: &Panel, width: usize, room: usize) -> Vec<Line<'static>> {
     lines
 }
 
-/// What was said, and the keys.
+/// Returns the message line and the key hints.
 fn footer(scene: &Scene, width: usize) -> Vec<Line<'static>> {
     let style = if scene.is_prompt { BOLD.add_modifier(Modifier::REVERSED) } else { BOLD };
     let message =

@@ -1,4 +1,4 @@
-//! An election as a table: who asked, who voted how, and why.
+//! The panel that shows an election as a table of candidates, votes and reasons.
 
 use hustings::event::{Ballot, Outcome};
 use hustings::message::Verdict;
@@ -53,7 +53,7 @@ pub(super) fn election_table(
     Panel { title, min_lines: lines.len(), lines, is_log: false }
 }
 
-/// A row for each voter, between the questions and the sums.
+/// Returns a header row, a row for each voter, and a row of totals.
 fn rows(columns: &[(&str, &Round)], names: &[String]) -> Vec<Vec<String>> {
     let row = |title: &str, cell: &dyn Fn(&str, &Round) -> String| {
         let cells = columns.iter().map(|(candidate, round)| cell(candidate, round));
@@ -71,13 +71,12 @@ fn rows(columns: &[(&str, &Round)], names: &[String]) -> Vec<Vec<String>> {
     rows
 }
 
-/// The same without reasons, for many candidates beside each other.
+/// Shortens a cell by dropping its reason, so that many candidates fit.
 fn abbreviate(cell: &str) -> &str {
     let cell = cell.split([',', ':']).next().unwrap_or_default();
     cell.strip_prefix("votes ").or(cell.strip_prefix("would vote ")).unwrap_or(cell)
 }
 
-/// What a voter answered.
 fn answer(round: &Round, candidate: &str, voter: &str) -> String {
     if voter == candidate {
         return "yes, itself".to_owned();
@@ -106,7 +105,6 @@ fn tally(round: &Round) -> String {
     format!("{yes} yes, {} needed", round.quorum)
 }
 
-/// How it ended.
 fn outcome(candidacies: &[(&str, &Campaign)]) -> String {
     if let Some((name, _)) = candidacies.iter().find(|(_, one)| one.establishing.is_some()) {
         return format!("won by {name}");

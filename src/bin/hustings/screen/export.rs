@@ -1,4 +1,4 @@
-//! Writes what a simulated cluster did as the page that `hustings render` makes.
+//! Exports a simulated run as the HTML page of `hustings render`.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fs::File;
@@ -13,14 +13,10 @@ use hustings::trace::render::{Part, Timeline};
 use hustings::types::Time;
 use serde_json::json;
 
-/// How many pages there may be in one directory.
 const PAGES_MAX: u32 = 1000;
 
-/// Writes the page into the directory, under a name that is free. `began` is the wall-clock time at
-/// which the clocks of the members were at zero.
-///
-/// # Errors
-/// Why there is none.
+/// Writes the page under an unused name in `directory`, and returns its path. `began` is the
+/// wall-clock time at virtual time zero.
 pub(super) fn export(
     events: &VecDeque<Event>,
     began: SystemTime,
@@ -54,7 +50,6 @@ fn create(directory: &Path) -> io::Result<(PathBuf, File)> {
     Err(last.unwrap_or_else(|| io::ErrorKind::AlreadyExists.into()))
 }
 
-/// The events as a journal of all members.
 fn journal(events: &VecDeque<Event>, began: SystemTime) -> io::Result<Vec<u8>> {
     let began = began.duration_since(SystemTime::UNIX_EPOCH).unwrap_or(Duration::ZERO);
     let began = u64::try_from(began.as_nanos()).unwrap_or(u64::MAX);

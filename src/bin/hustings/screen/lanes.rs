@@ -1,15 +1,14 @@
-//! What each member was over the last while: a line for each, and a column for each moment.
+//! The timeline of roles: a line (lane) per member, and a column per time interval.
 
 use hustings::event::Role;
 use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::{Line, Span};
 
-/// What the signs mean.
 pub(super) const LEGEND: &str =
     "█ leader  ▒ candidate  ░ pre-candidate  ─ follower  ╌ without a leader  · down";
 
-/// What a member was. Elections are short: where several fall into one column, the last of this list
-/// is shown.
+/// A member's state in a lane. If several fall into one column, the greatest is shown, so that
+/// short elections stay visible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Mark {
     Unknown,
@@ -45,7 +44,7 @@ impl Mark {
         }
     }
 
-    /// The signs differ, too: nothing is said by colour alone.
+    /// The colour is redundant: each mark also has its own glyph.
     pub(super) fn style(self) -> Style {
         match self {
             Mark::Unknown | Mark::Follower | Mark::Leaderless => Style::new(),
@@ -56,18 +55,18 @@ impl Mark {
     }
 }
 
-/// What all members were at one moment.
+/// The state of all members at one time.
 #[derive(Debug, Clone)]
 pub(super) struct Sample {
-    /// When, in any unit.
+    /// The time, in the unit given to [`Lanes::new`].
     pub(super) at: u64,
     /// In the order of the members.
     pub(super) marks: Vec<Mark>,
-    /// Who led, and in which term.
+    /// The leader's index and term.
     pub(super) leader: Option<(usize, u64)>,
 }
 
-/// The last while.
+/// The recent samples, merged into columns.
 #[derive(Debug)]
 pub(super) struct Lanes {
     names: Vec<String>,
@@ -75,8 +74,8 @@ pub(super) struct Lanes {
 }
 
 impl Lanes {
-    /// The `columns` newest columns up to `end`, each `unit` wide. They begin at multiples of it, so
-    /// that what is drawn moves and does not flicker.
+    /// Merges `samples` into `columns` columns that end at `end`, each `unit` long. Columns start
+    /// at multiples of `unit`, so that the timeline scrolls without flicker.
     pub(super) fn new(
         names: Vec<String>,
         samples: impl Iterator<Item = Sample>,
@@ -102,12 +101,11 @@ impl Lanes {
         Lanes { names, columns }
     }
 
-    /// How wide the names before the lanes are.
+    /// The width of the name column before the lanes.
     pub(super) fn margin(names: &[String]) -> usize {
         names.iter().map(|name| name.chars().count()).max().unwrap_or(0) + 4
     }
 
-    /// Each member's.
     pub(super) fn lines(&self) -> Vec<Line<'static>> {
         let margin = Lanes::margin(&self.names);
         let line = |(at, name): (usize, &String)| {
@@ -119,7 +117,7 @@ impl Lanes {
         self.names.iter().enumerate().map(line).collect()
     }
 
-    /// Who led in which term, and when nobody did, in one line.
+    /// Returns one line that shows each leader's term, and the elections between them.
     pub(super) fn leader_line(&self) -> Line<'static> {
         let margin = Lanes::margin(&self.names);
         let mut spans = vec![Span::raw(" ".repeat(margin))];
@@ -147,7 +145,7 @@ impl Lanes {
     }
 }
 
-/// Runs of equal marks, each in its colour.
+/// Returns one styled span per run of equal marks.
 fn glyphs(marks: impl Iterator<Item = Mark>) -> Vec<Span<'static>> {
     let marks: Vec<Mark> = marks.collect();
     let run = |run: &[Mark]| {

@@ -1,4 +1,4 @@
-//! `hustings watch --tui`: a real cluster, as its members tell of it.
+//! `hustings watch --tui`: the view of a real cluster, built from its members' statuses.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, Write};
@@ -50,13 +50,10 @@ was opened come from the members' own history.
 t and r ask for confirmation. They are admin commands: a member accepts them if
 it listens on loopback, has local_admin set, or lists your TLS certificate.";
 
-/// How much time a column of the lanes is, in milliseconds.
 const COLUMN_MS: u64 = 1_000;
-/// How many answers are remembered: a quarter of an hour.
+/// The number of samples kept per group: a quarter of an hour.
 const HISTORY_MAX: usize = 3_600;
-/// How many lines of a text are to be seen at least.
 const PANEL_LINES_MIN: usize = 4;
-/// How many changes are remembered.
 const CHANGES_MAX: usize = 200;
 
 pub(crate) fn watch(arguments: &Watch, out: &mut dyn Write) -> io::Result<Verdict> {
@@ -74,15 +71,15 @@ pub(crate) fn watch(arguments: &Watch, out: &mut dyn Write) -> io::Result<Verdic
     Ok(Verdict::Success)
 }
 
-/// What comes from the members.
+/// A message from the polling thread.
 #[derive(Debug)]
 enum Update {
     Survey(Survey),
-    /// An order was carried out, or was not.
+    /// The result of an admin command.
     Done(String),
 }
 
-/// An order, the group it is for, and who may know the leader.
+/// An admin command for a group. `address` is that of a member that should know the leader.
 #[derive(Debug)]
 struct AdminRequest {
     order: Order,
@@ -90,7 +87,7 @@ struct AdminRequest {
     address: Option<String>,
 }
 
-/// Asks the members, on a thread of its own: the screen never waits for them.
+/// Polls the members on its own thread, so that the screen never blocks.
 struct Poller {
     addresses: Vec<String>,
     security: Security,
@@ -116,7 +113,7 @@ impl Poller {
         });
     }
 
-    /// Work may take long to end: meanwhile the members are asked as before.
+    /// Sends an admin command in its own task, so that polling continues while the work stops.
     fn order(&self, AdminRequest { order, group, address }: AdminRequest) {
         let (security, timeout, updates) =
             (self.security.clone(), self.timeout, self.updates.clone());
@@ -129,7 +126,7 @@ impl Poller {
     }
 }
 
-/// What the members of a group were at one time.
+/// The roles and the leader of a group at one poll.
 #[derive(Debug)]
 struct GroupSample {
     /// In milliseconds since the screen was opened.
@@ -138,23 +135,21 @@ struct GroupSample {
     leader: Option<(NodeId, u64)>,
 }
 
-/// The screen of a real cluster.
 #[derive(Debug)]
 struct LiveView {
     updates: Receiver<Update>,
     request_tx: UnboundedSender<AdminRequest>,
-    /// How long it has been open.
     uptime: Duration,
     survey: Survey,
     has_answer: bool,
-    /// By group.
+    /// The recent samples, by group name.
     history: BTreeMap<String, VecDeque<GroupSample>>,
     previous_facts: Facts,
     changes: VecDeque<String>,
-    /// Which group is shown.
+    /// The index of the shown group, modulo the number of groups.
     group: usize,
     selected: usize,
-    /// What is ordered if the answer is yes.
+    /// The command that awaits confirmation, and its prompt.
     prompt: Option<(Order, String)>,
     message: String,
     shows_help: bool,
@@ -200,14 +195,12 @@ impl LiveView {
         self.has_answer = true;
     }
 
-    /// The group that is shown, with its name.
     fn shown_group(&self) -> Option<(&str, &Group)> {
         let groups = &self.survey.groups;
         let at = self.group.checked_rem(groups.len())?;
         groups.iter().nth(at).map(|(name, group)| (name.as_str(), group))
     }
 
-    /// Asks before it orders.
     fn prompt_for_order(&mut self, is_transfer: bool) {
         let prompt_text = self.shown_group().map(|(_, group)| {
             let (leader, _) = group.leader().ok_or("There is no leader.")?;
@@ -261,7 +254,7 @@ impl LiveView {
         let problems = problems(group);
         let elections = group.reporter().map(|reporter| reporter.elections.iter().rev());
         let elections = elections.into_iter().flatten();
-        // How the newest one ended stands above the members already.
+        // The newest election's outcome is already shown above the member table.
         let describe = |(at, one): (usize, &ElectionStatus)| {
             let (outcome, answers) = one.told.split_once('\n').unwrap_or((&one.told, ""));
             match at {
@@ -375,7 +368,7 @@ impl View for LiveView {
     }
 }
 
-/// What is wrong, each with what to do. Who is silent comes first: it may explain the rest.
+/// Lists the group's problems. Unreachable members come first, since they may explain the rest.
 fn problems(group: &Group) -> Vec<String> {
     let unreachable = group.unreachable.iter().filter(|_| group.partial.is_none());
     let unreachable = unreachable
@@ -391,7 +384,7 @@ fn mark(group: &Group, node: &NodeId) -> Mark {
     role.map_or(Mark::Unknown, |role| Mark::of(*role, status.leader.is_some()))
 }
 
-/// The row of a member. The leader knows best when it was heard.
+/// Returns a member's table row. The time of last contact comes from the leader if possible.
 fn cells(group: &Group, node: &NodeId) -> Vec<String> {
     let reporter = group.reporter();
     let heard = match reporter.and_then(|reporter| reporter.member(node)).map(|peer| peer.heard_ms)

@@ -1,4 +1,4 @@
-//! A simulated cluster that is watched: it moves in small steps, and what it was is kept for a while.
+//! The cluster behind `hustings sim watch`: advances in small steps, and keeps recent snapshots.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
@@ -15,18 +15,17 @@ use hustings::types::{GroupId, NameError, Time};
 
 use super::snapshot::{Member, Snapshot};
 
-/// Between two moments that are kept.
+/// The virtual time between two snapshots.
 pub(super) const STEP: Duration = Duration::from_millis(2);
 /// Half a minute of virtual time.
 const SNAPSHOTS_MAX: usize = 15_000;
 /// Some hours of a cluster that has a leader, and minutes of one that has none.
 const EVENTS_MAX: usize = 50_000;
-/// So slow that a round of votes can be seen, and so quick that the first candidate has the votes
-/// before it is the turn of the next one.
+/// Long enough that a round of votes is visible, and short enough that the first candidate wins
+/// before the next one campaigns.
 const LINK_DELAY: Duration = Duration::from_millis(3);
 const WRITE_DELAY: Duration = Duration::from_millis(2);
 
-/// A simulated cluster, and what it was.
 #[derive(Debug)]
 pub(super) struct SimCluster {
     cluster: Cluster,
@@ -36,15 +35,12 @@ pub(super) struct SimCluster {
     /// The oldest first; never empty.
     snapshots: VecDeque<Snapshot>,
     pub(super) events: VecDeque<Event>,
-    /// Whether the next member that campaigns is to be joined by all others.
+    /// When the next member campaigns, make all others campaign too.
     forces_split: bool,
 }
 
 impl SimCluster {
-    /// Starts `nodes` members on empty disks.
-    ///
-    /// # Errors
-    /// [`NameError`]: never, as the names are its own.
+    /// Starts `nodes` members on empty disks. The generated names are valid, so it does not fail.
     pub(super) fn new(nodes: usize, seed: u64) -> Result<SimCluster, NameError> {
         let names: Vec<String> = (1..=nodes).map(|number| format!("n{number}")).collect();
         let each: Vec<&str> = names.iter().map(String::as_str).collect();
@@ -63,28 +59,26 @@ impl SimCluster {
         Ok(simulated)
     }
 
-    /// The newest moment, or one before it.
+    /// Returns the snapshot `rewind` steps before the newest, or else the oldest.
     pub(super) fn snapshot(&self, rewind: usize) -> Option<&Snapshot> {
         self.snapshots.iter().rev().nth(rewind).or(self.snapshots.front())
     }
 
-    /// The moments up to that one, the newest first.
+    /// Returns the snapshots from `rewind` steps before the newest, going back in time.
     pub(super) fn snapshots(&self, rewind: usize) -> impl Iterator<Item = &Snapshot> {
         self.snapshots.iter().rev().skip(rewind)
     }
 
-    /// How far one can look back.
     pub(super) fn rewind_max(&self) -> usize {
         self.snapshots.len().saturating_sub(1)
     }
 
-    /// What the simulator has found wrong with the protocol. Nothing moves any more then.
+    /// The property violation that the simulator found, if any. The simulation halts at one.
     pub(super) fn violation(&self) -> Option<String> {
         self.cluster.violation().map(ToString::to_string)
     }
 
-    /// Whether the candidates of the newest term have taken each other's votes: none of them can
-    /// have enough any more.
+    /// Whether the newest term has several candidates, and none can still reach a quorum.
     pub(super) fn is_split(&self) -> bool {
         let newest = self.snapshots.back().map(|last| last.newest.as_slice()).unwrap_or_default();
         let last_round = |one: &ElectionSummary| one.campaign()?.rounds.last().cloned();
@@ -92,7 +86,6 @@ impl SimCluster {
         newest.len() > 1 && newest.iter().all(has_lost)
     }
 
-    /// Lets one [`STEP`] pass.
     pub(super) fn step(&mut self) {
         let end = self.cluster.now() + STEP;
         let any_campaigns =
@@ -114,7 +107,7 @@ impl SimCluster {
         self.cluster.contend(at, Willingness::Willing);
     }
 
-    /// Keeps what is.
+    /// Collects new events, and appends a snapshot.
     fn take_snapshot(&mut self) {
         let events = self.cluster.take_events();
         let has_events = !events.is_empty();
@@ -158,7 +151,7 @@ impl SimCluster {
         };
         let all: Vec<Vec<ElectionSummary>> = self.recent.iter().map(of_member).collect();
         let newest = all.iter().flatten().max_by_key(|one| one.started).map(|one| one.term);
-        // A member may have asked more than once for the same term: its last attempt counts.
+        // A member may campaign more than once for a term: use its last attempt.
         let of_newest = all
             .iter()
             .filter_map(|own| own.iter().rev().find(|one| Some(one.term) == newest).cloned());
@@ -194,7 +187,7 @@ fn is_campaigning(cluster: &Cluster, at: usize) -> bool {
     matches!(role, Some(Role::PreCandidate | Role::Candidate))
 }
 
-/// What one can do to it. Each says what it has done.
+/// The actions behind the keys. Each returns a message for the user.
 impl SimCluster {
     fn name(&self, at: usize) -> &str {
         self.names.get(at).map_or("", String::as_str)
@@ -219,7 +212,7 @@ impl SimCluster {
         )
     }
 
-    /// Cuts the members into two sides, and nothing else.
+    /// Replaces all cuts with a partition between `side` and the other members.
     pub(super) fn partition(&mut self, side: &BTreeSet<usize>) -> String {
         self.cluster.heal();
         let (one, other): (Vec<usize>, Vec<usize>) =
@@ -244,7 +237,7 @@ impl SimCluster {
         "All links are healed.".to_owned()
     }
 
-    /// Hands leadership to that member; the leader itself stands for the best successor.
+    /// Transfers leadership to `to`, or to the best successor if `to` is the leader.
     pub(super) fn transfer(&mut self, to: usize) -> String {
         let leader = self.snapshot(0).and_then(Snapshot::leader);
         let Some((leader, node)) = leader.and_then(|at| Some((at, self.cluster.node(at)?))) else {

@@ -1,4 +1,4 @@
-//! `hustings sim watch`: a simulated cluster in slow motion, and keys that break it.
+//! `hustings sim watch`: a simulated cluster in slow motion, with keys that inject faults.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -59,11 +59,9 @@ Try: press k on the leader. Then press p, and isolate the new leader.";
 const SPLIT_MESSAGE: &str =
     "Split vote: each voted for itself. Space resumes; random timeouts decide.";
 
-/// How far an arrow goes back.
+/// The number of snapshots that an arrow key moves.
 const REWIND_STEP: usize = 5;
-/// How much virtual time a column of the lanes is.
 const COLUMN_TIME: Duration = Duration::from_millis(25);
-/// How many lines of the log are made ready.
 const LOG_MAX: usize = 100;
 
 /// What to simulate.
@@ -105,26 +103,25 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
     Ok(Verdict::Success)
 }
 
-/// What a key needs to know before it does something.
+/// A prompt for the argument of a fault.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Prompt {
-    /// Who is on the side of the chosen member?
+    /// Asks for the members on one side of a partition.
     Sides(BTreeSet<usize>),
-    /// Whom does the chosen member not reach?
+    /// Asks for the member to which the selected member's messages are dropped.
     Target,
 }
 
-/// The screen of a simulated cluster.
 #[derive(Debug)]
 struct SimView {
     cluster: SimCluster,
     speed: f64,
-    /// Virtual time that is due.
+    /// Virtual time that has yet to be simulated.
     pending_time: Duration,
     is_paused: bool,
-    /// Whether time is to stop as soon as a vote is split.
+    /// Pause the simulation as soon as a vote is split.
     awaits_split: bool,
-    /// How many moments before the newest one is shown.
+    /// The number of snapshots between the shown one and the newest.
     rewind: usize,
     selected: usize,
     prompt: Option<Prompt>,
@@ -155,7 +152,7 @@ impl SimView {
         }
     }
 
-    /// What a key does to the cluster, which is shown as it is now.
+    /// Applies an action to the cluster and the selected member, and returns to the present.
     fn apply(&mut self, apply: impl FnOnce(&mut SimCluster, usize) -> String) {
         self.rewind = 0;
         self.message = apply(&mut self.cluster, self.selected);
@@ -176,7 +173,6 @@ impl SimView {
         }
     }
 
-    /// A key while something is asked.
     fn answer_prompt(&mut self, prompt: Prompt, key: KeyCode) {
         let member_index = member_index(key).filter(|at| *at < self.cluster.names.len());
         match (prompt, key, member_index) {
@@ -358,7 +354,6 @@ impl SimView {
     }
 }
 
-/// The row of a member.
 fn cells(name: &str, member: &Member, names: &[String], width: usize) -> Vec<String> {
     let timing = hustings::Timing::default();
     let bar = if width >= 120 { 16 } else { 8 };

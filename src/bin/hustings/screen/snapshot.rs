@@ -1,4 +1,4 @@
-//! What a simulated cluster is at one moment, and what that means in words.
+//! A snapshot of a simulated cluster, and the sentences that describe it.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -15,20 +15,18 @@ use hustings::types::{NodeId, Time};
 use super::lanes::{Mark, Sample};
 use super::text::{format_ms, join_names};
 
-/// A cluster at one moment.
 #[derive(Debug, Clone)]
 pub(super) struct Snapshot {
     pub(super) at: Time,
     pub(super) members: Vec<Member>,
-    /// The ways that are cut: from, to.
+    /// The cut links, as `(from, to)` member indexes.
     pub(super) cuts: Rc<Vec<(usize, usize)>>,
-    /// The campaigns of the newest term that was asked for.
+    /// The campaigns for the most recently contested term.
     pub(super) newest: Rc<Vec<ElectionSummary>>,
     /// The last campaign that made a leader.
     pub(super) won: Option<Rc<ElectionSummary>>,
 }
 
-/// A member at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Member {
     /// `None` while no process runs.
@@ -36,26 +34,26 @@ pub(super) struct Member {
     pub(super) term: u64,
     pub(super) vote: Option<usize>,
     pub(super) leader: Option<usize>,
-    /// When it campaigns, unless a leader is heard before.
+    /// The time left on the election timer of a follower.
     pub(super) timer: Option<Duration>,
     pub(super) lease: LeaseState,
 }
 
-/// What binds a member: the lease of a leader, or what a voter has promised.
+/// A leader's lease, or a voter's lease grant. Each duration is the time left.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum LeaseState {
     None,
     /// An elected leader whose first record is not committed yet.
     Unconfirmed,
-    /// Promises to a former leader run for that long.
+    /// An established leader that waits for the lease grants to a former leader to expire.
     Waiting(Duration),
-    /// Nobody else can act as leader for that long, whatever happens.
+    /// An exclusive leader: no other member can act as leader.
     Exclusive(Duration),
-    /// It has given its lease up.
+    /// A leader that has revoked its lease.
     Released,
-    /// It votes for no rival of that leader.
+    /// A voter that has granted a lease to the leader at this index.
     Granted(usize, Duration),
-    /// It has forgotten its promises, and votes for nobody.
+    /// A restarted voter that does not vote until its earlier grants must have expired.
     Quarantine(Duration),
 }
 
@@ -111,13 +109,12 @@ impl LeaseState {
 }
 
 impl Snapshot {
-    /// Before there is anybody.
     pub(super) fn at(at: Time) -> Snapshot {
         let (cuts, newest) = (Rc::default(), Rc::default());
         Snapshot { at, members: Vec::new(), cuts, newest, won: None }
     }
 
-    /// The leader of the newest term that has one. An older one may not know of it yet.
+    /// The index of the leader with the highest term. A stale leader may exist beside it.
     pub(super) fn leader(&self) -> Option<usize> {
         let leaders = self.members.iter().enumerate().filter(|(_, member)| member.leads());
         leaders.max_by_key(|(_, member)| member.term).map(|(at, _)| at)
@@ -128,7 +125,7 @@ impl Snapshot {
         Sample { at: self.at.0, marks: self.members.iter().map(Member::mark).collect(), leader }
     }
 
-    /// Who leads.
+    /// Names the leader, its term, and the time since its election.
     pub(super) fn headline(&self, names: &[String]) -> String {
         let led = self.leader().and_then(|at| Some((names.get(at)?, self.members.get(at)?.term)));
         let Some((name, term)) = led else { return "No leader".to_owned() };
@@ -139,7 +136,7 @@ impl Snapshot {
         format!("{name} leads term {term}{since}")
     }
 
-    /// Why it does, or why nobody does.
+    /// Explains how the leader was elected, or why there is none.
     pub(super) fn explanation(&self, names: &[String]) -> String {
         let Some(leader) = self.leader() else { return self.explain_no_leader(names) };
         let former = self.members.iter().enumerate().find(|(at, one)| one.leads() && *at != leader);
@@ -201,7 +198,7 @@ impl Snapshot {
         }
     }
 
-    /// How many members hear this one and are heard by it, itself included.
+    /// The number of running members with two-way links to member `at`, including itself.
     fn reachable_count(&self, at: usize) -> usize {
         let runs = |at: usize| self.members.get(at).is_some_and(|member| member.role.is_some());
         let open = |other: usize| {
@@ -210,7 +207,7 @@ impl Snapshot {
         if runs(at) { (0..self.members.len()).filter(|other| open(*other)).count() } else { 0 }
     }
 
-    /// What is cut.
+    /// Describes the cut links.
     pub(super) fn network(&self, names: &[String]) -> String {
         if self.cuts.is_empty() {
             return "No link is cut.".to_owned();
@@ -223,8 +220,8 @@ impl Snapshot {
         format!("Messages are dropped from {}.", cut.collect::<Vec<_>>().join(", "))
     }
 
-    /// The sides of a partition, if it is one: on each everybody reaches everybody, and nobody on
-    /// another.
+    /// Returns the names on each side, if the cuts form a clean partition: full connectivity within
+    /// each side, and none between sides.
     fn sides(&self, names: &[String]) -> Option<Vec<String>> {
         let all = 0..self.members.len();
         let is_cut = |from: usize, to: usize| self.cuts.contains(&(from, to));
@@ -248,7 +245,7 @@ fn elected_by(won: &ElectionSummary, campaign: &Campaign) -> String {
     format!("Elected by {} ({count} of {all} votes): {}.", join_names(&voters), cause(campaign))
 }
 
-/// Who granted, but for the candidate itself.
+/// The voters that granted their vote, without the candidate.
 fn granted(round: &Round) -> impl Iterator<Item = &str> {
     let granted = round.requests.iter().filter(|request| {
         matches!(&request.answer, Answered::Reply { verdict: Verdict::Granted, .. })
@@ -256,7 +253,6 @@ fn granted(round: &Round) -> impl Iterator<Item = &str> {
     granted.map(|request| request.to.as_str())
 }
 
-/// Why it campaigned.
 pub(super) fn cause(campaign: &Campaign) -> String {
     let former = campaign.previous.as_ref().map(|(leader, _)| leader.as_str());
     let former = former.unwrap_or("the former leader");

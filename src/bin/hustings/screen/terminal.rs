@@ -1,4 +1,4 @@
-//! The terminal: taken for a screen, and given back whatever happens.
+//! The event loop of a screen: enters raw mode, draws frames, and restores the terminal.
 
 use std::io::{self, IsTerminal};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,19 +10,18 @@ use ratatui::crossterm::event::{self, Event, KeyCode, KeyEvent, KeyEventKind, Ke
 
 use super::{View, draw};
 
-/// Between two pictures.
 const FRAME_INTERVAL: Duration = Duration::from_millis(50);
-/// A process that stood still for longer goes on from there, and does not catch up.
+/// The most time that one frame advances the view, so that a paused process does not catch up.
 const ELAPSED_MAX: Duration = Duration::from_millis(500);
-/// How long a screen may take to end. Where the terminal is gone, crossterm reads from it for ever.
+/// The time from a signal to a forced exit: crossterm reads forever from a terminal that is gone.
 const EXIT_GRACE: Duration = Duration::from_secs(1);
 
-/// Whether there is somebody to look, and to press keys.
+/// Whether standard input and output are both terminals.
 pub(super) fn is_available() -> bool {
     io::stdin().is_terminal() && io::stdout().is_terminal()
 }
 
-/// Shows it until a key, Ctrl-C or a signal ends it. A panic gives the terminal back, too.
+/// Shows `view` until a key, Ctrl-C or a signal ends it. A panic also restores the terminal.
 pub(super) fn show(view: &mut impl View) -> io::Result<()> {
     let quit = Arc::new(AtomicBool::new(false));
     watch_signals(quit.clone());
@@ -55,13 +54,13 @@ fn run(terminal: &mut DefaultTerminal, view: &mut impl View, quit: &AtomicBool) 
     Ok(())
 }
 
-/// While the terminal gives each key away, Ctrl-C is one of them.
+/// Whether `key` is Ctrl-C, which in raw mode is a key press rather than a signal.
 fn is_interrupt(key: KeyEvent) -> bool {
     key.code == KeyCode::Char('c') && key.modifiers.contains(KeyModifiers::CONTROL)
 }
 
-/// Notes that somebody wants the program to end. Returns once the signal handlers are installed: an
-/// earlier signal would leave the terminal in raw mode.
+/// Sets `quit` on a termination signal. Returns once the handlers are installed: an earlier signal
+/// would leave the terminal in raw mode.
 fn watch_signals(quit: Arc<AtomicBool>) {
     let (installing, installed) = mpsc::channel();
     let wait = move || {
@@ -74,7 +73,7 @@ fn watch_signals(quit: Arc<AtomicBool>) {
             std::process::exit(1);
         }
     };
-    // Without the thread a signal ends the program at once, as it always did.
+    // If the thread cannot start, signals keep their default action.
     let _ = std::thread::Builder::new().name("signals".to_owned()).spawn(wait);
     let _ = installed.recv();
 }

@@ -1,13 +1,10 @@
-//! Text in columns.
+//! Text helpers for the screens: truncation, alignment, wrapping and gauges.
 
 use std::time::Duration;
 
-/// Between two columns.
 const GAP: usize = 2;
-/// A column is not made narrower than that.
 const COLUMN_MIN: usize = 4;
 
-/// Cuts a text that is too long, and says so.
 pub(super) fn ellipsize(text: &str, room: usize) -> String {
     if text.chars().count() <= room {
         return text.to_owned();
@@ -16,7 +13,7 @@ pub(super) fn ellipsize(text: &str, room: usize) -> String {
     if room == 0 { kept } else { kept + "…" }
 }
 
-/// Puts cells below each other. Where there is no room for all of them, the widest column yields.
+/// Aligns rows in columns, and shrinks the widest column until they fit in `room` characters.
 pub(super) fn aligned(rows: &[&[String]], room: usize) -> Vec<String> {
     let columns = rows.iter().map(|row| row.len()).max().unwrap_or(0);
     let width = |column: usize| {
@@ -39,7 +36,7 @@ pub(super) fn aligned(rows: &[&[String]], room: usize) -> Vec<String> {
     rows.iter().map(line).collect()
 }
 
-/// Breaks a text into lines; each keeps the indentation that it had.
+/// Wraps `text` at `room` characters, and keeps each paragraph's indentation.
 pub(super) fn wrapped(text: &str, room: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for paragraph in text.lines() {
@@ -59,14 +56,14 @@ pub(super) fn wrapped(text: &str, room: usize) -> Vec<String> {
     lines
 }
 
-/// How much of a time is left: `━━━━━─── 143 ms`.
+/// Draws the remaining part of a duration: `━━━━━─── 143 ms`.
 pub(super) fn gauge(left: Duration, all: Duration, width: usize) -> String {
     let part = left.as_secs_f64() / all.as_secs_f64().max(1e-9);
     let full = ((part * width as f64).ceil() as usize).min(width);
     format!("{}{} {}", "━".repeat(full), "─".repeat(width - full), format_ms(left))
 }
 
-/// `143 ms`, always as wide: a number that runs down must not make the line tremble.
+/// Formats `143 ms` with a fixed width, so that a countdown does not shift the line.
 pub(super) fn format_ms(duration: Duration) -> String {
     format!("{:>3} ms", duration.as_millis())
 }

@@ -1,4 +1,4 @@
-//! `hustings sim graph`.
+//! `hustings sim graph`: checks that a leader emerges in every connectivity graph that allows one.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -37,7 +37,7 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-/// More graphs than this are run by class.
+/// With more graphs than this, only one per isomorphism class is run.
 const GRAPHS_MAX: u64 = 5000;
 
 impl Arguments {
@@ -47,8 +47,7 @@ impl Arguments {
         self.classes || 1_u64.checked_shl(pairs).is_none_or(|graphs| graphs > GRAPHS_MAX)
     }
 
-    /// Classes of directed graphs of six nodes are a million and a half: finding them takes longer
-    /// than anybody waits.
+    /// Directed graphs of six nodes have 1.5 million classes, which take too long to enumerate.
     fn is_too_large(&self) -> bool {
         self.directed && self.nodes > 5
     }
@@ -122,7 +121,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> io::Result<Verd
 fn sample(all: &[Case], wanted: Option<u64>) -> Vec<Case> {
     let wanted =
         wanted.and_then(|wanted| usize::try_from(wanted).ok()).unwrap_or(all.len()).min(all.len());
-    // A multiplier without common factors visits every case once, far from where it was before.
+    // A stride coprime to the length visits each case once, and spreads the sample.
     let stride = (0..)
         .map(|more| all.len() * 5 / 8 + 1 + more)
         .find(|stride| gcd(*stride, all.len()) == 1)

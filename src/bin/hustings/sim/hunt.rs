@@ -1,4 +1,4 @@
-//! `hustings sim hunt`.
+//! `hustings sim hunt`: runs random simulations by seed, and shrinks the failing ones to scripts.
 
 use std::fmt::Write as _;
 use std::io::{self, Write};
@@ -58,7 +58,7 @@ enum Profile {
 }
 
 impl Profile {
-    /// The bias of the swarm; the adversary and the whole stack have none.
+    /// The fault mix for `sim::swarm`. `None` for the profiles that use another simulator.
     fn bias(self) -> Option<Bias> {
         match self {
             Profile::Swarm => Some(Bias::None),
@@ -87,10 +87,10 @@ impl Profile {
     }
 }
 
-/// What only some simulations count.
+/// The counters that only some fault profiles have.
 #[derive(Debug, Clone, Default)]
 struct Counts {
-    /// The rare chains of events that the adversary has met.
+    /// The rare event sequences that the lease adversary has triggered.
     chains: Chains,
     actions: Actions,
 }
@@ -109,13 +109,11 @@ fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
     }
 }
 
-/// At most so many failing seeds get a script.
 const SCRIPTS_MAX: usize = 10;
 
-/// How many runs may be spent on making the script of a failing seed short.
+/// The number of runs spent on shrinking the script of a failing seed.
 const SHRINKING_RUNS: usize = 2000;
 
-/// The totals of a hunt.
 #[derive(Debug, Default)]
 struct Totals {
     seeds: u64,
@@ -147,7 +145,7 @@ impl Totals {
         }
     }
 
-    /// From the end of the faults to an exclusive leader: p50, p99 and the maximum.
+    /// Returns p50, p99 and max of the time from the end of the faults to an exclusive leader.
     fn time_to_leader(&mut self) -> Option<[f64; 3]> {
         self.settled.sort_unstable_by(f64::total_cmp);
         let at = |share: f64| {
@@ -312,7 +310,7 @@ fn hunt(
     });
 }
 
-/// The shortest story that fails like the seed; if there is none, what happened.
+/// Returns a shrunk scenario that fails like `seed`, or else the run's event log.
 fn reproduction_script(net: Profile, seed: u64, violation: &Violation) -> String {
     if let Some(shrunk) = net.bias().and_then(|bias| shrink(seed, bias, SHRINKING_RUNS)) {
         return shrunk.story;
@@ -349,7 +347,7 @@ mod tests {
         assert!(parse_seeds("9..2").is_err_and(|text| text.contains('9') && text.contains('2')));
     }
 
-    /// A seed that fails from 20 on, every seventh.
+    /// A fake run that fails for each multiple of 7 from 21 on.
     fn fake(seed: u64) -> (Report, Counts) {
         let violation = Violation { property: "S1", time: Time(1), text: "two leaders".to_owned() };
         let (mut report, counts) = Profile::Swarm.run(0, Detail::Hash);

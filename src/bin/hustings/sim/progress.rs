@@ -1,4 +1,4 @@
-//! One line on the terminal that says how far a long command is, and Ctrl-C that ends it in order.
+//! The progress line of long simulations, and a graceful stop on Ctrl-C.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use indicatif::{HumanCount, ProgressBar, ProgressStyle};
 
-/// The line. It is written only where somebody sees it: on a terminal.
+/// A progress line, which is drawn only on a terminal.
 #[derive(Debug)]
 pub(super) struct Progress {
     line: ProgressBar,
@@ -14,7 +14,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    /// Begins, and listens for Ctrl-C from now on.
+    /// Starts the clock, and installs the Ctrl-C handler.
     pub(super) fn begin() -> Progress {
         let interrupted = Arc::new(AtomicBool::new(false));
         watch_ctrl_c(interrupted.clone());
@@ -22,30 +22,27 @@ impl Progress {
         Progress { line: ProgressBar::no_length().with_style(style), interrupted }
     }
 
-    /// Whether somebody has pressed Ctrl-C.
     pub(super) fn is_interrupted(&self) -> bool {
         self.interrupted.load(Ordering::Relaxed)
     }
 
-    /// Since the beginning.
     pub(super) fn elapsed(&self) -> Duration {
         self.line.elapsed()
     }
 
-    /// Shows the text.
+    /// Updates the line. `text` gets the elapsed time, and is not called if the line is hidden.
     pub(super) fn show(&self, text: impl FnOnce(Duration) -> String) {
         if !self.line.is_hidden() {
             self.line.set_message(text(self.elapsed()));
         }
     }
 
-    /// Takes the line away.
     pub(super) fn end(&self) {
         self.line.finish_and_clear();
     }
 }
 
-/// The second Ctrl-C ends the program at once.
+/// Sets `interrupted` on the first Ctrl-C, and exits on the second.
 fn watch_ctrl_c(interrupted: Arc<AtomicBool>) {
     let wait = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -58,16 +55,14 @@ fn watch_ctrl_c(interrupted: Arc<AtomicBool>) {
             }
         });
     };
-    // Without the thread Ctrl-C ends the program, as it always did.
+    // If the thread cannot start, Ctrl-C keeps its default action.
     let _ = std::thread::Builder::new().name("ctrl-c".to_owned()).spawn(wait);
 }
 
-/// A number with its thousands apart: `12,345`.
 pub(super) fn format_count(value: u64) -> String {
     HumanCount(value).to_string()
 }
 
-/// How many a second.
 pub(super) fn rate(count: u64, elapsed: Duration) -> String {
     format_count((count as f64 / elapsed.as_secs_f64().max(1e-3)) as u64)
 }

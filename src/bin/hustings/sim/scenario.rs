@@ -1,4 +1,4 @@
-//! `hustings sim run`.
+//! `hustings sim run`: runs scenario files, and compares or rewrites their expected output.
 
 use std::fs;
 use std::io::{self, Write};
@@ -86,18 +86,18 @@ fn run_scenario(file: &Path, arguments: &Arguments, out: &mut dyn Write) -> io::
     Ok(if holds { Verdict::Success } else { Verdict::Failed })
 }
 
-/// Standard output was flushed before: the two streams stay in order.
+/// Prints an input error. Standard output is already flushed, so the two streams stay in order.
 fn print_error(text: &str) -> io::Result<Verdict> {
     writeln!(stderr(), "{text}")?;
     Ok(Verdict::InvalidInput)
 }
 
-/// The error, the line in question, and a caret below the word in question.
+/// Formats a parse error with its source line, and carets below the invalid word.
 fn annotate_error(error: &ParseError, text: &str) -> String {
     let line = text.lines().nth(error.line.saturating_sub(1)).unwrap_or_default();
     let number = error.line.to_string();
     let margin = " ".repeat(number.len());
-    // Tabs stay tabs, so that the caret stands where the word does.
+    // Keep tabs, so that the carets line up with the word.
     let before = line.chars().take(error.column.saturating_sub(1));
     let before: String = before.map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
     let rest: String = line.chars().skip(error.column.saturating_sub(1)).collect();

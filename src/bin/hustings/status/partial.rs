@@ -1,4 +1,4 @@
-//! Members that could not be asked, as those that answered see them.
+//! Describes members that could not be queried, from the statuses of those that replied.
 
 use hustings::NodeId;
 use hustings::status::{MemberStatus, Status};
@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 
 use crate::survey::{Group, PartialView, format_age};
 
-/// A member counts as heard for three heartbeats, and at least for so many milliseconds.
+/// A member counts as in contact for three heartbeat intervals, and for at least this long.
 const CONTACT_WINDOW_MS_MIN: u64 = 1_000;
 
-/// Whether a member that has answered hears another one.
+/// Whether the reporting member is in contact with another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Contact {
     Recent,
@@ -37,12 +37,11 @@ fn member_view<'g>(group: &'g Group, node: &NodeId) -> Option<(&'g Status, &'g M
     Some((reporter, reporter.member(node)?))
 }
 
-/// The members that have answered.
 pub(super) fn sources(group: &Group) -> String {
     group.statuses.keys().map(NodeId::as_str).collect::<Vec<_>>().join(", ")
 }
 
-/// What is known of a member. It does not change with time alone.
+/// Describes a member that did not reply. Without ages, so that `watch` prints only real changes.
 pub(crate) fn state(group: &Group, node: &NodeId) -> String {
     let by = group.reporter().map_or("", |reporter| reporter.node.as_str());
     let why = match group.partial {
@@ -56,7 +55,7 @@ pub(crate) fn state(group: &Group, node: &NodeId) -> String {
     }
 }
 
-/// Its row of the table, from `role` on.
+/// Returns the member's table cells from `role` on.
 pub(super) fn cells(group: &Group, node: &NodeId) -> Vec<String> {
     let is_in_contact = contact(group, node) == Contact::Recent;
     let member = member_view(group, node).filter(|_| is_in_contact).map(|(_, member)| member);
@@ -70,7 +69,7 @@ pub(super) fn cells(group: &Group, node: &NodeId) -> Vec<String> {
     [&format!("{role}{voter}"), "-", "-", disk, "-", "-", &note_text].map(str::to_owned).to_vec()
 }
 
-/// Like the line of a member that does not answer, with what is known of it.
+/// Returns the JSON line of an unreachable member, extended with the reporter's view of it.
 pub(super) fn to_json(group: &Group, node: &NodeId) -> Value {
     let contact = match contact(group, node) {
         Contact::Recent => "heard",
@@ -86,7 +85,7 @@ pub(super) fn to_json(group: &Group, node: &NodeId) -> Value {
     })
 }
 
-/// Says whose view this is, and how to see more.
+/// Returns a note that says whose view is shown, and how to see more.
 pub(crate) fn note(group: &Group) -> Option<String> {
     let why = match group.partial? {
         PartialView::NotQueried => "the other members were not queried",
@@ -103,7 +102,6 @@ pub(crate) fn note(group: &Group) -> Option<String> {
     Some(note)
 }
 
-/// What is wrong with the members that have not answered.
 pub(super) fn problems(group: &Group) -> Vec<String> {
     let problem = |node: &NodeId| {
         let (Status { node: by, .. }, member) = member_view(group, node)?;

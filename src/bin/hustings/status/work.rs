@@ -1,11 +1,11 @@
-//! What `hustings status` says about the work.
+//! The lines of `hustings status` about the leader's work.
 
 use hustings::status::Status;
 use hustings::trace::printable;
 
 use crate::survey::{Group, format_age};
 
-/// The end of the first line, from the leader's own status.
+/// Describes the work for the headline, from the leader's own status.
 pub(super) fn headline(group: &Group, leader: &Status) -> String {
     let state = leader.work.as_ref().map(|work| work.state.as_str());
     let now = match (leader.working.as_str(), state) {
@@ -62,7 +62,7 @@ pub(super) fn notes(group: &Group) -> Vec<String> {
         .collect()
 }
 
-/// Work runs, and every other member has answered that nothing waits there.
+/// Returns a warning if one member runs work and all others report that no work waits there.
 fn no_standby(group: &Group) -> Option<String> {
     let states =
         group.statuses.values().map(|it| Some((&it.node, it.work.as_ref()?.state.as_str())));

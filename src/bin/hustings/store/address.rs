@@ -1,4 +1,4 @@
-//! The address of a backend, apart from the credentials in it.
+//! Splits a backend's URL from the credentials in it.
 
 use std::fmt;
 
@@ -6,7 +6,6 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-/// Where a backend is.
 pub(crate) struct Address {
     /// Has no credentials, so it may be printed.
     pub(super) url: String,
@@ -35,8 +34,8 @@ impl fmt::Debug for Address {
     }
 }
 
-/// A path may hold an `@`, and a password that was not percent-encoded a `/`. What stands before the
-/// first `/` tells which it is.
+/// Splits off `user:password@`. A path may contain `@`, and an unencoded password `/`; the first
+/// `/` starts the path only if a valid host precedes it.
 fn split_credentials(url: &str) -> (Option<&str>, &str) {
     let authority = url.split('/').next().unwrap_or_default();
     let host = authority.rsplit('@').next().unwrap_or_default();
@@ -48,7 +47,6 @@ fn split_credentials(url: &str) -> (Option<&str>, &str) {
     }
 }
 
-/// A text as a part of an address.
 pub(super) fn percent_encoded(text: &str) -> String {
     utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }

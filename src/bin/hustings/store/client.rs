@@ -1,4 +1,4 @@
-//! HTTP requests to a backend, repeated while it is overloaded.
+//! HTTP requests to a backend, with retries while it is overloaded.
 
 use std::fmt::Display;
 use std::io::Read;
@@ -13,29 +13,24 @@ use ureq::http::{Response, StatusCode};
 use super::address::Address;
 use super::proxy::{Proxy, proxy};
 
-/// A backend that is slower has another trouble.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
-/// The most that one answer may have, in bytes.
 const BODY_BYTES_MAX: u64 = 256 * 1024 * 1024;
-/// How often one request is sent at most.
 const ATTEMPTS: u32 = 5;
 /// The wait before the second attempt. It doubles with each further one.
 const BACKOFF: Duration = Duration::from_millis(250);
-/// All waits for one request together.
 const WAITS_MAX: Duration = Duration::from_secs(60);
-/// How many redirects one request follows.
 const REDIRECTS_MAX: usize = 10;
-/// In the error, with status 500, of a store that allows only a smaller page.
+/// Part of the error (status 500) with which Jaeger rejects a page size. A retry cannot help.
 pub(super) const SEARCH_DEPTH_ERROR: &str = "search depth";
 
-/// Asks for JSON.
+/// An HTTP client that requests JSON, and sends the `--header` values.
 pub(crate) struct Client {
     agent: ureq::Agent,
     headers: Vec<(String, String)>,
     pub(super) sleep: Box<dyn Fn(Duration)>,
 }
 
-/// A client at one address.
+/// A client bound to one backend's address.
 #[derive(Clone, Copy)]
 pub(super) struct Backend<'a> {
     client: &'a Client,
@@ -43,7 +38,7 @@ pub(super) struct Backend<'a> {
 }
 
 pub(super) struct Reply {
-    /// What errors begin with.
+    /// The URL to show in errors, without the query.
     url: String,
     pub(super) status: StatusCode,
     pub(super) body: Vec<u8>,
@@ -57,7 +52,7 @@ impl Client {
             Some((name, value)) if !name.trim().is_empty() => {
                 Ok((name.trim().to_owned(), value.trim().to_owned()))
             }
-            // It may be a secret: it is not repeated.
+            // Do not echo the header, which may hold a secret.
             _ => Err("--header must have the form `Name: value`".to_owned()),
         };
         let config = ureq::Agent::config_builder()
@@ -78,7 +73,7 @@ impl Client {
 }
 
 impl Backend<'_> {
-    /// The first answer that is not worth another attempt, whatever it says.
+    /// Retries transient failures, and returns the last response, whatever its status.
     pub(super) fn fetch(self, path: &str) -> Result<Reply, String> {
         let (mut attempts, mut waited) = (1, Duration::ZERO);
         loop {
@@ -172,18 +167,17 @@ fn read(response: Response<Body>) -> Result<Vec<u8>, String> {
 }
 
 impl Reply {
-    /// An error, unless the status is one of success.
+    /// Fails unless the status is 2xx, and not 206 Partial Content.
     pub(super) fn success(self) -> Result<Reply, String> {
         self.check().map(|()| self)
     }
 
-    /// What a successful answer says.
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, String> {
         self.check()?;
         serde_json::from_slice(&self.body).map_err(|error| self.parse_error(&error))
     }
 
-    /// Whether it is an error with these words.
+    /// Whether this is an error response whose body contains `words`.
     pub(super) fn error_contains(&self, words: &str) -> bool {
         !self.status.is_success() && String::from_utf8_lossy(&self.body).contains(words)
     }
@@ -233,7 +227,7 @@ fn parse_retry_after(retry_after: &str) -> Option<Duration> {
     date.duration_since(jiff::Timestamp::now()).try_into().ok()
 }
 
-/// Trusts whom the system trusts.
+/// Returns a TLS configuration that uses the system's root certificates.
 #[cfg(feature = "tls")]
 fn tls() -> ureq::tls::TlsConfig {
     let ring = std::sync::Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());

@@ -1,4 +1,4 @@
-//! Jaeger: its v3 API, or where that is absent the internal API of its UI.
+//! Searches Jaeger through its v3 API, or where that is absent through the internal API of its UI.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::client::{Backend, Reply, SEARCH_DEPTH_ERROR};
 use super::paging::{Page, Pager};
 use super::{ALIVE_SPAN, HEARTBEAT, Range, StartFilter, TraceKind, WORKER_STATE};
 
-/// Jaeger counts in microseconds; more traces than a page in one millisecond are none of elections.
+/// The shortest range to search. Jaeger could go finer, but elections never fill a page in this.
 const RANGE_MIN: Duration = Duration::from_millis(1);
 /// Cassandra reads this many index entries for each trace that is asked for, the newest first. Each
 /// span has an entry, so a page can be cut off although it has fewer traces than its limit.
@@ -21,10 +21,10 @@ const ENTRIES_PER_TRACE: usize = 3;
 
 /// Spans from which no record is read.
 const WITHOUT_RECORDS: [&str; 2] = ["raft.heartbeat.request", "raft.detect"];
-/// How the names of spans without a length begin.
+/// The name prefixes of spans with zero duration.
 const INSTANTS: [&str; 5] =
     [ALIVE_SPAN, "raft.peer.", "raft.condition", "raft.work.", "raft.handover"];
-/// How the names of spans of agents begin, and how they end with OpenLLMetry and OpenInference.
+/// The name prefixes of agent spans. The suffixes are those of OpenLLMetry and OpenInference.
 const AGENT_PREFIXES: [&str; 7] =
     ["task.", "invoke_agent", "execute_tool", "chat ", "generate_content", "call_llm", "agent run"];
 const AGENT_SUFFIXES: [&str; 5] = [".agent", ".chat", ".tool", ".workflow", "ChatCompletion"];
@@ -36,7 +36,7 @@ enum Api {
     V1,
 }
 
-/// What either API answers, but for the traces of v3.
+/// A list response of either API, except for the traces of v3.
 #[derive(Deserialize)]
 struct Listed<T> {
     #[serde(alias = "services", alias = "operations")]
@@ -87,10 +87,9 @@ struct Span {
     end_time_unix_nano: Option<String>,
 }
 
-/// One search in a service.
 #[derive(Clone, Copy)]
 struct Search<'s> {
-    /// `None` is any.
+    /// `None` matches any operation.
     operation: Option<&'s str>,
     starts: StartFilter,
 }
@@ -104,7 +103,7 @@ struct Pages<'p> {
     each: &'p mut dyn FnMut(&[u8]),
 }
 
-/// What a page has of one trace, in nanoseconds.
+/// The time range of one trace's spans in a page, in Unix nanoseconds.
 #[derive(Default)]
 struct Extent {
     start: Option<u64>,
@@ -142,7 +141,7 @@ pub(super) fn search(
     Ok(())
 }
 
-/// Which API there is, and its services.
+/// Detects the API version, and lists the services.
 fn services(backend: Backend<'_>) -> Result<(Api, BTreeSet<String>), String> {
     let reply = backend.fetch("/api/v3/services")?;
     // Some releases answer an unknown path with the page of the UI.
@@ -172,10 +171,10 @@ fn complete_data<T>(reply: &Reply, listed: Listed<T>) -> Result<Vec<T>, String> 
     }
 }
 
-/// The searches in a service with these operations. Jaeger cannot exclude one.
+/// Plans the searches in a service with these operations. Jaeger cannot exclude an operation.
 ///
-/// None names the cluster: Cassandra would intersect the newest entries of two indexes, and lose the
-/// older traces without a sign.
+/// No search filters by cluster: Cassandra would intersect the newest entries of two indexes, and
+/// silently lose older traces.
 fn searches<'o>(
     subject: TraceKind<'_>,
     range: Range,
@@ -203,7 +202,7 @@ fn searches<'o>(
     let mut searches =
         Vec::from_iter(instants.into_iter().map(|operation| Search { operation, starts }));
     for starts in subject.overlapping(range) {
-        // One search finds all long spans, where it would fetch no traces of an application.
+        // If the service has only members' spans, one search finds all long ones.
         let is_one = starts.min_duration.is_some() && is_of_members && others.len() > 1;
         let operations = if is_one { &[None][..] } else { &others };
         searches.extend(operations.iter().map(|&operation| Search { operation, starts }));
@@ -212,9 +211,9 @@ fn searches<'o>(
 }
 
 impl Pages<'_> {
-    /// Gives away the spans of a page that no earlier page had, unless it is full.
+    /// Passes on the spans that no earlier page had. A full page is discarded instead.
     fn read(&mut self, reply: Reply, search: Search<'_>, limit: usize) -> Result<Page, String> {
-        // v3 says so with 404. The 404 of a proxy is an error.
+        // v3 reports an empty result as 404 with a JSON body. A proxy's 404 is an error.
         if reply.status == 404 && reply.error_contains("\"httpCode\"") {
             return Ok(Page::Complete);
         }
@@ -269,8 +268,9 @@ impl Search<'_> {
     }
 }
 
-/// The latest time at which a page can have been [cut off](ENTRIES_PER_TRACE): the last entry that
-/// was read, and every trace of the page had one.
+/// Returns the latest time at which Cassandra can have [truncated](ENTRIES_PER_TRACE) the page: no
+/// later than the last index entry read, or than any trace's newest entry. `None` if the page has
+/// too few entries to be truncated.
 fn cut_off(
     mut matches: Vec<u64>,
     traces: &BTreeMap<String, Extent>,

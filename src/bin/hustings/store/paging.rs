@@ -1,5 +1,5 @@
-//! Neither backend has a cursor, or says what it left out of a full page. So a full page is asked for
-//! again, in shorter ranges.
+//! Paging by time range. Neither backend has a cursor or reports what a full page omits, so the
+//! search of a full page is repeated in shorter ranges.
 
 use std::time::Duration;
 
@@ -7,18 +7,17 @@ use hustings::trace::explain::Moment;
 
 use super::Range;
 
-/// How many traces are asked for at once, unless the backend allows fewer.
+/// The number of traces per request, unless the backend allows fewer.
 const PAGE_SIZE: usize = 1000;
-/// A burst of traces makes a range look denser than it is.
+/// Limits a split, since a burst of traces makes a range look denser than it is.
 const PARTS_MAX: u32 = 64;
 
-/// What came of one search.
 pub(super) enum Page {
-    /// It held every trace of its range, and was used.
+    /// The page held every trace of its range, and was consumed.
     Complete,
-    /// It was used, but may lack traces from before this time.
+    /// The page was consumed, but may lack traces from before this time.
     Since(Moment),
-    /// It was full. Has the start of each trace, in nanoseconds, as far as it is known.
+    /// The page was full, and was discarded. Holds its traces' known start times, in nanoseconds.
     Full(Vec<u64>),
     /// The backend allows, or finishes, only a shorter range.
     TooLong(String),
@@ -26,9 +25,8 @@ pub(super) enum Page {
     TooLarge(String),
 }
 
-/// Searches until each part of a range has had a whole page.
+/// Splits ranges until each part has returned a complete page.
 pub(super) struct Pager {
-    /// The backend cannot be asked for less time.
     range_min: Duration,
     limit: usize,
 }
@@ -38,7 +36,7 @@ impl Pager {
         Pager { range_min, limit: PAGE_SIZE }
     }
 
-    /// `search` gets a range, the oldest first, and the size of a page.
+    /// Calls `search` with each range, oldest first, and the page size.
     pub(super) fn run(
         &mut self,
         mut ranges: Vec<Range>,
@@ -75,7 +73,7 @@ impl Pager {
 }
 
 impl Range {
-    /// In parts of equal length that are shorter than `len`.
+    /// Splits the range into equal parts that are shorter than `len`.
     pub(super) fn shorter_than(self, len: Duration) -> Vec<Range> {
         self.split(ratio(self.until.since(self.from), len).saturating_add(1))
     }
@@ -87,8 +85,8 @@ impl Range {
     }
 }
 
-/// In how many parts each page would be two thirds full, if traces come as densely as in this page.
-/// Halving alone would fetch each sign of life about three times.
+/// Returns the number of parts that makes each page two thirds full, at the density of `starts`.
+/// Halving alone would fetch each `raft.alive` span about three times.
 fn parts(len: Duration, starts: &[u64]) -> u32 {
     let (Some(first), Some(last)) = (starts.iter().min(), starts.iter().max()) else { return 2 };
     ratio(len, Duration::from_nanos(last - first) * 2 / 3).min(PARTS_MAX)

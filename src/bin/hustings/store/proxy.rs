@@ -1,15 +1,14 @@
-//! The proxy for a URL, by curl's rules.
+//! Selects the proxy for a URL from environment variables, by curl's rules.
 
 use hyper_util::client::proxy::matcher::Matcher;
 use reqwest::Url;
 
-/// A proxy, and the variable that names it.
 pub(super) struct Proxy {
     pub(super) variable: &'static str,
     pub(super) proxy: ureq::Proxy,
 }
 
-/// `None` for a direct connection. `env` looks up a variable.
+/// Returns the proxy for `url`, or `None` for a direct connection. `env` looks up a variable.
 pub(super) fn proxy(
     url: &Url,
     env: impl Fn(&str) -> Option<String>,
@@ -36,7 +35,8 @@ pub(super) fn proxy(
     Ok(Some(Proxy { variable, proxy }))
 }
 
-/// `list` is `*`, or has domains, addresses and networks. A trailing dot does not count.
+/// Whether the `no_proxy` list matches `url`. The list is `*`, or has domains, addresses and
+/// networks. A trailing dot is ignored.
 fn is_exempt(url: &Url, list: &str) -> bool {
     let entries = list.split([',', ' ', '\t']).filter(|entry| *entry != "*");
     let entries: Vec<&str> = entries.map(|entry| entry.trim_end_matches('.')).collect();

@@ -1,5 +1,5 @@
-//! Tempo: its search finds ids, and each trace is asked for by its id. Signs of life are too many for
-//! that, so the search itself returns their attributes.
+//! Searches Tempo for trace IDs, and fetches each trace by its ID. `raft.alive` spans are too many
+//! for that, so the search itself returns their attributes.
 
 use std::collections::HashSet;
 use std::io::Write;
@@ -15,14 +15,14 @@ use super::client::Backend;
 use super::paging::{Page, Pager};
 use super::{ALIVE_SPAN, HEARTBEAT, Range, StartFilter, TraceKind, WORKER_STATE};
 
-/// Tempo counts in seconds.
+/// The shortest range to search: Tempo counts in seconds.
 const RANGE_MIN: Duration = Duration::from_secs(1);
 /// The default of `max_duration`, less what rounding to seconds adds to a range.
 const RANGE_MAX: Duration = Duration::from_secs(168 * 3600 - 2);
 /// The default of `query_end_cutoff` from Tempo 3 on.
 const CUTOFF: Duration = Duration::from_secs(30);
 
-/// The attributes of a sign of life that are read. A test compares them with the registry.
+/// The attributes read from `raft.alive` spans. A test compares them with the registry.
 pub(super) const SELECTED: [&str; 18] = [
     "raft.cluster.id",
     "raft.cluster.hash",
@@ -48,6 +48,7 @@ const AGENTS: &str = "(span.gen_ai.operation.name != nil || span.agent.task.id !
     || span.gen_ai.system != nil || span.traceloop.span.kind != nil \
     || span.openinference.span.kind != nil)";
 
+/// The response to a search.
 #[derive(Deserialize)]
 struct Found {
     #[serde(default)]
@@ -76,7 +77,7 @@ struct Trace {
     start_time_unix_nano: u64,
     #[serde(default)]
     span_sets: Vec<SpanSet>,
-    /// What `span_sets` replaced.
+    /// The field of older releases, which `span_sets` replaced.
     span_set: Option<SpanSet>,
 }
 
@@ -84,7 +85,7 @@ struct Trace {
 struct SpanSet {
     #[serde(default)]
     spans: Vec<Span>,
-    /// How many spans match. `spans` has the first few.
+    /// The number of matching spans. `spans` has the first few.
     #[serde(default, deserialize_with = "number")]
     matched: u64,
 }
@@ -102,7 +103,7 @@ struct Span {
     attributes: Vec<Value>,
 }
 
-/// The answer for one trace, in either version.
+/// The response for one trace, in API v1 or v2.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Fetched {
@@ -154,7 +155,7 @@ pub(super) fn search(
     })
 }
 
-/// Gives away, once, each trace with a span that meets the condition and overlaps the range.
+/// Passes each trace with a span that meets `condition` and overlaps `wanted` to `each`, once.
 fn fetch(
     backend: Backend<'_>,
     condition: &str,
@@ -175,7 +176,7 @@ fn fetch(
     Ok(())
 }
 
-/// Gives away each page of a query. A trace can be in several.
+/// Passes each page of a query's results to `take`. A trace can be in several pages.
 fn find(
     backend: Backend<'_>,
     query: &str,
@@ -209,7 +210,7 @@ fn find(
 }
 
 pub(super) fn trace(backend: Backend<'_>, id: u128) -> Result<Vec<u8>, String> {
-    // Before 2.7 there is only the first version.
+    // Tempo before 2.7 has only API v1.
     let reply = match backend.fetch(&format!("/api/v2/traces/{id:032x}"))? {
         unknown if unknown.status == 404 => backend.fetch(&format!("/api/traces/{id:032x}"))?,
         reply => reply,
@@ -237,7 +238,7 @@ impl Trace {
         self.span_set().map_or(&[], |set| &set.spans)
     }
 
-    /// Whether the search shows that no span that it matched reaches the range.
+    /// Whether the search result proves that all matching spans end before `range`.
     fn ends_before(&self, range: Range) -> bool {
         self.span_set().is_some_and(|set| set.matched == set.spans.len() as u64)
             && self.spans().iter().map(Span::end).max().is_some_and(|end| end < range.from.0)
@@ -264,7 +265,7 @@ impl Span {
     }
 }
 
-/// Says once that the end of the range may be missing.
+/// Prints a note, once, if the end of `range` is too recent for Tempo's search.
 fn note_cutoff(range: Range) {
     static NOTED: Once = Once::new();
     let until = SystemTime::UNIX_EPOCH + Duration::from_nanos(range.until.0);

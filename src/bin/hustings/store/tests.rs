@@ -1,4 +1,4 @@
-//! Backends that answer as they please.
+//! Tests of the Jaeger and Tempo clients against fake HTTP servers.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -24,8 +24,7 @@ struct Server {
     requests: Arc<Mutex<Vec<String>>>,
 }
 
-/// `answer` gets the decoded path and query. It returns a status, perhaps followed by headers, and a
-/// body.
+/// `reply` maps the decoded path and query to a status (with optional headers) and a body.
 fn serve(mut reply: impl FnMut(&str) -> (&'static str, String) + Send + 'static) -> Server {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let url = format!("http://{}", listener.local_addr().expect("bound"));
@@ -41,7 +40,7 @@ fn serve(mut reply: impl FnMut(&str) -> (&'static str, String) + Send + 'static)
             received.lock().expect("no panic").push(head);
             let len = body.len();
             let head = format!("HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: {len}");
-            // Whoever asks may have gone.
+            // The client may have disconnected.
             let _ = stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes());
         }
     });
@@ -58,7 +57,7 @@ fn ok(body: &Value) -> (&'static str, String) {
     ("200 OK", body.to_string())
 }
 
-/// The answers for so many seconds after the 1000th, and the waits between attempts.
+/// Searches `seconds` seconds from Unix time 1000. Returns the results and the retry delays.
 fn search(
     store: &Store,
     subject: TraceKind<'_>,
@@ -84,7 +83,7 @@ fn number(path: &str, name: &str) -> u64 {
     parameter(path, name).parse().expect("a number")
 }
 
-/// Each value of that field, at any depth.
+/// Collects the values of `field` at any depth.
 fn all<'v>(value: &'v Value, field: &str) -> Vec<&'v Value> {
     match value {
         Value::Array(items) => items.iter().flat_map(|item| all(item, field)).collect(),
@@ -96,15 +95,14 @@ fn all<'v>(value: &'v Value, field: &str) -> Vec<&'v Value> {
     }
 }
 
-/// How many values the field has, and how many different ones.
+/// Counts the field's values, and its distinct values.
 fn count(replies: Vec<Value>, field: &str) -> (usize, usize) {
     let replies = Value::from(replies);
     let values = all(&replies, field);
     (values.len(), values.iter().map(ToString::to_string).collect::<BTreeSet<_>>().len())
 }
 
-/// Jaeger 2.21 with a sign of life every 5 s for a day, the newest first, and an operation without
-/// traces.
+/// Jaeger 2.21 with a day of `raft.alive` spans (every 5 s, newest first) and an empty operation.
 fn jaeger_with_a_day(depth_max: u64) -> Server {
     serve(move |path| {
         let nothing = json!({ "error": { "httpCode": 404, "message": "No traces found" } });
@@ -228,7 +226,7 @@ fn a_partial_response_is_an_error() {
         ("206 X", r#"{"batches":[{}]}"#, "1: partial response: 206"),
         ("200 OK", r#"{"trace":{},"metrics":{}}"#, "1: Tempo has no spans of this trace"),
         ("200 OK", "{}", "1: Tempo has no spans of this trace"),
-        // The trace is whole, but the search for signs of life lists it without any.
+        // The trace is complete, but the search for `raft.alive` lists it without spans.
         ("200 OK", r#"{"batches":[{}]}"#, "/api/search: partial response: no spans for trace"),
     ] {
         let server = serve(move |path| match path.starts_with("/api/search") {
@@ -282,7 +280,7 @@ fn only_the_backends_own_origin_gets_headers_and_credentials() {
     assert!(ask(&format!("{}/loop", server.url)).ends_with("more than 10 redirects"));
 }
 
-/// Tempo with a trace in each `every` seconds, and its limits on a search.
+/// A fake Tempo with one trace per `every` seconds, and limits on the range and size of a search.
 fn tempo(every: u64, seconds_max: u64, limit_max: u64) -> Server {
     serve(move |path| {
         if let Some(id) = path.strip_prefix("/api/v2/traces/") {
@@ -315,7 +313,6 @@ fn tempo_is_asked_within_its_limits_and_for_each_trace_once() {
     assert_eq!(count(found, "trace"), (301, 301));
 }
 
-/// What does not fit a page, however little time is asked for, is not left out in silence.
 #[test]
 fn a_full_page_in_the_shortest_range_is_an_error() {
     let traces: Value = (0..1000).map(|id| json!({ "traceID": id.to_string() })).collect();

@@ -1,4 +1,5 @@
-//! One client's connection: bounded lines in, answers out without waiting, and the client's death.
+//! One client's connection: reads bounded lines, writes without blocking, and detects the exit of
+//! the client's process.
 
 use std::future::pending;
 use std::io::ErrorKind;
@@ -10,7 +11,7 @@ use tokio::net::UnixStream;
 
 use super::protocol::{LINE_MAX, Refusal, Request, Response};
 
-/// Room for a few dozen unread answers. A client that keeps to the protocol has at most two.
+/// Room for a few dozen unread responses. A client that follows the protocol has at most two.
 const SEND_BUFFER: usize = 16 * 1024;
 
 #[derive(Debug)]
@@ -53,7 +54,7 @@ impl Connection {
         }
     }
 
-    /// The requests that have arrived. Asks the socket and not the runtime, which may be behind.
+    /// Returns the requests that have arrived. Bypasses tokio, whose readiness may be stale.
     pub(super) fn last_requests(&mut self) -> impl Iterator<Item = Request> {
         let mut bytes = [0; 2 * LINE_MAX];
         let len = self.stream.as_ref().and_then(|stream| rustix::io::read(stream, &mut bytes).ok());
@@ -81,7 +82,7 @@ impl Connection {
         }
     }
 
-    /// Never waits. A client that does not read its answers is refused and disconnected.
+    /// Sends without blocking. Refuses and disconnects a client that does not read.
     pub(super) fn send(&mut self, response: &Response) {
         let Some(stream) = &self.stream else { return };
         let line = response.to_line();
@@ -89,7 +90,7 @@ impl Connection {
             Ok(len) if len == line.len() => return,
             Ok(len) => len,
             Err(rustix::io::Errno::AGAIN) => 0,
-            // The client has gone, and may have sent a release before.
+            // The client is gone. Keep the stream, which may still hold its release.
             Err(_) => return,
         };
         let _ = SockRef::from(stream).set_send_buffer_size(4 * SEND_BUFFER);
@@ -115,7 +116,7 @@ impl Process {
     }
 }
 
-/// Linux 6.5 and later also find a process in another container. Before, its ID reads 0 there.
+/// Before Linux 6.5 this fails for a peer in another container, whose process ID reads as 0.
 #[cfg(target_os = "linux")]
 fn pidfd(stream: &UnixStream) -> Option<OwnedFd> {
     use nix::sys::socket::{getsockopt, sockopt::PeerPidfd};

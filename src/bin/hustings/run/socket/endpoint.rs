@@ -18,7 +18,7 @@ pub(super) const PRIVATE_MODE: u32 = 0o600;
 /// Longer than any lease: the tolerance is at most five minutes.
 const LEASE_MAX: Duration = Duration::from_secs(3600);
 
-/// Dropping it removes the socket's file.
+/// The listening socket, whose file is removed on drop.
 #[derive(Debug)]
 pub(in crate::run) struct Endpoint {
     pub(super) listener: UnixListener,
@@ -31,7 +31,7 @@ pub(in crate::run) struct Endpoint {
 pub(super) struct LockFile {
     file: File,
     longest: Duration,
-    /// When the leases of the previous process have ended.
+    /// The time by which all leases of the previous process have ended.
     pub(super) free_at: Timestamp,
 }
 
@@ -104,7 +104,8 @@ impl LockFile {
         Ok(LockFile { file, longest, free_at: Timestamp::now().after(longest) })
     }
 
-    /// Call it before granting that lease. No sync is needed: the clients end with the host.
+    /// Stores `lease` if it is the longest so far; call it before granting. No sync is needed,
+    /// because a host crash also ends the clients.
     pub(super) fn record(&mut self, lease: Duration) -> io::Result<()> {
         if lease > self.longest {
             let rounded = (lease.as_millis() / 50 + 1) * 50;
@@ -114,7 +115,7 @@ impl LockFile {
         Ok(())
     }
 
-    /// Call it once no lease of this process runs any more.
+    /// Empties the file. Call it once all leases of this process have ended.
     pub(super) fn clear(&mut self) {
         if self.free_at.has_passed() && self.file.set_len(0).is_ok() {
             self.longest = Duration::ZERO;

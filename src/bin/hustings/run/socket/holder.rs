@@ -1,4 +1,5 @@
-//! One leadership in the hands of a client: its renewals, and the proof that its work has ended.
+//! Serves the client that holds leadership: renews its lease, and determines when its work has
+//! ended.
 
 use std::time::Duration;
 
@@ -12,8 +13,9 @@ use super::endpoint::LockFile;
 use super::protocol::{Grant, Request, Response};
 use crate::run::deadline::{Deadline, TICK, Timestamp};
 
-/// A renewal is answered once the lease has grown by this, or by an eighth. It is below the longest
-/// usual heartbeat interval, so the client's lease bears the same pauses as the member's.
+/// A renewal gets its response once the lease has grown by an eighth, or by this if that is less.
+/// This is below the longest usual heartbeat interval, so the client's lease survives the same
+/// pauses as the member's.
 const STEP_MAX: Duration = Duration::from_millis(200);
 
 pub(super) struct Holder<'a> {
@@ -21,18 +23,18 @@ pub(super) struct Holder<'a> {
     policy: &'a Policy,
     connection: &'a mut Connection,
     lock: &'a mut LockFile,
-    /// Taken by the first answer.
+    /// Sent in the first response only.
     grant: Option<Grant>,
-    /// When the request arrived that is not answered yet.
+    /// The arrival time of the request that awaits a response.
     requested_at: Option<Timestamp>,
     /// The end of the newest lease that the client got.
     granted: Option<Deadline>,
     has_renewed: bool,
-    /// Why the work is to end, and whether the client was told.
+    /// The reason to stop the work, and whether the client has been notified.
     stop: Option<(LossCause, bool)>,
 }
 
-/// Returns once the client's work has ended, or its lease has. `asked`: when its `lead` arrived.
+/// Returns once the client's work or lease has ended. `requested_at`: when its `lead` arrived.
 pub(super) async fn hold(
     lead: &Leadership,
     policy: &Policy,
@@ -101,7 +103,8 @@ impl Holder<'_> {
         }
     }
 
-    /// Answers the request that waits, if there is news or `at_once`.
+    /// Responds to a pending request if the lease has grown or ended, a stop is due, or
+    /// `is_forced`.
     fn respond(&mut self, is_forced: bool) -> std::io::Result<()> {
         let Some(requested_at) = self.requested_at else { return Ok(()) };
         let end = self.lead.lease_end().map(|end| match end {
@@ -133,7 +136,7 @@ impl Holder<'_> {
         Ok(())
     }
 
-    /// Each request gets one answer, in order. So a new one ends the wait of the one before.
+    /// Responds to the pending request now, since each request gets one response, in order.
     fn respond_to_previous(&mut self) {
         if self.respond(true).is_err() {
             self.connection.send(&Response::Idle);
@@ -186,7 +189,7 @@ impl Holder<'_> {
         if self.lead.is_valid() { failed(reason) } else { WorkEnd::Stopped }
     }
 
-    /// How the work ends once the client's lease has. `None` while the client may still renew.
+    /// The outcome to report once the client's lease has expired; `None` if it may still renew.
     fn end_without_release(&self) -> Option<WorkEnd> {
         Some(match self.stop {
             _ if self.granted.is_none() => WorkEnd::Stopped,

@@ -1,9 +1,9 @@
-//! The lines of the lease protocol. `docs/socket.md` is its specification.
+//! The messages of the lease protocol, which `docs/socket.md` specifies.
 
 use serde::{Deserialize, Serialize};
 
 const VERSION: u64 = 1;
-/// In bytes, with the line feed.
+/// The longest request in bytes, including the line feed.
 pub(super) const LINE_MAX: usize = 4096;
 
 #[derive(Debug, PartialEq, Deserialize)]
@@ -19,7 +19,7 @@ pub(super) enum Request {
         /// The work has failed, for this reason.
         #[serde(default)]
         error: Option<String>,
-        /// The work is complete. With neither, the client has stopped it.
+        /// The work is complete. With neither this nor `error`, the client stopped it.
         #[serde(default)]
         finished: bool,
     },
@@ -35,7 +35,7 @@ pub(super) enum Response {
         lease_ms: u64,
         /// The work is asked to end.
         stop: bool,
-        /// Only in the answer to `lead`.
+        /// Only in the response to `lead`.
         #[serde(flatten)]
         grant: Option<Grant>,
     },
@@ -89,7 +89,7 @@ impl Response {
             #[serde(flatten)]
             response: &'a Response,
         }
-        // Numbers and texts cannot fail to be JSON.
+        // Serializing numbers and strings cannot fail.
         let mut line = serde_json::to_vec(&Line { v: VERSION, response: self }).unwrap_or_default();
         line.push(b'\n');
         line

@@ -1,4 +1,4 @@
-//! What members tell, and what becomes of it on the screen.
+//! Tests of the live view with fabricated statuses.
 
 use hustings::message::CallError;
 use hustings::status::Status;

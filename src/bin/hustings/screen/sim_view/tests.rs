@@ -1,4 +1,4 @@
-//! What each key does to the cluster, and what there is to see.
+//! Tests of the simulation view's keys and layout.
 
 use hustings::event::Role;
 use ratatui::Terminal;
@@ -7,7 +7,7 @@ use ratatui::buffer::Cell;
 
 use super::*;
 
-/// A cluster of so many members, and the directory for its pages.
+/// Returns a view whose cluster has an exclusive leader, and its export directory.
 fn new_view(nodes: usize) -> (SimView, tempfile::TempDir) {
     let directory = tempfile::tempdir().expect("a directory");
     let cluster = SimCluster::new(nodes, 1).expect("good names");
@@ -16,7 +16,7 @@ fn new_view(nodes: usize) -> (SimView, tempfile::TempDir) {
     (view, directory)
 }
 
-/// Lets up to five seconds of virtual time pass.
+/// Advances until `reached` holds. Panics after five seconds of virtual time.
 fn run_until(view: &mut SimView, what: &str, reached: impl Fn(&Snapshot) -> bool) {
     for _ in 0..2500 {
         if reached(newest(view)) {
@@ -44,7 +44,6 @@ fn press(view: &mut SimView, keys: &str) {
     }
 }
 
-/// The key of a member.
 fn digit(at: usize) -> String {
     (at + 1).to_string()
 }
