@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::value::written;
+use super::value::format_duration;
 use super::{Key, Settings, SettingsError, Source, TOLERATE_PAUSES, TimingSettings};
 use crate::config::{ConfigError, Timing};
 
-/// Who sets one of these chooses the length of the lease, so that the default tolerance is off.
+/// The keys that determine the lease length. Setting one turns off the default tolerance.
 const LEASE_KEYS: [&str; 5] = [
     "heartbeat",
     "fastest_heartbeat",
@@ -15,7 +15,7 @@ const LEASE_KEYS: [&str; 5] = [
     "timing.promise",
 ];
 
-/// The values that an error tries after the key's example, to name one that works.
+/// The values that an error tries after the key's example, to suggest a valid one.
 const CANDIDATES: &str = "10ms 20ms 50ms 100ms 200ms 500ms 1s 2s 3s 5s 10s 30s 1m 5m 30m off";
 
 impl Settings {
@@ -59,10 +59,10 @@ impl Settings {
         given.sort_by_key(|key| !key.name.ends_with(suspect));
         let blame = |name: &str| {
             let others = given.iter().filter(|other| other.name != name);
-            let others: Vec<String> = others.map(|other| self.cited(other.name)).collect();
+            let others: Vec<String> = others.map(|other| self.cite(other.name)).collect();
             match others.is_empty() {
-                true => self.wrong(name, problem.clone()),
-                false => self.wrong(name, format!("{problem}; see also {}", others.join(", "))),
+                true => self.error(name, problem.clone()),
+                false => self.error(name, format!("{problem}; see also {}", others.join(", "))),
             }
         };
         for key in &given {
@@ -72,16 +72,16 @@ impl Settings {
             };
             if let Some(value) = [key.example].into_iter().chain(CANDIDATES.split(' ')).find(works)
             {
-                return blame(key.name).works(value);
+                return blame(key.name).suggest(value);
             }
         }
         let name = given.first().map_or("heartbeat", |key| key.name);
-        blame(name).with("Remove these, and set only", "tolerate_pauses", "2s")
+        blame(name).advise("Remove these, and set only", "tolerate_pauses", "2s")
     }
 }
 
 impl TimingSettings {
-    /// Times that are not set follow those that are, so that one line is enough.
+    /// Overrides `base`. Unset timeouts are derived from the set ones, so that one key is enough.
     fn applied_to(&self, base: &Timing) -> Timing {
         let min = self.election_timeout_min.or(self.promise);
         let min = min.or(self.election_timeout_max.map(|max| max / 2));
@@ -100,7 +100,7 @@ impl TimingSettings {
     }
 }
 
-/// The time that is most likely wrong, and the problem without the builder's remedy.
+/// Returns the field that is most likely wrong, and the problem without the builder's remedy.
 fn diagnosis(error: &ConfigError) -> (&'static str, String) {
     match error {
         ConfigError::Clash { smaller: (small, low), larger: (large, high), .. } => {
@@ -112,7 +112,7 @@ fn diagnosis(error: &ConfigError) -> (&'static str, String) {
             format!("a lease of {usable} would lapse between heartbeats every {heartbeat}"),
         ),
         ConfigError::ToleranceRange { given } => {
-            ("tolerate_pauses", format!("{} is not between 10ms and 5m", written(given.0)))
+            ("tolerate_pauses", format!("{} is not between 10ms and 5m", format_duration(given.0)))
         }
         ConfigError::ToleranceAndTiming { tolerance, borne } => (
             "heartbeat",

@@ -1,24 +1,21 @@
-//! What answers a person from exported traces: `hustings explain`, `why`, `terms`, `state`, `stats`.
+//! Incident reports from journals and traces: `hustings explain`, `why`, `terms`, `merge`, `state`
+//! and `stats`.
 
-use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
+use std::io::{self, Write};
+use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use hustings::trace::Name;
-use hustings::trace::agents::{Request, TaskStats, requests};
 use hustings::trace::explain::{
-    self as trace, Histories, History, IntervalKind, Moment, Objective, ObjectiveVerdict, Review,
-    Stats, Wanted,
+    self as trace, Histories, History, IntervalKind, Moment, Review, Wanted,
 };
 use serde_json::Value;
 
+use super::Verdict;
 use super::input::Input;
 use super::table::table;
-use super::{Verdict, unusable};
 
 mod state;
-
-const OBJECTIVES_MAX: u64 = 1_000_000;
+mod stats;
 
 /// The commands that report on journals and traces.
 #[derive(Debug, Subcommand)]
@@ -28,18 +25,18 @@ pub(crate) enum Command {
     /// Summarize the state of a group and its newest incident.
     Why(Explain),
     /// List each term's leader, its start and end, and why it ended.
-    Terms(Asked),
+    Terms(ReportArgs),
     /// Print the events of all members in one timeline, corrected for clock skew.
-    Merge(Asked),
+    Merge(ReportArgs),
     /// Show the state of each member and agent at a given time, with deadlocks and livelocks.
     State(State),
     /// Measure failovers, latency, availability and agent tasks, and check SLOs.
-    Stats(Figures),
+    Stats(StatsArgs),
 }
 
 /// What to read, and for whom.
 #[derive(Debug, Args)]
-pub(crate) struct Asked {
+pub(crate) struct ReportArgs {
     #[command(flatten)]
     input: Input,
     /// Print JSON, one line for each group.
@@ -57,7 +54,7 @@ pub(crate) struct Explain {
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
     #[command(flatten)]
-    asked: Asked,
+    asked: ReportArgs,
 }
 
 /// Which moment.
@@ -70,48 +67,48 @@ pub(crate) struct State {
     #[arg(long, value_name = "TIME")]
     diff: Option<String>,
     #[command(flatten)]
-    asked: Asked,
+    asked: ReportArgs,
 }
 
 /// What to judge.
 #[derive(Debug, Args)]
-pub(crate) struct Figures {
+pub(crate) struct StatsArgs {
     /// Check the service level objectives in this TOML file.
     #[arg(long, value_name = "FILE")]
     slo: Option<PathBuf>,
     #[command(flatten)]
-    asked: Asked,
+    asked: ReportArgs,
 }
 
 pub(crate) fn run(command: Command, out: &mut dyn Write) -> io::Result<Verdict> {
     match command {
         Command::Explain(arguments) => explain(arguments, false, out),
         Command::Why(arguments) => explain(arguments, true, out),
-        Command::Terms(asked) => terms(&asked, out),
-        Command::Merge(asked) => merge(&asked, out),
+        Command::Terms(args) => terms(&args, out),
+        Command::Merge(args) => merge(&args, out),
         Command::State(arguments) => state::run(&arguments, out),
-        Command::Stats(arguments) => stats(&arguments, out),
+        Command::Stats(arguments) => stats::run(&arguments, out),
     }
 }
 
-/// Reads everything, or says why nothing can be told.
-fn histories(input: &Input, around: Option<u128>) -> Result<Vec<History>, String> {
+fn read_lean_histories(input: &Input, around: Option<u128>) -> Result<Vec<History>, String> {
     let mut histories = Histories::lean();
-    // Jaeger gives these only with all heartbeats, and the answer must not depend on the source.
+    // Jaeger returns gaps only along with all heartbeats, and a report must not depend on its
+    // source.
     input.records(around, &mut |record| match record.fact {
         hustings::trace::Fact::HeartbeatGap { .. } => {}
         _ => histories.add(record),
     })?;
-    found(histories)
+    finish_histories(histories)
 }
 
-fn read(input: &Input) -> Result<Vec<History>, String> {
+fn read_full_histories(input: &Input) -> Result<Vec<History>, String> {
     let mut histories = Histories::default();
     input.records(None, &mut |record| histories.add(record))?;
-    found(histories)
+    finish_histories(histories)
 }
 
-fn found(histories: Histories) -> Result<Vec<History>, String> {
+fn finish_histories(histories: Histories) -> Result<Vec<History>, String> {
     let found = histories.finish();
     if found.is_empty() {
         Err("the input has no hustings events with a time: pass the members' journals or spans"
@@ -121,61 +118,58 @@ fn found(histories: Histories) -> Result<Vec<History>, String> {
     }
 }
 
-fn name(history: &History) -> String {
+fn group_name(history: &History) -> String {
     format!("{}/{}", history.cluster, history.group)
 }
 
-fn of(history: &History) -> Option<(&str, &str)> {
+fn group_key(history: &History) -> Option<(&str, &str)> {
     Some((&history.cluster, &history.group))
 }
 
-fn moment(text: &str, histories: &[History]) -> Result<Moment, String> {
+fn parse_moment(text: &str, histories: &[History]) -> Result<Moment, String> {
     let newest = histories.iter().map(|history| history.span().1).max();
     Moment::parse(text, newest.unwrap_or_default())
 }
 
 fn explain(mut arguments: Explain, brief: bool, out: &mut dyn Write) -> io::Result<Verdict> {
     let trace = arguments.asked.input.take_trace_id();
-    let explained = histories(&arguments.asked.input, trace).and_then(|histories| {
+    let explained = read_lean_histories(&arguments.asked.input, trace).and_then(|histories| {
         let wanted = match (trace, arguments.term, &arguments.at) {
             (Some(id), ..) => Wanted::Trace(id),
             (_, Some(term), _) => Wanted::Term(term),
-            (.., Some(at)) => Wanted::At(moment(at, &histories)?),
+            (.., Some(at)) => Wanted::At(parse_moment(at, &histories)?),
             _ => Wanted::Newest,
         };
         explain_each(&histories, wanted)
     });
-    let mut explained = match explained {
-        Ok(explained) => explained,
-        Err(reason) => return unusable(out, &reason),
-    };
-    // The newest stands last, where a terminal leaves the eye.
+    let mut explained = explained.map_err(io::Error::other)?;
+    // Print the newest incident last, next to the shell prompt.
     explained.sort_by_key(|review| review.explanation.as_ref().map(|explanation| explanation.from));
     let input = &arguments.asked.input;
     for (at, review) in explained.iter_mut().enumerate() {
         review.observed_until(input.observed_until());
         let (cluster, group) = (review.cluster.clone(), review.group.clone());
-        let of = Some((&*cluster, &*group));
+        let scope = Some((&*cluster, &*group));
         if let Some(explanation) = &mut review.explanation {
-            explanation.notes.splice(..0, input.missing(of).iter().map(ToString::to_string));
+            explanation.notes.splice(..0, input.missing(scope).iter().map(ToString::to_string));
         }
         if arguments.asked.json {
-            writeln!(out, "{}", input.with_missing(of, review.to_json()))?;
+            writeln!(out, "{}", input.with_missing(scope, review.to_json()))?;
             continue;
         }
         let gap = if at > 0 { "\n" } else { "" };
         writeln!(out, "{gap}{}", if brief { review.brief() } else { review.to_string() })?;
         if review.explanation.is_none() {
-            input.note_missing(of, out)?;
+            input.note_missing(scope, out)?;
         }
         if let Some(trace) = review.explanation.as_ref().and_then(|explanation| explanation.trace) {
-            writeln!(out, "Trace: {}", input.page_of(trace))?;
+            writeln!(out, "Trace: {}", input.trace_link(trace))?;
         }
     }
-    Ok(Verdict::Held)
+    Ok(Verdict::Success)
 }
 
-/// Fails only if no group has it.
+/// Reviews the wanted incident in each group. Fails only if no group has it.
 fn explain_each(histories: &[History], wanted: Wanted) -> Result<Vec<Review>, String> {
     let (mut explained, mut reasons) = (Vec::new(), Vec::new());
     for history in histories {
@@ -187,52 +181,47 @@ fn explain_each(histories: &[History], wanted: Wanted) -> Result<Vec<Review>, St
     if explained.is_empty() { Err(reasons.join("\n")) } else { Ok(explained) }
 }
 
-fn merge(asked: &Asked, out: &mut dyn Write) -> io::Result<Verdict> {
-    let histories = match read(&asked.input) {
-        Ok(histories) => histories,
-        Err(reason) => return unusable(out, &reason),
-    };
-    let is_alone = histories.len() == 1;
+fn merge(args: &ReportArgs, out: &mut dyn Write) -> io::Result<Verdict> {
+    let histories = read_full_histories(&args.input).map_err(io::Error::other)?;
+    let is_only_group = histories.len() == 1;
     for history in &histories {
-        let group = if is_alone { String::new() } else { format!("{}  ", name(history)) };
+        let group =
+            if is_only_group { String::new() } else { format!("{}  ", group_name(history)) };
         for event in &history.events {
-            match asked.json {
+            match args.json {
                 true => writeln!(out, "{}", event.to_json())?,
                 false => writeln!(out, "{group}{event}")?,
             }
         }
     }
-    match asked.json {
-        true => asked.input.warn_of_missing(),
-        false => asked.input.note_missing(None, out)?,
+    match args.json {
+        true => args.input.warn_of_missing(),
+        false => args.input.note_missing(None, out)?,
     }
-    Ok(Verdict::Held)
+    Ok(Verdict::Success)
 }
 
-fn terms(asked: &Asked, out: &mut dyn Write) -> io::Result<Verdict> {
-    let histories = match histories(&asked.input, None) {
-        Ok(histories) => histories,
-        Err(reason) => return unusable(out, &reason),
-    };
+fn terms(args: &ReportArgs, out: &mut dyn Write) -> io::Result<Verdict> {
+    let histories = read_lean_histories(&args.input, None).map_err(io::Error::other)?;
     for (at, history) in histories.iter().enumerate() {
-        if asked.json {
+        if args.json {
             let eras: Vec<Value> = history.eras().iter().map(trace::Era::to_json).collect();
             let intervals: Vec<Value> =
                 history.intervals().iter().map(trace::Interval::to_json).collect();
-            let line = serde_json::json!({ "group": name(history), "terms": eras, "intervals": intervals, "work": history.work_to_json() });
-            writeln!(out, "{}", asked.input.with_missing(of(history), line))?;
+            let line = serde_json::json!({ "group": group_name(history), "terms": eras, "intervals": intervals, "work": history.work_to_json() });
+            writeln!(out, "{}", args.input.with_missing(group_key(history), line))?;
             continue;
         }
-        writeln!(out, "{}{}, in UTC", if at > 0 { "\n" } else { "" }, name(history))?;
+        writeln!(out, "{}{}, in UTC", if at > 0 { "\n" } else { "" }, group_name(history))?;
         let head =
             ["term", "leader", "from", "to", "duration", "exclusive from", "work", "why it ended"];
         let mut rows = term_rows(history);
         rows.sort_by_key(|(from, _)| *from);
         let rows = rows.into_iter().map(|(_, row)| row.to_vec());
         table(&Vec::from_iter([head.map(str::to_owned).to_vec()].into_iter().chain(rows)), out)?;
-        asked.input.note_missing(of(history), out)?;
+        args.input.note_missing(group_key(history), out)?;
     }
-    Ok(Verdict::Held)
+    Ok(Verdict::Success)
 }
 
 /// A row for each term, for unobserved time, and for an outage that is not over.
@@ -267,157 +256,14 @@ fn term_rows(history: &History) -> Vec<(Moment, [String; 8])> {
     led.chain(others).collect()
 }
 
-fn objectives(file: Option<&Path>) -> Result<Vec<Objective>, String> {
-    let Some(file) = file else { return Ok(Vec::new()) };
-    let mut text = String::new();
-    let read = std::fs::File::open(file).and_then(|file| {
-        // Windows PowerShell saves text as UTF-16.
-        encoding_rs_io::DecodeReaderBytes::new(file)
-            .take(OBJECTIVES_MAX + 1)
-            .read_to_string(&mut text)
-    });
-    match read {
-        Ok(_) if text.len() as u64 > OBJECTIVES_MAX => {
-            Err("is larger than 1 MB: --slo takes a TOML file".to_owned())
-        }
-        Ok(_) => Objective::parse(&text),
-        Err(error) => Err(error.to_string()),
-    }
-    .map_err(|reason| format!("{}: {reason}", file.display()))
-}
-
-fn stats(arguments: &Figures, out: &mut dyn Write) -> io::Result<Verdict> {
-    let read = objectives(arguments.slo.as_deref()).and_then(|objectives| {
-        let mut histories = Histories::lean();
-        let acts = arguments.asked.input.records_and_acts(&mut |record| histories.add(record))?;
-        Ok((objectives, found(histories)?, requests(&acts)))
-    });
-    let (objectives, histories, requests) = match read {
-        Ok(read) => read,
-        Err(reason) => return unusable(out, &reason),
-    };
-    let mut verdict = Verdict::Held;
-    for (at, history) in histories.iter().enumerate() {
-        let mut stats = trace::stats(history);
-        let group = name(history);
-        // What no leader took on is of the only group.
-        let is_of = |request: &&Request| match request.group() {
-            Some(name) => name == group,
-            None => histories.len() == 1,
-        };
-        stats.tasks =
-            TaskStats::during(&requests.iter().filter(is_of).collect::<Vec<_>>(), history);
-        let judged: Vec<_> = objectives.iter().map(|objective| objective.judge(&stats)).collect();
-        for judged in &judged {
-            verdict = match (judged.verdict(), verdict) {
-                (ObjectiveVerdict::Fail, _) | (_, Verdict::Failed) => Verdict::Failed,
-                (ObjectiveVerdict::Undecided, _) => Verdict::Unproven,
-                (ObjectiveVerdict::NoData, _) if arguments.asked.input.strict => Verdict::Unproven,
-                (_, verdict) => verdict,
-            };
-        }
-        if arguments.asked.json {
-            let mut json = stats.to_json();
-            json["slo"] = judged.iter().map(trace::Judged::to_json).collect();
-            writeln!(out, "{}", arguments.asked.input.with_missing(of(history), json))?;
-            continue;
-        }
-        if at > 0 {
-            writeln!(out)?;
-        }
-        print(&stats, out)?;
-        judged.iter().try_for_each(|judged| writeln!(out, "  {}", judged.told()))?;
-        arguments.asked.input.note_missing(of(history), out)?;
-    }
-    Ok(verdict)
-}
-
-fn print(stats: &Stats, out: &mut dyn Write) -> io::Result<()> {
-    let whole = trace::spoken(stats.until.since(stats.from));
-    writeln!(out, "{}/{}, {whole} from {} UTC", stats.cluster, stats.group, stats.from)?;
-    let mut rows = vec![["", "count", "median", "p99", "max"].map(str::to_owned).to_vec()];
-    let mut row = |name: String, spread: &trace::Spread| {
-        let at = |percent| spread.percentile(percent).map_or("-".to_owned(), trace::spoken);
-        rows.push(vec![name, spread.len().to_string(), at(50), at(99), at(100)]);
-    };
-    row("time to election".to_owned(), &stats.time_to_election);
-    row("time to leadership".to_owned(), &stats.time_to_leadership);
-    row("time without a leader".to_owned(), &stats.leaderless);
-    row("time as leader".to_owned(), &stats.tenure);
-    row("heartbeat gaps".to_owned(), &stats.gaps);
-    stats
-        .latency
-        .iter()
-        .for_each(|((from, to), spread)| row(format!("round trip {from} to {to}"), spread));
-    stats.writes.iter().for_each(|(node, spread)| row(format!("disk write on {node}"), spread));
-    if stats.tasks.count() > 0 {
-        row("task duration".to_owned(), &stats.tasks.duration);
-        row("time to resume a task".to_owned(), &stats.tasks.time_to_resume);
-    }
-    table(&rows, out)?;
-    let share = |of| format!("{:.3} %", stats.share(of) * 100.0);
-    writeln!(
-        out,
-        "  share of time: led {}, exclusive {}, working {}, unobserved {}",
-        share(stats.led),
-        share(stats.exclusive),
-        share(stats.worked),
-        share(stats.work_unobserved().max(stats.unobserved()))
-    )?;
-    if let Some(lasted) = stats.ongoing_outage() {
-        writeln!(out, "  ongoing outage: no known leader for the last {}", trace::spoken(lasted))?;
-    }
-    let counts = |counts: &mut dyn Iterator<Item = (String, &u64)>| {
-        counts.map(|(what, count)| format!("{count} {what}")).collect::<Vec<_>>().join(", ")
-    };
-    let words = |name: &Name| name.replace('_', " ");
-    let outcomes = counts(&mut stats.outcomes.iter().map(|(name, count)| (words(name), count)));
-    let votes = counts(&mut stats.votes.iter().map(|(name, count)| (words(name), count)));
-    let took = |rounds: &u64| format!("took {rounds} round{}", if *rounds == 1 { "" } else { "s" });
-    let rounds = counts(&mut stats.rounds.iter().map(|(rounds, count)| (took(rounds), count)));
-    writeln!(out, "  elections: {outcomes}; {rounds}")?;
-    writeln!(out, "  votes: {votes}")?;
-    writeln!(
-        out,
-        "  leader changes: {}, of which {} replaced a running leader that had not resigned",
-        stats.changes, stats.false_elections
-    )?;
-    if let Some((node, took)) = stats.slowest() {
-        writeln!(
-            out,
-            "  slowest member: {node}, {} for a round trip and a disk write",
-            trace::spoken(took)
-        )?;
-    }
-    print_tasks(&stats.tasks, out)?;
-    stats.advice().iter().try_for_each(|advice| writeln!(out, "  {advice}"))
-}
-
-fn print_tasks(tasks: &TaskStats, out: &mut dyn Write) -> io::Result<()> {
-    if tasks.count() == 0 {
-        return Ok(());
-    }
-    let outcomes = tasks.outcomes.iter().map(|(outcome, count)| format!("{count} {outcome}"));
-    let open = [(tasks.stuck, "stuck"), (tasks.untold, "with no recorded end")];
-    let open = open.into_iter().filter(|(count, _)| *count > 0);
-    let ends = outcomes.chain(open.map(|(count, what)| format!("{count} {what}")));
-    writeln!(out, "  tasks: {}", ends.collect::<Vec<_>>().join(", "))?;
-    let half = |spread: &trace::Spread<f64>| spread.percentile(50).unwrap_or_default();
-    let tokens = tasks.tokens.percentile(50).map(|tokens| format!("{tokens} tokens"));
-    let money = tasks.cost.iter().map(|(currency, cost)| format!("{:.6} {currency}", half(cost)));
-    let idle = format!("no agent working for {:.0} % of its time", half(&tasks.overhead) * 100.0);
-    let costs: Vec<String> = tokens.into_iter().chain(money).chain([idle]).collect();
-    writeln!(out, "  median task: {}", costs.join(", "))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Two members, each with what it says at a second of the first minute.
-    fn spans(words: &[(u64, &str, &str)]) -> String {
+    /// Builds OTLP JSON lines from `(second, node, application status)` triples.
+    fn spans(states: &[(u64, &str, &str)]) -> String {
         let text = |key: &str, value: &str| serde_json::json!({ "key": key, "value": { "stringValue": value } });
-        let line = |(number, (second, node, says)): (u64, &(u64, &str, &str))| {
+        let line = |(number, (second, node, status)): (u64, &(u64, &str, &str))| {
             let time = (1_797_794_760 + second) * 1_000_000_000;
             let who = [
                 text("raft.cluster.id", "demo"),
@@ -426,7 +272,7 @@ mod tests {
                 text("raft.node.incarnation", "1"),
             ];
             let event = serde_json::json!({ "name": "raft.collective_state", "timeUnixNano": time,
-                "attributes": [text("raft.application.status", says), text("raft.event.sequence", &number.to_string())] });
+                "attributes": [text("raft.application.status", status), text("raft.event.sequence", &number.to_string())] });
             let id = format!("{number:016x}");
             let span = serde_json::json!({ "traceId": id, "spanId": id, "name": "raft.transition",
                 "startTimeUnixNano": time, "endTimeUnixNano": time, "attributes": who, "events": [event] });
@@ -435,26 +281,26 @@ mod tests {
                 serde_json::json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": [span] }] }] })
             )
         };
-        (1..).zip(words).map(line).collect()
+        (1..).zip(states).map(line).collect()
     }
 
     #[test]
-    fn the_state_of_agents_is_shown_with_what_was_different() {
+    fn state_shows_agents_their_deadlock_and_the_diff() {
         let folder = tempfile::tempdir().expect("a folder");
         let file = folder.path().join("spans.jsonl");
-        let words = [
+        let states = [
             (1, "a", "working queue=1 done=7 goal=book"),
             (2, "b", "waiting queue=1 done=3 for=a"),
             (11, "a", "waiting queue=1 done=7 for=b goal=book"),
             (20, "b", "waiting queue=2 done=3 for=a"),
         ];
-        std::fs::write(&file, spans(&words)).expect("a file");
+        std::fs::write(&file, spans(&states)).expect("a file");
         let shown = |diff: Option<&str>| {
             let input = Input { files: vec![file.clone()], ..Input::default() };
-            let asked = Asked { input, json: false };
+            let asked = ReportArgs { input, json: false };
             let mut out = Vec::new();
             let arguments = State { at: None, diff: diff.map(str::to_owned), asked };
-            assert_eq!(state::run(&arguments, &mut out).expect("it is written"), Verdict::Held);
+            assert_eq!(state::run(&arguments, &mut out).expect("it is written"), Verdict::Success);
             String::from_utf8(out).expect("text")
         };
         let now = shown(None);
@@ -462,9 +308,9 @@ mod tests {
             now.contains("  a      waiting   b          1      7     -        book\n"),
             "{now}"
         );
-        let circle =
+        let deadlock =
             "deadlock since 2026-12-20 19:26:11.000: a waits for b (book), b waits for a\n";
-        assert!(now.ends_with(circle), "{now}");
+        assert!(now.ends_with(deadlock), "{now}");
         let changed = shown(Some("19:26:05"));
         assert!(changed.contains("waiting > working  b > -"), "{changed}");
         assert!(changed.contains("2 > 1"), "the queue of b: {changed}");

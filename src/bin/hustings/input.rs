@@ -1,10 +1,11 @@
-//! Where traces come from: files, running members, and the backends that have them.
+//! The input of the report commands: files, running members, Jaeger and Tempo.
 
 mod agents;
 mod files;
 mod format;
 mod live;
 mod protobuf;
+mod scan;
 mod selection;
 mod stream;
 
@@ -16,26 +17,20 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use clap::Args;
 use hustings::trace::agents::Act;
 use hustings::trace::explain::{Moment, WorkerStates};
-use hustings::trace::{Each, Flaw, Reader, Record, printable};
-use indicatif::{ProgressBar, ProgressStyle};
+use hustings::trace::{Each, Flaw, Reader, Record};
 use serde_json::Value;
 
 use super::output::stderr;
-use super::store::{Client, Range, Store, Subject};
-use super::survey::Reach;
-pub(crate) use agents::is_named_by;
-use files::Seen;
-use live::{Live, Missing};
+use super::store::{Client, Range, Store, TraceKind};
+use super::survey::ConnectionArgs;
+pub(crate) use agents::{CONVENTIONS, matches_trace_id};
+use live::{LiveJournals, MissingJournal};
+use scan::{Flaws, Scan};
 use selection::{Selection, Window};
 
-/// How many broken lines are told one by one.
-const FLAWS_MAX: usize = 5;
-/// The progress line is updated once for this many events.
-const PROGRESS_EVERY: u64 = 50_000;
-/// How far back a backend is asked without `--since`.
 const SINCE_DEFAULT: Duration = Duration::from_secs(3600);
-/// What belongs to one trace is looked for so long before and after it.
-const AROUND: Duration = Duration::from_secs(600);
+/// The time before and after a trace that is searched for related traces.
+const TRACE_MARGIN: Duration = Duration::from_secs(600);
 
 /// Where the traces are.
 #[derive(Debug, Default, Args)]
@@ -64,26 +59,26 @@ pub(crate) struct Input {
     #[arg(long)]
     pub(crate) strict: bool,
     #[command(flatten)]
-    pub(crate) reach: Reach,
+    pub(crate) reach: ConnectionArgs,
     #[command(flatten)]
-    pub(crate) stores: Stores,
+    pub(crate) stores: StoreArgs,
     /// The members' answers, fetched once.
     #[arg(skip)]
-    pub(crate) fetched: Fetched,
+    pub(crate) fetched: JournalCache,
     /// `since` and `until`, resolved once.
     #[arg(skip)]
-    pub(crate) times: Times,
+    pub(crate) times: WindowCache,
 }
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Times(OnceCell<Result<Window, String>>);
+pub(crate) struct WindowCache(OnceCell<Result<Window, String>>);
 
 #[derive(Debug, Default)]
-pub(crate) struct Fetched(OnceCell<Result<RefCell<Live>, String>>);
+pub(crate) struct JournalCache(OnceCell<Result<RefCell<LiveJournals>, String>>);
 
 /// Backends that are asked over the network.
 #[derive(Debug, Default, Args)]
-pub(crate) struct Stores {
+pub(crate) struct StoreArgs {
     /// Query Jaeger at the URL of its UI, such as http://127.0.0.1:16686.
     #[arg(long, value_name = "URL", help_heading = "Backends")]
     jaeger: Option<String>,
@@ -96,111 +91,105 @@ pub(crate) struct Stores {
 }
 
 impl Input {
-    /// Gives away each record and each flaw: of the whole time, or of that around a trace. If there is
-    /// no record, it prints why, and leaves the verdict to the caller.
+    /// Passes each record and each flaw (an unusable line or file) to `each`. With `trace`,
+    /// backends are searched only near that trace. If there is no record, prints the reason and
+    /// leaves the exit status to the caller.
     ///
     /// # Errors
-    /// A flag is wrong or selects nothing, or a backend does not answer with everything: what follows
-    /// from the rest would look whole.
-    pub(crate) fn read(&self, around: Option<u128>, each: Each<'_>) -> Result<(), String> {
-        let mut reading = Reading::new(self, Reader::new())?;
-        reading.records(around, each)?;
-        if reading.taken == 0 && !reading.has_unopened {
-            if let Some(reason) = reading.selection.why_nothing() {
+    /// A flag is invalid or selects nothing, or a backend's response is partial. A report on
+    /// partial data would look complete.
+    pub(crate) fn read(&self, trace: Option<u128>, each: Each<'_>) -> Result<(), String> {
+        let mut scan = Scan::new(self, Reader::new())?;
+        scan.records(trace, each)?;
+        if scan.selected == 0 && !scan.open_failed {
+            if let Some(reason) = scan.selection.empty_reason() {
                 return Err(reason);
             }
-            let _ = writeln!(stderr(), "error: {}", reading.no_events());
+            let _ = writeln!(stderr(), "error: {}", scan.no_events_error());
         }
-        reading.end(each);
+        scan.report_skipped(each);
         Ok(())
     }
 
-    /// Gives away each record, and tells the first flaws.
+    /// Passes each record to `take`, and prints warnings for the first flaws.
     ///
     /// # Errors
-    /// As [`read`](Input::read); there is no record; or a file cannot be opened: without the side of
-    /// one member the rest would be wrong, and not look so.
+    /// As [`read`](Input::read), or there is no record, or a file cannot be opened. A report that
+    /// lacks one member's file would be wrong without showing it.
     pub(crate) fn records(
         &self,
-        around: Option<u128>,
+        trace: Option<u128>,
         take: &mut dyn FnMut(Record),
     ) -> Result<(), String> {
-        let (mut reading, mut flaws) = (Reading::new(self, Reader::new())?, Flaws::default());
-        reading
-            .records(around, &mut |read| read.map_or_else(|flaw| flaws.note(flaw), &mut *take))?;
-        let nothing = (reading.taken == 0).then(|| reading.no_events());
-        reading.conclude(flaws, nothing)
+        let (mut scan, mut flaws) = (Scan::new(self, Reader::new())?, Flaws::default());
+        scan.records(trace, &mut |read| read.map_or_else(|flaw| flaws.add(flaw), &mut *take))?;
+        let not_found = (scan.selected == 0).then(|| scan.no_events_error());
+        scan.finish(flaws, not_found)
     }
 
-    /// Gives away each record, and gives back what agents did in the same time.
-    ///
-    /// # Errors
-    /// As [`records`](Input::records).
+    /// Passes each record to `take`, and returns the agent spans of the same period.
+    /// Fails like [`records`](Input::records).
     pub(crate) fn records_and_acts(
         &self,
         take: &mut dyn FnMut(Record),
     ) -> Result<Vec<Act>, String> {
-        let mut reading = Reading::new(self, Reader::new().with_acts())?;
-        reading.subjects.push(Subject::HeartbeatGaps);
+        let mut scan = Scan::new(self, Reader::new().with_acts())?;
+        scan.subjects.push(TraceKind::HeartbeatGaps);
         let mut flaws = Flaws::default();
-        reading.records(None, &mut |read| read.map_or_else(|flaw| flaws.note(flaw), &mut *take))?;
-        let nothing = (reading.taken == 0).then(|| reading.no_events());
-        let mut note = |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.note(flaw), drop);
-        self.stores.read_acts(self.range()?, &mut reading.reader, &mut note)?;
-        let mut acts = reading.reader.take_acts();
-        // A request that no leader took on names no group: the commands place it.
+        scan.records(None, &mut |read| read.map_or_else(|flaw| flaws.add(flaw), &mut *take))?;
+        let not_found = (scan.selected == 0).then(|| scan.no_events_error());
+        let mut note = |read: Result<Record, Flaw>| read.map_or_else(|flaw| flaws.add(flaw), drop);
+        self.stores.read_acts(self.range()?, &mut scan.reader, &mut note)?;
+        let mut acts = scan.reader.take_acts();
+        // Do not filter by group: a request that no leader accepted names none, and the commands
+        // assign it.
         Selection::new(self.window_of_acts(None)?, None, None).retain(&mut acts);
-        reading.conclude(flaws, nothing).map(|()| acts)
+        scan.finish(flaws, not_found).map(|()| acts)
     }
 
     /// Passes each record to `take`, and returns the states that workers have published. The input
-    /// may have only one of the two.
-    ///
-    /// # Errors
-    /// As [`records`](Input::records).
+    /// may have only one of the two. Fails like [`records`](Input::records).
     pub(crate) fn records_and_workers(
         &self,
         take: &mut dyn FnMut(Record),
     ) -> Result<WorkerStates, String> {
-        let mut reading = Reading::new(self, Reader::new().with_notes())?;
-        reading.subjects.push(Subject::WorkerStates);
+        let mut scan = Scan::new(self, Reader::new().with_notes())?;
+        scan.subjects.push(TraceKind::WorkerStates);
         let mut flaws = Flaws::default();
-        reading.records(None, &mut |read| read.map_or_else(|flaw| flaws.note(flaw), &mut *take))?;
-        let workers = reading.reader.take_acts_and_notes().1.workers;
-        let is_filtered = reading.selection.why_nothing().is_some();
-        let is_empty = reading.taken == 0 && (workers.end().is_none() || is_filtered);
-        let nothing = is_empty.then(|| reading.no_events());
-        reading.conclude(flaws, nothing).map(|()| workers)
+        scan.records(None, &mut |read| read.map_or_else(|flaw| flaws.add(flaw), &mut *take))?;
+        let workers = scan.reader.take_acts_and_notes().1.workers;
+        let is_filtered = scan.selection.empty_reason().is_some();
+        let is_empty = scan.selected == 0 && (workers.end().is_none() || is_filtered);
+        let not_found = is_empty.then(|| scan.no_events_error());
+        scan.finish(flaws, not_found).map(|()| workers)
     }
 
-    /// The value of `--until`.
     pub(crate) fn until(&self) -> Option<Moment> {
         self.window().ok()?.until
     }
 
-    /// Up to when the cluster is asked about: `--until`, or else now. Running members have recorded
-    /// nothing beyond their own clocks.
+    /// The earlier of `--until` and the clocks of the queried members, or else now.
     pub(crate) fn observed_until(&self) -> Moment {
         let until = self.until();
         let fetched = self.live().ok().and_then(|live| live.borrow().complete_until());
         until.into_iter().chain(fetched).min().unwrap_or_else(now)
     }
 
-    /// The members that gave no journal and have no records in another input: of one cluster and
-    /// group, or of all. Call it after reading.
-    pub(crate) fn missing(&self, of: Option<(&str, &str)>) -> Vec<Missing> {
+    /// Returns the members that sent no journal and have no records in another input. `scope`
+    /// limits them to one cluster and group. Call it after reading.
+    pub(crate) fn missing(&self, scope: Option<(&str, &str)>) -> Vec<MissingJournal> {
         let mut missing = self.live().map(|live| live.borrow().missing.clone()).unwrap_or_default();
-        missing.retain(|it| of.is_none_or(|(cluster, group)| it.is_of(cluster, group)));
+        missing.retain(|it| scope.is_none_or(|(cluster, group)| it.is_in_group(cluster, group)));
         missing
     }
 
     /// Ends a text report with a line for each [missing](Input::missing) member.
     pub(crate) fn note_missing(
         &self,
-        of: Option<(&str, &str)>,
+        scope: Option<(&str, &str)>,
         out: &mut dyn Write,
     ) -> io::Result<()> {
-        self.missing(of).iter().try_for_each(|missing| writeln!(out, "Note: {missing}."))
+        self.missing(scope).iter().try_for_each(|missing| writeln!(out, "Note: {missing}."))
     }
 
     /// Warns of each [missing](Input::missing) member, for an output format without a place for it.
@@ -209,33 +198,34 @@ impl Input {
     }
 
     /// Adds the [missing](Input::missing) members to a JSON report, if members were asked.
-    pub(crate) fn with_missing(&self, of: Option<(&str, &str)>, mut report: Value) -> Value {
+    pub(crate) fn with_missing(&self, scope: Option<(&str, &str)>, mut report: Value) -> Value {
         if !self.addresses().is_empty() {
-            report["missing_journals"] = self.missing(of).iter().map(Missing::to_json).collect();
+            report["missing_journals"] =
+                self.missing(scope).iter().map(MissingJournal::to_json).collect();
         }
         report
     }
 
-    /// Takes the id of a trace out of the files: whatever looks like one and is no file.
+    /// Removes the first argument if it is a trace ID, names no file, and is not the only input.
     pub(crate) fn take_trace_id(&mut self) -> Option<u128> {
         let first =
-            self.files.first().filter(|_| self.files.len() > 1 || self.stores.are_asked())?;
-        let id = first.to_str().filter(|_| !first.exists()).and_then(trace_id)?;
+            self.files.first().filter(|_| self.files.len() > 1 || self.stores.is_any_given())?;
+        let id = first.to_str().filter(|_| !first.exists()).and_then(parse_trace_id)?;
         self.files.remove(0);
         Some(id)
     }
 
-    /// Takes a name out of the files: the first, if it is none, and others follow.
+    /// Removes the first argument, as a task name, if it names no file and is not the only input.
     pub(crate) fn take_name(&mut self) -> Option<String> {
         let first =
-            self.files.first().filter(|_| self.files.len() > 1 || self.stores.are_asked())?;
+            self.files.first().filter(|_| self.files.len() > 1 || self.stores.is_any_given())?;
         let name = first.to_str().filter(|name| *name != "-" && !first.exists())?.to_owned();
         self.files.remove(0);
         Some(name)
     }
 
-    /// Where a person looks at a trace: its page in Jaeger, or what to search for.
-    pub(crate) fn page_of(&self, trace: u128) -> String {
+    /// Returns the trace's URL in the Jaeger UI, or without `--jaeger` its ID.
+    pub(crate) fn trace_link(&self, trace: u128) -> String {
         let id = format!("{trace:032x}");
         match self.stores.jaeger.as_deref().map(Store::jaeger) {
             Some(store) => format!("{}/trace/{id}", store.url()),
@@ -251,20 +241,20 @@ impl Input {
         self.files.iter().filter(|file| live::address(file).is_none()).cloned().collect()
     }
 
-    fn live(&self) -> Result<&RefCell<Live>, String> {
+    fn live(&self) -> Result<&RefCell<LiveJournals>, String> {
         self.fetched.0.get_or_init(|| self.fetch().map(RefCell::new)).as_ref().map_err(Clone::clone)
     }
 
-    fn fetch(&self) -> Result<Live, String> {
+    fn fetch(&self) -> Result<LiveJournals, String> {
         let addresses = self.addresses();
         if addresses.is_empty() {
             let unused = |flag| Err(format!("{flag} needs a running member: add its HOST:PORT"));
-            return self.reach.given_flag().map_or_else(|| Ok(Live::default()), unused);
+            return self.reach.given_flag().map_or_else(|| Ok(LiveJournals::default()), unused);
         }
         let (cluster, group) = (self.cluster.as_deref(), self.group.as_deref());
         let selection = Selection::new(Window::default(), cluster, group);
-        let live = Live::fetch(&addresses, &self.reach, &selection)?;
-        if live.journals.is_empty() && self.paths().is_empty() && !self.stores.are_asked() {
+        let live = LiveJournals::fetch(&addresses, &self.reach, &selection)?;
+        if live.journals.is_empty() && self.paths().is_empty() && !self.stores.is_any_given() {
             let lines = live.missing.iter().map(|missing| format!("\n  {missing}"));
             return Err(format!("no member gave a journal:{}", lines.collect::<String>()));
         }
@@ -279,14 +269,14 @@ impl Input {
         let parse = |flag: &str, text: &str, base: Moment| {
             Moment::parse(text, base).map_err(|reason| format!("{flag} {reason}"))
         };
-        // A time of day is meant on the day of the files, as with --at.
-        let of_members = self.live()?.borrow().now();
-        let (now, newest) = (of_members.unwrap_or_else(now), OnceCell::new());
+        // A bare time of day refers to the day of the newest record, as with --at.
+        let members_now = self.live()?.borrow().now();
+        let (now, newest) = (members_now.unwrap_or_else(now), OnceCell::new());
         let base = |text: &str| {
-            let is_of_day =
+            let is_time_of_day =
                 text.contains(':') && Moment::parse(text, now) != Moment::parse(text, Moment(0));
-            is_of_day
-                .then(|| *newest.get_or_init(|| of_members.or_else(|| self.newest())))
+            is_time_of_day
+                .then(|| *newest.get_or_init(|| members_now.or_else(|| self.newest())))
                 .flatten()
                 .unwrap_or(now)
         };
@@ -294,7 +284,7 @@ impl Input {
             self.until.as_ref().map(|text| parse("--until", text, base(text))).transpose()?;
         let since = |text: &String| parse("--since", text, until.unwrap_or_else(|| base(text)));
         let since = self.since.as_ref().map(since).transpose()?;
-        match (since, until.or(self.stores.are_asked().then_some(now))) {
+        match (since, until.or(self.stores.is_any_given().then_some(now))) {
             (Some(since), Some(until)) if since >= until => {
                 Err(format!("--since {since} is not before --until {until}"))
             }
@@ -302,7 +292,7 @@ impl Input {
         }
     }
 
-    /// The time of the newest record in the files that can be read twice.
+    /// The time of the newest record in regular files and directories. Pipes cannot be read twice.
     fn newest(&self) -> Option<Moment> {
         let stored = self.files.iter().filter(|file| file.is_file() || file.is_dir());
         let (mut reader, mut newest) = (Reader::new().with_acts(), None);
@@ -312,191 +302,36 @@ impl Input {
         newest.max(reader.take_acts().iter().map(|act| act.end).max()).map(Moment)
     }
 
-    /// What backends are asked for.
+    /// The time range of backend searches.
     fn range(&self) -> Result<Range, String> {
         let until = self.observed_until();
         Ok(Range { from: self.window()?.since.unwrap_or(until.before(SINCE_DEFAULT)), until })
     }
 
-    /// A backend returns whole traces, also beyond the range that it was asked for.
+    /// The time filter for agent spans, since a backend's traces may extend beyond the range.
     fn window_of_acts(&self, trace: Option<u128>) -> Result<Window, String> {
         let Range { from, until } = self.range()?;
-        let asked = Window { since: Some(from), until: Some(until) };
-        if self.files.is_empty() && trace.is_none() { Ok(asked) } else { self.window() }
+        let queried = Window { since: Some(from), until: Some(until) };
+        if self.files.is_empty() && trace.is_none() { Ok(queried) } else { self.window() }
     }
 }
 
-const NO_ELECTIONS: &str = "it has no election events; for agent spans use `hustings costs`";
-
-/// One pass over the input.
-struct Reading<'r> {
-    input: &'r Input,
-    reader: Reader,
-    selection: Selection<'r>,
-    /// What backends are asked for.
-    subjects: Vec<Subject<'r>>,
-    seen: Vec<Seen>,
-    taken: u64,
-    has_unopened: bool,
-    /// The lines that are no evidence, summed up for each file.
-    foreign: Vec<Flaw>,
-}
-
-impl<'r> Reading<'r> {
-    fn new(input: &'r Input, reader: Reader) -> Result<Reading<'r>, String> {
-        if !input.stores.header.is_empty() && !input.stores.are_asked() {
-            return Err("--header needs a backend: add --jaeger or --tempo".to_owned());
-        }
-        let selection =
-            Selection::new(input.window()?, input.cluster.as_deref(), input.group.as_deref());
-        let (seen, foreign) = Default::default();
-        let subjects = vec![Subject::Elections(input.cluster.as_deref())];
-        Ok(Reading {
-            input,
-            reader,
-            selection,
-            subjects,
-            seen,
-            taken: 0,
-            has_unopened: false,
-            foreign,
-        })
-    }
-
-    fn records(&mut self, around: Option<u128>, each: Each<'_>) -> Result<(), String> {
-        let Reading { input, reader, selection, subjects, seen, taken, has_unopened, foreign } =
-            self;
-        let style = ProgressStyle::with_template("{human_pos} events").expect("a valid template");
-        let (progress, mut events) = (ProgressBar::no_length().with_style(style), 0_u64);
-        let mut take = |selection: &mut Selection<'_>, read: Result<Record, Flaw>| {
-            events += 1;
-            if events.is_multiple_of(PROGRESS_EVERY) {
-                progress.set_position(events);
-            }
-            match read {
-                Ok(record) if !selection.takes(&record) => {}
-                Err(flaw) if flaw.is_foreign() && !input.strict => foreign.push(flaw),
-                read => {
-                    *taken += u64::from(read.is_ok());
-                    *has_unopened |= read.as_ref().is_err_and(|flaw| flaw.line == 0);
-                    each(read);
-                }
-            }
-        };
-        let journals = std::mem::take(&mut input.live()?.borrow_mut().journals);
-        let fetched = files::read_fetched(journals, reader, &mut |read| take(selection, read));
-        let live = input.live()?;
-        // Another input may have the records of a member that gave no journal.
-        let mut take = |selection: &mut Selection<'_>, read: Result<Record, Flaw>| {
-            if let Ok(Record { who, .. }) = &read {
-                live.borrow_mut().missing.retain(|it| !it.is_replaced_by(&who.cluster, &who.node));
-            }
-            take(selection, read);
-        };
-        *seen = files::read(&input.paths(), reader, &mut |read| take(selection, read));
-        seen.extend(fetched);
-        let asked = subjects.iter().try_for_each(|subject| {
-            input.stores.read(*subject, input.range()?, around, &mut |store, range, answer| {
-                // A backend returns whole traces, also beyond the range that it was asked for.
-                reader.read(store, answer, &mut |read| match read {
-                    Ok(Record { wall: Some(wall), .. }) if !range.contains(wall) => {}
-                    read => take(selection, read),
-                });
-            })
-        });
-        progress.finish_and_clear();
-        asked
-    }
-
-    fn no_events(&self) -> String {
-        self.nothing("hustings events", NO_ELECTIONS)
-    }
-
-    /// Says where `what` was looked for. `otherwise` describes a file that could be read.
-    fn nothing(&self, what: &str, otherwise: &str) -> String {
-        if let Some(reason) = self.selection.why_nothing() {
-            return reason;
-        }
-        let Input { cluster, stores, .. } = self.input;
-        let cluster = cluster.as_deref().map(|name| format!(" of cluster `{}`", printable(name)));
-        let time =
-            self.input.range().map(|Range { from, until }| format!(" from {from} to {until} UTC"));
-        let asked = format!(
-            "no election or agent{}{}",
-            cluster.unwrap_or_default(),
-            time.unwrap_or_default()
-        );
-        let backend =
-            |store: Store| format!("{} ({asked}; try an earlier --since)", printable(store.url()));
-        let files = Some(files::list(self.seen.iter(), otherwise)).filter(|list| !list.is_empty());
-        let places: Vec<String> = files.into_iter().chain(stores.asked().map(backend)).collect();
-        format!("no {what} found in {}", places.join("; "))
-    }
-
-    /// Warns of what was passed over, and gives a flaw for each file that should have been evidence.
-    fn end(self, each: Each<'_>) {
-        let mut skipped = Vec::new();
-        for seen in &self.seen {
-            match &seen.instead {
-                Some(what) if seen.is_missed => {
-                    let reason = format!("no hustings events found ({what})");
-                    each(Err(Flaw { file: (*seen.name).into(), line: 1, reason, torn: false }));
-                }
-                Some(_) if !files::is_member_file(&seen.name) => skipped.push(seen),
-                _ => {}
-            }
-        }
-        if !skipped.is_empty() && self.seen.iter().any(|seen| seen.instead.is_none()) {
-            warn(&format!("no evidence in {}", files::list(skipped.into_iter(), "")));
-        }
-        warn_of(&self.foreign, self.foreign.len());
-        if let untimed @ 1.. = self.selection.untimed {
-            warn(&format!(
-                "--since or --until left out {untimed} events without a wall-clock time"
-            ));
-        }
-    }
-
-    /// Tells the flaws. `nothing` says why nothing was found.
-    fn conclude(self, mut flaws: Flaws, nothing: Option<String>) -> Result<(), String> {
-        let (input, is_strict) = (self.input, self.input.strict);
-        if nothing.is_none() {
-            self.end(&mut |read| read.map_or_else(|flaw| flaws.note(flaw), drop));
-        }
-        if let Some(fatal) = flaws.unopened.as_ref().or(flaws.first.first().filter(|_| is_strict)) {
-            return Err(fatal.to_string());
-        }
-        warn_of(&flaws.first, flaws.count);
-        if is_strict && !input.missing(None).is_empty() {
-            let lines = input.missing(None).into_iter().map(|missing| format!("\n  {missing}"));
-            return Err(format!(
-                "--strict needs every member's journal:{}",
-                lines.collect::<String>()
-            ));
-        }
-        if nothing.is_some() {
-            input.warn_of_missing();
-        }
-        nothing.map_or(Ok(()), Err)
-    }
-}
-
-impl Stores {
-    fn are_asked(&self) -> bool {
+impl StoreArgs {
+    fn is_any_given(&self) -> bool {
         self.jaeger.is_some() || self.tempo.is_some()
     }
 
     fn read(
         &self,
-        subject: Subject<'_>,
+        subject: TraceKind<'_>,
         range: Range,
         trace: Option<u128>,
         each: &mut dyn FnMut(&str, Range, &[u8]),
     ) -> Result<(), String> {
         let client = Client::new(&self.header)?;
-        for store in self.asked() {
+        for store in self.given_stores() {
             let range = match trace {
-                Some(id) => around(&store.trace(&client, id)?)
+                Some(id) => range_around_trace(&store.trace(&client, id)?)
                     .ok_or_else(|| format!("the trace {id:032x} contains no election events"))?,
                 None => range,
             };
@@ -507,47 +342,19 @@ impl Stores {
         Ok(())
     }
 
-    /// Reads what agents did.
     fn read_acts(&self, range: Range, reader: &mut Reader, each: Each<'_>) -> Result<(), String> {
         let client = Client::new(&self.header)?;
-        for store in self.asked() {
-            store.search(&client, Subject::Agents, range, &mut |answer| {
+        for store in self.given_stores() {
+            store.search(&client, TraceKind::Agents, range, &mut |answer| {
                 reader.read(store.url(), answer, each);
             })?;
         }
         Ok(())
     }
 
-    fn asked(&self) -> impl Iterator<Item = Store> + use<> {
+    fn given_stores(&self) -> impl Iterator<Item = Store> + use<> {
         let jaeger = self.jaeger.as_deref().map(Store::jaeger);
         jaeger.into_iter().chain(self.tempo.as_deref().map(Store::tempo))
-    }
-}
-
-/// What could not be read.
-#[derive(Default)]
-struct Flaws {
-    unopened: Option<Flaw>,
-    first: Vec<Flaw>,
-    count: usize,
-}
-
-impl Flaws {
-    fn note(&mut self, flaw: Flaw) {
-        self.count += 1;
-        if flaw.line == 0 {
-            self.unopened.get_or_insert(flaw);
-        } else if self.first.len() < FLAWS_MAX {
-            self.first.push(flaw);
-        }
-    }
-}
-
-/// Tells the first of so many flaws one by one.
-fn warn_of(flaws: &[Flaw], count: usize) {
-    flaws.iter().take(FLAWS_MAX).for_each(|flaw| warn(&flaw.to_string()));
-    if count > FLAWS_MAX {
-        warn(&format!("{} more warnings of this kind", count - FLAWS_MAX));
     }
 }
 
@@ -559,18 +366,21 @@ fn now() -> Moment {
     Moment::default().after(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
-/// Tempo drops the leading zeros of an id, and some ids have 64 bits only.
-fn trace_id(text: &str) -> Option<u128> {
+/// Accepts 12 to 32 hex digits: Tempo drops leading zeros, and some IDs have only 64 bits.
+fn parse_trace_id(text: &str) -> Option<u128> {
     let is_id = (12..=32).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_hexdigit());
     u128::from_str_radix(text, 16).ok().filter(|_| is_id)
 }
 
-/// The time in which a trace has its neighbours.
-fn around(answer: &[u8]) -> Option<Range> {
+/// Returns the time range of a trace's records, widened by [`TRACE_MARGIN`].
+fn range_around_trace(answer: &[u8]) -> Option<Range> {
     let mut walls = Vec::new();
     Reader::new().read("a trace", answer, &mut |read| {
         walls.extend(read.ok().and_then(|record| record.wall));
     });
     let (first, last) = (walls.iter().min()?, walls.iter().max()?);
-    Some(Range { from: Moment(*first).before(AROUND), until: Moment(*last).after(AROUND) })
+    Some(Range {
+        from: Moment(*first).before(TRACE_MARGIN),
+        until: Moment(*last).after(TRACE_MARGIN),
+    })
 }

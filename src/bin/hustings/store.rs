@@ -1,7 +1,6 @@
-//! Jaeger and Tempo, asked for the traces of elections over their APIs.
+//! Clients for the trace stores Jaeger and Tempo.
 //!
-//! An answer that is not whole is an error: what follows from a part of the traces would look as if it
-//! followed from all.
+//! A partial response is an error, because a report on some of the traces would look complete.
 
 use std::time::Duration;
 
@@ -18,13 +17,12 @@ use address::Address;
 pub(crate) use client::Client;
 
 /// The span that each member exports every few seconds.
-const SIGN_OF_LIFE: &str = "raft.alive";
+const ALIVE_SPAN: &str = "raft.alive";
 /// A sampled round of heartbeats, or one heartbeat as a follower received it.
 const HEARTBEAT: &str = "raft.heartbeat";
 /// The state that a worker has published.
 const WORKER_STATE: &str = "agent.state";
 
-/// From one moment to another.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Range {
     pub(crate) from: Moment,
@@ -32,60 +30,58 @@ pub(crate) struct Range {
 }
 
 impl Range {
-    /// Whether a wall-clock time is in it. Both ends count, as with `--since` and `--until`.
+    /// Whether `wall` (Unix nanoseconds) is in the range, which includes both ends as `--until`
+    /// does.
     pub(crate) fn contains(self, wall: u64) -> bool {
         (self.from.0..=self.until.0).contains(&wall)
     }
 }
 
-/// The spans that start in a range and last at least so long.
+/// Selects the spans that start in `range` and last at least `min_duration`.
 #[derive(Debug, Clone, Copy)]
-struct Starts {
+struct StartFilter {
     range: Range,
-    lasting: Option<Duration>,
+    min_duration: Option<Duration>,
 }
 
-/// Which traces to look for.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Subject<'a> {
-    /// What members export, perhaps of one cluster. Sampled heartbeats are left out.
+pub(crate) enum TraceKind<'a> {
+    /// The members' traces, optionally of one cluster, without sampled heartbeats.
     Elections(Option<&'a str>),
-    /// The heartbeats that ended a gap, where `Elections` lacks them: Jaeger cannot search for them,
-    /// so this costs all heartbeats.
+    /// The heartbeats that ended a gap, where `Elections` lacks them. Jaeger cannot filter for
+    /// them, so this fetches all heartbeats.
     HeartbeatGaps,
-    /// Those of what agents did.
     Agents,
-    /// The states that workers have published.
     WorkerStates,
 }
 
-impl Subject<'_> {
+impl TraceKind<'_> {
     /// The searches for all spans that overlap `range`. A backend selects spans by their start, and
     /// an earlier span reaches the range only if it is long: so further back, only long spans are
     /// asked for.
     ///
     /// A day is far more than members need. Every release backdates the span of a leadership or of a
     /// leaderless period by at most an hour, and ends any other after ten minutes without an event.
-    fn overlapping(self, range: Range) -> Vec<Starts> {
+    fn overlapping(self, range: Range) -> Vec<StartFilter> {
         const DAY: u64 = 24 * 60;
         let minutes: &[u64] = match self {
-            Subject::Elections(_) | Subject::HeartbeatGaps => &[1, DAY],
-            Subject::WorkerStates => &[0],
+            TraceKind::Elections(_) | TraceKind::HeartbeatGaps => &[1, DAY],
+            TraceKind::WorkerStates => &[0],
             // Long tasks are common, and their traces large.
-            Subject::Agents => &[5, 60, DAY],
+            TraceKind::Agents => &[5, 60, DAY],
         };
         let length = |minutes: u64| Duration::from_secs(minutes * 60);
         let before = |minutes| range.from.before(length(minutes));
-        let all = Starts { range: Range { from: before(minutes[0]), ..range }, lasting: None };
-        let long = minutes.windows(2).map(|pair| Starts {
+        let all =
+            StartFilter { range: Range { from: before(minutes[0]), ..range }, min_duration: None };
+        let long = minutes.windows(2).map(|pair| StartFilter {
             range: Range { from: before(pair[1]), until: before(pair[0]) },
-            lasting: Some(length(pair[0])),
+            min_duration: Some(length(pair[0])),
         });
         [all].into_iter().chain(long).filter(|it| it.range.from < it.range.until).collect()
     }
 }
 
-/// A backend, by its address.
 #[derive(Debug)]
 pub(crate) enum Store {
     Jaeger(Address),
@@ -107,7 +103,6 @@ impl Store {
         &address.url
     }
 
-    /// One trace, whole.
     pub(crate) fn trace(&self, client: &Client, id: u128) -> Result<Vec<u8>, String> {
         match self {
             Store::Jaeger(address) => jaeger::trace(client.at(address), id),
@@ -115,12 +110,12 @@ impl Store {
         }
     }
 
-    /// All traces of that kind with a span that overlaps the range. They are whole, and traces of other
-    /// clusters and times may be among them.
+    /// Passes all matching traces with a span that overlaps `range` to `each`. The traces are
+    /// complete, and may include some of other clusters and times.
     pub(crate) fn search(
         &self,
         client: &Client,
-        subject: Subject<'_>,
+        subject: TraceKind<'_>,
         range: Range,
         each: &mut dyn FnMut(&[u8]),
     ) -> Result<(), String> {

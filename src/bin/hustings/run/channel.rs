@@ -4,8 +4,9 @@
 //! descriptor. So the guard connects to a named socket. Each side checks the other's user, and the
 //! guard repeats a secret from its environment: some sandboxes report a wrong process ID for a peer.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io::{self, ErrorKind};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use rustix::process::geteuid;
@@ -16,12 +17,12 @@ use tokio::net::UnixStream;
 
 use super::deadline::Deadline;
 
-/// The variable in which the guard gets the secret.
-pub(super) const SECRET: &str = "HUSTINGS_GUARD_SECRET";
+/// The environment variable that passes the secret to the guard.
+pub(super) const SECRET_VAR: &str = "HUSTINGS_GUARD_SECRET";
 
-/// From the supervisor to the guard.
+/// A message from the supervisor to the guard.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Order {
+pub(super) enum GuardCommand {
     Start {
         launch: Launch,
         stop: StopPolicy,
@@ -34,7 +35,6 @@ pub(super) enum Order {
     Forward(i32),
 }
 
-/// What differs between starts of the command.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Launch {
     pub(super) environment: Vec<(String, OsString)>,
@@ -44,20 +44,19 @@ pub(super) struct Launch {
     pub(super) discards: [bool; 2],
 }
 
-/// How the command is asked to stop.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct StopPolicy {
     pub(super) signal: i32,
     /// The signal goes to the process group, and not only to the command's own process.
     pub(super) to_group: bool,
     pub(super) drain_limit: Duration,
-    /// How long a command without a lease deadline may outlive the supervisor.
+    /// The time that a command without a lease deadline may outlive the supervisor.
     pub(super) orphan_limit: Duration,
 }
 
-/// From the guard to the supervisor.
+/// A message from the guard to the supervisor.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Report {
+pub(super) enum GuardReport {
     /// The first report, with the secret.
     Hello(String),
     Started(i32),
@@ -69,18 +68,18 @@ pub(super) enum Report {
     },
 }
 
-/// Why the command no longer runs.
+/// The reason that the command no longer runs.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Ending {
-    /// It exited by itself, with this status.
+    /// Exited by itself, with this status.
     Exited(i32),
-    /// A signal ended it, and it had not been asked to stop.
+    /// Terminated by this signal, without a stop request.
     Signaled(i32),
-    /// It could not be started or watched, for this reason.
+    /// Could not be started or monitored, for this reason.
     Error(String),
-    /// It ended after it was asked to.
+    /// Exited after a stop request.
     Stopped,
-    /// It was asked to end, and had to be killed.
+    /// Had to be killed after a stop request.
     Killed,
     /// The lease was not renewed in time.
     Lapsed,
@@ -101,7 +100,7 @@ impl Channel {
         Ok(Channel { socket, unread: Vec::new() })
     }
 
-    /// Never waits. Fails if the peer has ended, or has stopped reading.
+    /// Sends without blocking. Fails if the peer has exited or has stopped reading.
     pub(super) fn send(&self, message: &impl Serialize) -> io::Result<()> {
         let mut line = serde_json::to_vec(message)?;
         line.push(b'\n');
@@ -109,7 +108,7 @@ impl Channel {
         if is_whole { Ok(()) } else { Err(ErrorKind::WouldBlock.into()) }
     }
 
-    /// Never waits. Asks the socket and not the runtime, which may be behind after a pause.
+    /// Receives without blocking. Bypasses tokio, whose readiness may be stale after a pause.
     pub(super) fn receive<T: DeserializeOwned>(&mut self) -> io::Result<Option<T>> {
         loop {
             if let Some(end) = self.unread.iter().position(|byte| *byte == b'\n') {
@@ -126,7 +125,6 @@ impl Channel {
         }
     }
 
-    /// Waits for the next message.
     pub(super) async fn next<T: DeserializeOwned>(&mut self) -> io::Result<T> {
         loop {
             match self.receive()? {
@@ -142,5 +140,13 @@ impl Channel {
         // Clears the readiness, so that the next call waits for more.
         let _ =
             self.socket.try_io(Interest::READABLE, || Err::<(), _>(ErrorKind::WouldBlock.into()));
+    }
+}
+
+/// Returns the socket's address. On Linux it is abstract, which needs no writable directory.
+pub(super) fn address(name: &OsStr) -> PathBuf {
+    match cfg!(target_os = "linux") {
+        true => format!("\0{}", name.display()).into(),
+        false => std::env::temp_dir().join(name),
     }
 }

@@ -13,13 +13,13 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{Access, access};
 use rustix::process::{self, Pid};
 
-use super::channel::{Launch, SECRET};
-use super::deadline::Moment;
+use super::channel::{Launch, SECRET_VAR};
+use super::deadline::Timestamp;
 
 /// The first argument of the launcher.
 pub(super) const ROLE: &str = "__exec";
 
-/// This program in another role.
+/// Returns a `Command` that runs this executable as the guard or the launcher.
 pub(super) fn this_program(role: &str) -> io::Result<Command> {
     // This path names the running program even after an upgrade has replaced its file.
     let path =
@@ -29,14 +29,21 @@ pub(super) fn this_program(role: &str) -> io::Result<Command> {
     Ok(command)
 }
 
-/// Starts the command in a process group of its own, unless `lapses` passes first.
-pub(super) fn spawn(command: &[OsString], launch: Launch, lapses: Moment) -> io::Result<Pid> {
+/// Starts the command in a process group of its own, unless `expires_at` passes first.
+pub(super) fn spawn(
+    command: &[OsString],
+    launch: Launch,
+    expires_at: Timestamp,
+) -> io::Result<Pid> {
     let mut launcher = this_program(ROLE)?;
-    launcher.args([std::process::id().to_string(), lapses.0.to_string()]).args(command);
+    launcher.args([std::process::id().to_string(), expires_at.0.to_string()]).args(command);
     // An inherited TRACESTATE belongs to another trace.
-    launcher.env_remove("TRACESTATE").env_remove(SECRET).env_remove(super::runtime_dir::DATA);
-    if launch.environment.iter().any(|(name, _)| name == super::socket::VARIABLE) {
-        launcher.env_remove(super::alive_file::VARIABLE);
+    launcher
+        .env_remove("TRACESTATE")
+        .env_remove(SECRET_VAR)
+        .env_remove(super::runtime_dir::DATA_VAR);
+    if launch.environment.iter().any(|(name, _)| name == super::socket::ENV_VAR) {
+        launcher.env_remove(super::alive_file::ENV_VAR);
     }
     launcher.envs(launch.environment).process_group(0);
     if let Some(pwd) = pwd().filter(|pwd| launch.enters_pwd && pwd.is_dir()) {
@@ -65,9 +72,9 @@ pub(super) fn broken_streams() -> [bool; 2] {
     streams.map(|stream| stream.revents().intersects(PollFlags::ERR | PollFlags::HUP))
 }
 
-/// The launcher: becomes the command, or returns why it did not.
+/// Runs as the launcher: replaces this process with the command, or returns an error message.
 pub(super) fn exec(arguments: &[OsString]) -> String {
-    let [guard, lapses, program, arguments @ ..] = arguments else {
+    let [guard, expires_at, program, arguments @ ..] = arguments else {
         return format!("`{ROLE}` is internal: use `hustings run`");
     };
     #[cfg(target_os = "linux")]
@@ -75,7 +82,7 @@ pub(super) fn exec(arguments: &[OsString]) -> String {
         return format!("{program:?} was not started: cannot set the parent-death signal: {error}");
     }
     let parent = u64::try_from(Pid::as_raw(process::getppid())).ok();
-    if number(guard) != parent || number(lapses).is_none_or(|at| Moment(at).has_passed()) {
+    if number(guard) != parent || number(expires_at).is_none_or(|at| Timestamp(at).has_passed()) {
         return format!("{program:?} was not started: leadership ended first");
     }
     format!("cannot run {program:?}: {}", Command::new(program).args(arguments).exec())
@@ -85,7 +92,7 @@ fn number(argument: &OsStr) -> Option<u64> {
     argument.to_str()?.parse().ok()
 }
 
-/// Finds the usual mistakes at the start, and not at the first failover.
+/// Checks `program` at startup, so that a mistake does not wait for the first failover.
 pub(super) fn check(program: &OsStr) -> Result<(), String> {
     let checked = locate(program).and_then(|file| check_script(&file));
     checked.map_err(|reason| format!("cannot run {program:?}: {reason}"))

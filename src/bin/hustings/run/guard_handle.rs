@@ -1,9 +1,9 @@
 //! The supervisor's side of the guard process.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitStatus;
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use rustix::process::{self, Pid, Signal, WaitOptions};
 use tokio::net::UnixListener;
 use tokio::signal::unix::{self, SignalKind};
 
-use super::channel::{Channel, Report, SECRET};
+use super::channel::{Channel, GuardReport, SECRET_VAR, address};
 use super::{alive_file, command, guard, runtime_dir};
 
 const START_LIMIT: Duration = Duration::from_secs(30);
 
-/// Dropping it kills the guard.
+/// The guard process and the channel to it. Dropping the handle kills the guard.
 #[derive(Debug)]
 pub(super) struct GuardHandle {
     _process: Process,
@@ -27,7 +27,7 @@ pub(super) struct GuardHandle {
 struct Process(Pid);
 
 impl GuardHandle {
-    /// Fails as soon as the guard exits.
+    /// Spawns the guard and waits for it to connect. Fails as soon as the guard exits.
     pub(super) async fn start(
         command: &[OsString],
         alive_file: Option<&Path>,
@@ -39,9 +39,11 @@ impl GuardHandle {
         let started = async {
             let mut exits = unix::signal(SignalKind::child())?;
             let mut guard = command::this_program(guard::ROLE)?;
-            guard.arg(&name).args(command).env(SECRET, &secret).env_remove(alive_file::VARIABLE);
-            guard.envs(alive_file.map(|file| (alive_file::VARIABLE, file)));
-            guard.env_remove(runtime_dir::DATA).envs(data.map(|data| (runtime_dir::DATA, data)));
+            guard.arg(&name).args(command).env(SECRET_VAR, &secret).env_remove(alive_file::ENV_VAR);
+            guard.envs(alive_file.map(|file| (alive_file::ENV_VAR, file)));
+            guard
+                .env_remove(runtime_dir::DATA_VAR)
+                .envs(data.map(|data| (runtime_dir::DATA_VAR, data)));
             let process = Process(Pid::from_child(&guard.spawn()?));
             let channel = tokio::select! {
                 channel = accept(&listener, &secret) => channel?,
@@ -59,7 +61,7 @@ impl GuardHandle {
 async fn accept(listener: &UnixListener, secret: &str) -> io::Result<Channel> {
     loop {
         if let Ok(mut channel) = Channel::new(listener.accept().await?.0)
-            && matches!(channel.next().await, Ok(Report::Hello(said)) if said == secret)
+            && matches!(channel.next().await, Ok(GuardReport::Hello(received)) if received == secret)
         {
             return Ok(channel);
         }
@@ -67,7 +69,7 @@ async fn accept(listener: &UnixListener, secret: &str) -> io::Result<Channel> {
 }
 
 impl Process {
-    /// Waits until it has exited, and reaps it.
+    /// Waits until the process has exited, and reaps it.
     async fn exit(&self, exits: &mut unix::Signal) -> io::Error {
         loop {
             match process::waitpid(Some(self.0), WaitOptions::NOHANG) {
@@ -89,13 +91,5 @@ impl Drop for Process {
             let _ = process::kill_process(self.0, Signal::KILL);
             let _ = process::waitpid(Some(self.0), WaitOptions::empty());
         }
-    }
-}
-
-/// On Linux an abstract address, which needs no writable directory.
-pub(super) fn address(name: &OsStr) -> PathBuf {
-    match cfg!(target_os = "linux") {
-        true => format!("\0{}", name.display()).into(),
-        false => std::env::temp_dir().join(name),
     }
 }

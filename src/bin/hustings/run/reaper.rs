@@ -6,16 +6,15 @@ use std::time::{Duration, Instant};
 use rustix::process::{self, Pid, Signal, WaitOptions, WaitStatus};
 use tokio::signal::unix::{self, SignalKind};
 
-/// How long killed processes may take to disappear.
 pub(super) const SWEEP_LIMIT: Duration = Duration::from_secs(5);
-/// The end of a process that is not a child sends no SIGCHLD.
+/// The polling interval of a sweep: the exit of a process that is not a child sends no SIGCHLD.
 const SWEEP_TICK: Duration = Duration::from_millis(5);
 
 #[derive(Debug)]
 pub(super) struct Reaper {
     exits: unix::Signal,
     /// Children that are not the command's: `sidecar & exec hustings run ...` leaves one.
-    spared: Vec<Pid>,
+    preexisting: Vec<Pid>,
 }
 
 impl Reaper {
@@ -23,15 +22,16 @@ impl Reaper {
     pub(super) fn new() -> io::Result<Reaper> {
         #[cfg(target_os = "linux")]
         if let Err(error) = process::set_child_subreaper(Some(process::getpid())) {
-            // The guard has no log, so only the supervisor says this.
+            // The guard has no log subscriber, so only the supervisor prints this.
             tracing::warn!(
                 "cannot become a subreaper ({error}), as under QEMU or gVisor: processes that leave the \
                  command's process group will not be killed"
             );
         }
-        let mut reaper = Reaper { exits: unix::signal(SignalKind::child())?, spared: Vec::new() };
+        let mut reaper =
+            Reaper { exits: unix::signal(SignalKind::child())?, preexisting: Vec::new() };
         if reaper.reap(|_, _| {}) {
-            reaper.spared = children();
+            reaper.preexisting = children();
         }
         Ok(reaper)
     }
@@ -41,7 +41,6 @@ impl Reaper {
         self.exits.recv().await;
     }
 
-    /// Waits until a child may have ended, and reaps it.
     pub(super) async fn reap_next(&mut self) {
         self.exited().await;
         self.reap(|_, _| {});
@@ -52,7 +51,7 @@ impl Reaper {
         loop {
             match process::wait(WaitOptions::NOHANG) {
                 Ok(Some((pid, status))) => {
-                    self.spared.retain(|spared| *spared != pid);
+                    self.preexisting.retain(|preexisting| *preexisting != pid);
                     ended(pid, status);
                 }
                 Ok(None) => return true,
@@ -69,13 +68,13 @@ impl Reaper {
             let has_children = self.reap(|_, _| {});
             group = group.filter(|group| process::kill_process_group(*group, Signal::KILL).is_ok());
             // Listing children is slow, and usually the end of the group leaves none.
-            let looks = has_children && (group.is_none() || began.elapsed() >= SWEEP_TICK);
-            let mut strays = if looks { children() } else { Vec::new() };
-            strays.retain(|child| !self.spared.contains(child));
-            for stray in &strays {
-                let _ = process::kill_process(*stray, Signal::KILL);
+            let should_scan = has_children && (group.is_none() || began.elapsed() >= SWEEP_TICK);
+            let mut orphans = if should_scan { children() } else { Vec::new() };
+            orphans.retain(|child| !self.preexisting.contains(child));
+            for orphan in &orphans {
+                let _ = process::kill_process(*orphan, Signal::KILL);
             }
-            if group.is_none() && strays.is_empty() {
+            if group.is_none() && orphans.is_empty() {
                 return true;
             }
             if began.elapsed() >= SWEEP_LIMIT {

@@ -1,14 +1,11 @@
-//! Text in columns.
+//! Text helpers for the screens: truncation, alignment, wrapping and gauges.
 
 use std::time::Duration;
 
-/// Between two columns.
 const GAP: usize = 2;
-/// A column is not made narrower than that.
 const COLUMN_MIN: usize = 4;
 
-/// Cuts a text that is too long, and says so.
-pub(super) fn fit(text: &str, room: usize) -> String {
+pub(super) fn ellipsize(text: &str, room: usize) -> String {
     if text.chars().count() <= room {
         return text.to_owned();
     }
@@ -16,7 +13,7 @@ pub(super) fn fit(text: &str, room: usize) -> String {
     if room == 0 { kept } else { kept + "…" }
 }
 
-/// Puts cells below each other. Where there is no room for all of them, the widest column yields.
+/// Aligns rows in columns, and shrinks the widest column until they fit in `room` characters.
 pub(super) fn aligned(rows: &[&[String]], room: usize) -> Vec<String> {
     let columns = rows.iter().map(|row| row.len()).max().unwrap_or(0);
     let width = |column: usize| {
@@ -33,13 +30,13 @@ pub(super) fn aligned(rows: &[&[String]], room: usize) -> Vec<String> {
     let line = |row: &&[String]| {
         let cells = row.iter().zip(&widths);
         let cells: Vec<String> =
-            cells.map(|(cell, width)| format!("{:width$}", fit(cell, *width))).collect();
+            cells.map(|(cell, width)| format!("{:width$}", ellipsize(cell, *width))).collect();
         cells.join(&" ".repeat(GAP)).trim_end().to_owned()
     };
     rows.iter().map(line).collect()
 }
 
-/// Breaks a text into lines; each keeps the indentation that it had.
+/// Wraps `text` at `room` characters, and keeps each paragraph's indentation.
 pub(super) fn wrapped(text: &str, room: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for paragraph in text.lines() {
@@ -59,20 +56,20 @@ pub(super) fn wrapped(text: &str, room: usize) -> Vec<String> {
     lines
 }
 
-/// How much of a time is left: `━━━━━─── 143 ms`.
+/// Draws the remaining part of a duration: `━━━━━─── 143 ms`.
 pub(super) fn gauge(left: Duration, all: Duration, width: usize) -> String {
     let part = left.as_secs_f64() / all.as_secs_f64().max(1e-9);
     let full = ((part * width as f64).ceil() as usize).min(width);
-    format!("{}{} {}", "━".repeat(full), "─".repeat(width - full), ms(left))
+    format!("{}{} {}", "━".repeat(full), "─".repeat(width - full), format_ms(left))
 }
 
-/// `143 ms`, always as wide: a number that runs down must not make the line tremble.
-pub(super) fn ms(duration: Duration) -> String {
+/// Formats `143 ms` with a fixed width, so that a countdown does not shift the line.
+pub(super) fn format_ms(duration: Duration) -> String {
     format!("{:>3} ms", duration.as_millis())
 }
 
 /// `n1`, `n1 and n2`, `n1, n2 and n3`.
-pub(super) fn listed(names: &[&str]) -> String {
+pub(super) fn join_names(names: &[&str]) -> String {
     match names {
         [] => "nobody".to_owned(),
         [one] => (*one).to_owned(),
@@ -89,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn the_widest_column_yields() {
+    fn the_widest_column_is_truncated_first() {
         let rows = [row(&["a", "a long cell", "x"]), row(&["abc", "b", "yz"])];
         let rows: Vec<&[String]> = rows.iter().map(Vec::as_slice).collect();
         assert_eq!(aligned(&rows, 80), ["a    a long cell  x", "abc  b            yz"]);
@@ -106,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gauge_runs_empty() {
+    fn a_gauge_shows_the_remaining_fraction() {
         let gauge = |left| gauge(Duration::from_millis(left), Duration::from_millis(100), 4);
         assert_eq!(gauge(250), "━━━━ 250 ms");
         assert_eq!(gauge(50), "━━──  50 ms");

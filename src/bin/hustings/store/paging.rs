@@ -1,5 +1,5 @@
-//! Neither backend has a cursor, or says what it left out of a full page. So a full page is asked for
-//! again, in shorter ranges.
+//! Paging by time range. Neither backend has a cursor or reports what a full page omits, so the
+//! search of a full page is repeated in shorter ranges.
 
 use std::time::Duration;
 
@@ -7,18 +7,17 @@ use hustings::trace::explain::Moment;
 
 use super::Range;
 
-/// How many traces are asked for at once, unless the backend allows fewer.
-const PAGE: usize = 1000;
-/// A burst of traces makes a range look denser than it is.
+/// The number of traces per request, unless the backend allows fewer.
+const PAGE_SIZE: usize = 1000;
+/// Limits a split, since a burst of traces makes a range look denser than it is.
 const PARTS_MAX: u32 = 64;
 
-/// What came of one search.
 pub(super) enum Page {
-    /// It held every trace of its range, and was used.
-    Whole,
-    /// It was used, but may lack traces from before this time.
+    /// The page held every trace of its range, and was consumed.
+    Complete,
+    /// The page was consumed, but may lack traces from before this time.
     Since(Moment),
-    /// It was full. Has the start of each trace, in nanoseconds, as far as it is known.
+    /// The page was full, and was discarded. Holds its traces' known start times, in nanoseconds.
     Full(Vec<u64>),
     /// The backend allows, or finishes, only a shorter range.
     TooLong(String),
@@ -26,19 +25,18 @@ pub(super) enum Page {
     TooLarge(String),
 }
 
-/// Searches until each part of a range has had a whole page.
+/// Splits ranges until each part has returned a complete page.
 pub(super) struct Pager {
-    /// The backend cannot be asked for less time.
-    least: Duration,
+    range_min: Duration,
     limit: usize,
 }
 
 impl Pager {
-    pub(super) fn new(least: Duration) -> Pager {
-        Pager { least, limit: PAGE }
+    pub(super) fn new(range_min: Duration) -> Pager {
+        Pager { range_min, limit: PAGE_SIZE }
     }
 
-    /// `search` gets a range, the oldest first, and the size of a page.
+    /// Calls `search` with each range, oldest first, and the page size.
     pub(super) fn run(
         &mut self,
         mut ranges: Vec<Range>,
@@ -48,19 +46,19 @@ impl Pager {
         while let Some(range) = ranges.pop() {
             let (len, limit) = (range.until.since(range.from), self.limit);
             let parts = match search(range, limit)? {
-                Page::Whole => continue,
+                Page::Complete => continue,
                 Page::Since(until) => {
                     ranges.push(Range { until, ..range });
                     continue;
                 }
-                Page::Full(_) if len <= self.least => {
+                Page::Full(_) if len <= self.range_min => {
                     return Err(format!(
                         "{}: more than {limit} traces start at this time, which exceeds the search limit; export them to a file",
                         range.from
                     ));
                 }
-                Page::Full(starts) => parts(len, &starts).min(ratio(len, self.least)).max(2),
-                Page::TooLong(error) if len <= self.least => return Err(error),
+                Page::Full(starts) => parts(len, &starts).min(ratio(len, self.range_min)).max(2),
+                Page::TooLong(error) if len <= self.range_min => return Err(error),
                 Page::TooLong(_) => 2,
                 Page::TooLarge(error) if limit <= 2 => return Err(error),
                 Page::TooLarge(_) => {
@@ -75,7 +73,7 @@ impl Pager {
 }
 
 impl Range {
-    /// In parts of equal length that are shorter than `len`.
+    /// Splits the range into equal parts that are shorter than `len`.
     pub(super) fn shorter_than(self, len: Duration) -> Vec<Range> {
         self.split(ratio(self.until.since(self.from), len).saturating_add(1))
     }
@@ -87,8 +85,8 @@ impl Range {
     }
 }
 
-/// In how many parts each page would be two thirds full, if traces come as densely as in this page.
-/// Halving alone would fetch each sign of life about three times.
+/// Returns the number of parts that makes each page two thirds full, at the density of `starts`.
+/// Halving alone would fetch each `raft.alive` span about three times.
 fn parts(len: Duration, starts: &[u64]) -> u32 {
     let (Some(first), Some(last)) = (starts.iter().min(), starts.iter().max()) else { return 2 };
     ratio(len, Duration::from_nanos(last - first) * 2 / 3).min(PARTS_MAX)

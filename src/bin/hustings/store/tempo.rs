@@ -1,5 +1,5 @@
-//! Tempo: its search finds ids, and each trace is asked for by its id. Signs of life are too many for
-//! that, so the search itself returns their attributes.
+//! Searches Tempo for trace IDs, and fetches each trace by its ID. `raft.alive` spans are too many
+//! for that, so the search itself returns their attributes.
 
 use std::collections::HashSet;
 use std::io::Write;
@@ -10,19 +10,19 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-use super::address::escaped;
+use super::address::percent_encoded;
 use super::client::Backend;
 use super::paging::{Page, Pager};
-use super::{HEARTBEAT, Range, SIGN_OF_LIFE, Starts, Subject, WORKER_STATE};
+use super::{ALIVE_SPAN, HEARTBEAT, Range, StartFilter, TraceKind, WORKER_STATE};
 
-/// Tempo counts in seconds.
-const LEAST: Duration = Duration::from_secs(1);
+/// The shortest range to search: Tempo counts in seconds.
+const RANGE_MIN: Duration = Duration::from_secs(1);
 /// The default of `max_duration`, less what rounding to seconds adds to a range.
 const RANGE_MAX: Duration = Duration::from_secs(168 * 3600 - 2);
 /// The default of `query_end_cutoff` from Tempo 3 on.
 const CUTOFF: Duration = Duration::from_secs(30);
 
-/// The attributes of a sign of life that are read. A test compares them with the registry.
+/// The attributes read from `raft.alive` spans. A test compares them with the registry.
 pub(super) const SELECTED: [&str; 18] = [
     "raft.cluster.id",
     "raft.cluster.hash",
@@ -48,6 +48,7 @@ const AGENTS: &str = "(span.gen_ai.operation.name != nil || span.agent.task.id !
     || span.gen_ai.system != nil || span.traceloop.span.kind != nil \
     || span.openinference.span.kind != nil)";
 
+/// The response to a search.
 #[derive(Deserialize)]
 struct Found {
     #[serde(default)]
@@ -76,7 +77,7 @@ struct Trace {
     start_time_unix_nano: u64,
     #[serde(default)]
     span_sets: Vec<SpanSet>,
-    /// What `span_sets` replaced.
+    /// The field of older releases, which `span_sets` replaced.
     span_set: Option<SpanSet>,
 }
 
@@ -84,7 +85,7 @@ struct Trace {
 struct SpanSet {
     #[serde(default)]
     spans: Vec<Span>,
-    /// How many spans match. `spans` has the first few.
+    /// The number of matching spans. `spans` has the first few.
     #[serde(default, deserialize_with = "number")]
     matched: u64,
 }
@@ -102,7 +103,7 @@ struct Span {
     attributes: Vec<Value>,
 }
 
-/// The answer for one trace, in either version.
+/// The response for one trace, in API v1 or v2.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Fetched {
@@ -115,31 +116,31 @@ struct Fetched {
 
 pub(super) fn search(
     backend: Backend<'_>,
-    subject: Subject<'_>,
+    subject: TraceKind<'_>,
     range: Range,
     each: &mut dyn FnMut(&[u8]),
 ) -> Result<(), String> {
     note_cutoff(range);
     let cluster = match subject {
-        Subject::Elections(None) => "span.raft.cluster.id != nil".to_owned(),
-        Subject::Elections(Some(cluster)) => format!("span.raft.cluster.id = {}", json!(cluster)),
-        Subject::HeartbeatGaps => return Ok(()),
-        Subject::WorkerStates => {
+        TraceKind::Elections(None) => "span.raft.cluster.id != nil".to_owned(),
+        TraceKind::Elections(Some(cluster)) => format!("span.raft.cluster.id = {}", json!(cluster)),
+        TraceKind::HeartbeatGaps => return Ok(()),
+        TraceKind::WorkerStates => {
             return fetch(backend, &format!("name = \"{WORKER_STATE}\""), subject, range, each);
         }
-        Subject::Agents => return fetch(backend, AGENTS, subject, range, each),
+        TraceKind::Agents => return fetch(backend, AGENTS, subject, range, each),
     };
     let others = format!(
-        "{cluster} && name != \"{SIGN_OF_LIFE}\" && name != \"{HEARTBEAT}.request\" \
+        "{cluster} && name != \"{ALIVE_SPAN}\" && name != \"{HEARTBEAT}.request\" \
          && (name != \"{HEARTBEAT}\" || span.raft.heartbeat.gap != nil)"
     );
     fetch(backend, &others, subject, range, each)?;
 
     let selected: Vec<String> = SELECTED.iter().map(|name| format!("span.{name}")).collect();
-    let signs =
-        format!("{{ {cluster} && name = \"{SIGN_OF_LIFE}\" }} | select({})", selected.join(", "));
+    let alive_query =
+        format!("{{ {cluster} && name = \"{ALIVE_SPAN}\" }} | select({})", selected.join(", "));
     let mut known = HashSet::new();
-    find(backend, &signs, range, &mut |mut found| {
+    find(backend, &alive_query, range, &mut |mut found| {
         if let Some(Trace { id, .. }) = found.iter().find(|trace| trace.spans().is_empty()) {
             let url = &backend.address.url;
             return Err(format!(
@@ -147,25 +148,26 @@ pub(super) fn search(
             ));
         }
         found.retain(|trace| known.insert(trace.id));
-        let spans: Vec<Value> = found.iter().flat_map(Trace::signs_of_life).collect();
+        let spans: Vec<Value> = found.iter().flat_map(Trace::alive_spans).collect();
         let export = json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": spans }] }] });
         each(export.to_string().as_bytes());
         Ok(())
     })
 }
 
-/// Gives away, once, each trace with a span that meets the condition and overlaps the range.
+/// Passes each trace with a span that meets `condition` and overlaps `wanted` to `each`, once.
 fn fetch(
     backend: Backend<'_>,
     condition: &str,
-    subject: Subject<'_>,
+    subject: TraceKind<'_>,
     wanted: Range,
     each: &mut dyn FnMut(&[u8]),
 ) -> Result<(), String> {
     let mut known = HashSet::new();
-    for Starts { range, lasting } in subject.overlapping(wanted) {
-        let lasting = lasting.map(|lasting| format!(" && duration >= {}s", lasting.as_secs()));
-        let query = format!("{{ {condition}{} }}", lasting.unwrap_or_default());
+    for StartFilter { range, min_duration } in subject.overlapping(wanted) {
+        let min_duration =
+            min_duration.map(|min_duration| format!(" && duration >= {}s", min_duration.as_secs()));
+        let query = format!("{{ {condition}{} }}", min_duration.unwrap_or_default());
         find(backend, &query, range, &mut |found| {
             let found = found.iter().filter(|it| !it.ends_before(wanted) && known.insert(it.id));
             found.map(|it| trace(backend, it.id)).try_for_each(|trace| trace.map(|it| each(&it)))
@@ -174,21 +176,21 @@ fn fetch(
     Ok(())
 }
 
-/// Gives away each page of a query. A trace can be in several.
+/// Passes each page of a query's results to `take`. A trace can be in several pages.
 fn find(
     backend: Backend<'_>,
     query: &str,
     range: Range,
     take: &mut dyn FnMut(Vec<Trace>) -> Result<(), String>,
 ) -> Result<(), String> {
-    let query = escaped(query);
-    Pager::new(LEAST).run(range.shorter_than(RANGE_MAX), |range, limit| {
+    let query = percent_encoded(query);
+    Pager::new(RANGE_MIN).run(range.shorter_than(RANGE_MAX), |range, limit| {
         let (start, end) = (range.from.0 / 1_000_000_000, range.until.0.div_ceil(1_000_000_000));
-        let answer =
-            backend.ask(&format!("/api/search?q={query}&start={start}&end={end}&limit={limit}"))?;
-        let Found { traces, metrics: Jobs { completed_jobs, total_jobs } } = match answer.json() {
-            Err(error) if answer.complains_of("end exceeds") => return Ok(Page::TooLong(error)),
-            Err(error) if answer.complains_of("max limit") => return Ok(Page::TooLarge(error)),
+        let reply = backend
+            .fetch(&format!("/api/search?q={query}&start={start}&end={end}&limit={limit}"))?;
+        let Found { traces, metrics: Jobs { completed_jobs, total_jobs } } = match reply.json() {
+            Err(error) if reply.error_contains("end exceeds") => return Ok(Page::TooLong(error)),
+            Err(error) if reply.error_contains("max limit") => return Ok(Page::TooLarge(error)),
             found => found?,
         };
         if traces.len() >= limit {
@@ -196,35 +198,35 @@ fn find(
             return Ok(Page::Full(starts.filter(|start| *start > 0).collect()));
         }
         if completed_jobs < total_jobs {
-            return Ok(Page::TooLong(answer.partial(&format_args!(
+            return Ok(Page::TooLong(reply.partial_error(&format_args!(
                 "Tempo completed {completed_jobs} of {total_jobs} search jobs; check its queriers"
             ))));
         }
         if !traces.is_empty() {
             take(traces)?;
         }
-        Ok(Page::Whole)
+        Ok(Page::Complete)
     })
 }
 
 pub(super) fn trace(backend: Backend<'_>, id: u128) -> Result<Vec<u8>, String> {
-    // Before 2.7 there is only the first version.
-    let answer = match backend.ask(&format!("/api/v2/traces/{id:032x}"))? {
-        unknown if unknown.status == 404 => backend.ask(&format!("/api/traces/{id:032x}"))?,
-        answer => answer,
+    // Tempo before 2.7 has only API v1.
+    let reply = match backend.fetch(&format!("/api/v2/traces/{id:032x}"))? {
+        unknown if unknown.status == 404 => backend.fetch(&format!("/api/traces/{id:032x}"))?,
+        reply => reply,
     };
-    let Fetched { status, message, trace, batches } = answer.json()?;
+    let Fetched { status, message, trace, batches } = reply.json()?;
     if status == "PARTIAL" {
-        return Err(answer.partial(&message));
+        return Err(reply.partial_error(&message));
     }
     // For a trace that it lacks, v2 answers 200.
     if trace.map_or(batches, |trace| trace.batches).is_empty() {
-        return Err(answer.error(
+        return Err(reply.error(
             &"Tempo has no spans of this trace: it is unknown, has expired, or cannot be read yet; \
               try again, or read the members' journals",
         ));
     }
-    Ok(answer.body)
+    Ok(reply.body)
 }
 
 impl Trace {
@@ -236,19 +238,19 @@ impl Trace {
         self.span_set().map_or(&[], |set| &set.spans)
     }
 
-    /// Whether the search shows that no span that it matched reaches the range.
+    /// Whether the search result proves that all matching spans end before `range`.
     fn ends_before(&self, range: Range) -> bool {
         self.span_set().is_some_and(|set| set.matched == set.spans.len() as u64)
             && self.spans().iter().map(Span::end).max().is_some_and(|end| end < range.from.0)
     }
 
     /// The spans that the search returned, as OTLP.
-    fn signs_of_life(&self) -> impl Iterator<Item = Value> {
+    fn alive_spans(&self) -> impl Iterator<Item = Value> {
         self.spans().iter().map(|span| {
             json!({
                 "traceId": format!("{:032x}", self.id),
                 "spanId": format!("{:016x}", span.id),
-                "name": SIGN_OF_LIFE,
+                "name": ALIVE_SPAN,
                 "startTimeUnixNano": span.start_time_unix_nano.to_string(),
                 "endTimeUnixNano": span.end().to_string(),
                 "attributes": span.attributes,
@@ -263,7 +265,7 @@ impl Span {
     }
 }
 
-/// Says once that the end of the range may be missing.
+/// Prints a note, once, if the end of `range` is too recent for Tempo's search.
 fn note_cutoff(range: Range) {
     static NOTED: Once = Once::new();
     let until = SystemTime::UNIX_EPOCH + Duration::from_nanos(range.until.0);

@@ -12,13 +12,13 @@ use std::time::Duration;
 use rustix::fs::{FlockOperation, OFlags, flock};
 use tokio::net::UnixListener;
 
-use crate::run::deadline::Moment;
+use crate::run::deadline::Timestamp;
 
-pub(super) const PRIVATE: u32 = 0o600;
+pub(super) const PRIVATE_MODE: u32 = 0o600;
 /// Longer than any lease: the tolerance is at most five minutes.
 const LEASE_MAX: Duration = Duration::from_secs(3600);
 
-/// Dropping it removes the socket's file.
+/// The listening socket, whose file is removed on drop.
 #[derive(Debug)]
 pub(in crate::run) struct Endpoint {
     pub(super) listener: UnixListener,
@@ -31,8 +31,8 @@ pub(in crate::run) struct Endpoint {
 pub(super) struct LockFile {
     file: File,
     longest: Duration,
-    /// When the leases of the previous process have ended.
-    pub(super) free_at: Moment,
+    /// The time by which all leases of the previous process have ended.
+    pub(super) free_at: Timestamp,
 }
 
 impl Endpoint {
@@ -88,7 +88,7 @@ impl LockFile {
         let mut path = socket.as_os_str().to_owned();
         path.push(".lock");
         let mut options = File::options();
-        options.read(true).write(true).create(true).mode(PRIVATE);
+        options.read(true).write(true).create(true).mode(PRIVATE_MODE);
         let file = options.custom_flags(OFlags::NOFOLLOW.bits().cast_signed()).open(&path)?;
         if flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
             return Err(io::Error::other("another member serves it"));
@@ -101,10 +101,11 @@ impl LockFile {
         };
         let longest = longest
             .ok_or_else(|| io::Error::other(format!("{path:?} is another program's file")))?;
-        Ok(LockFile { file, longest, free_at: Moment::now().after(longest) })
+        Ok(LockFile { file, longest, free_at: Timestamp::now().after(longest) })
     }
 
-    /// Call it before granting that lease. No sync is needed: the clients end with the host.
+    /// Stores `lease` if it is the longest so far; call it before granting. No sync is needed,
+    /// because a host crash also ends the clients.
     pub(super) fn record(&mut self, lease: Duration) -> io::Result<()> {
         if lease > self.longest {
             let rounded = (lease.as_millis() / 50 + 1) * 50;
@@ -114,7 +115,7 @@ impl LockFile {
         Ok(())
     }
 
-    /// Call it once no lease of this process runs any more.
+    /// Empties the file. Call it once all leases of this process have ended.
     pub(super) fn clear(&mut self) {
         if self.free_at.has_passed() && self.file.set_len(0).is_ok() {
             self.longest = Duration::ZERO;

@@ -1,4 +1,4 @@
-//! What a simulated cluster is at one moment, and what that means in words.
+//! A snapshot of a simulated cluster, and the sentences that describe it.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -13,22 +13,20 @@ use hustings::trace::explain::spoken;
 use hustings::types::{NodeId, Time};
 
 use super::lanes::{Mark, Sample};
-use super::text::{listed, ms};
+use super::text::{format_ms, join_names};
 
-/// A cluster at one moment.
 #[derive(Debug, Clone)]
-pub(super) struct Moment {
+pub(super) struct Snapshot {
     pub(super) at: Time,
     pub(super) members: Vec<Member>,
-    /// The ways that are cut: from, to.
+    /// The cut links, as `(from, to)` member indexes.
     pub(super) cuts: Rc<Vec<(usize, usize)>>,
-    /// The campaigns of the newest term that was asked for.
+    /// The campaigns for the most recently contested term.
     pub(super) newest: Rc<Vec<ElectionSummary>>,
     /// The last campaign that made a leader.
     pub(super) won: Option<Rc<ElectionSummary>>,
 }
 
-/// A member at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Member {
     /// `None` while no process runs.
@@ -36,26 +34,26 @@ pub(super) struct Member {
     pub(super) term: u64,
     pub(super) vote: Option<usize>,
     pub(super) leader: Option<usize>,
-    /// When it campaigns, unless a leader is heard before.
+    /// The time left on the election timer of a follower.
     pub(super) timer: Option<Duration>,
-    pub(super) bond: Bond,
+    pub(super) lease: LeaseState,
 }
 
-/// What binds a member: the lease of a leader, or what a voter has promised.
+/// A leader's lease, or a voter's lease grant. Each duration is the time left.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Bond {
+pub(super) enum LeaseState {
     None,
     /// An elected leader whose first record is not committed yet.
     Unconfirmed,
-    /// Promises to a former leader run for that long.
-    Former(Duration),
-    /// Nobody else can act as leader for that long, whatever happens.
-    Alone(Duration),
-    /// It has given its lease up.
-    GivenUp,
-    /// It votes for no rival of that leader.
-    Promise(usize, Duration),
-    /// It has forgotten its promises, and votes for nobody.
+    /// An established leader that waits for the lease grants to a former leader to expire.
+    Waiting(Duration),
+    /// An exclusive leader: no other member can act as leader.
+    Exclusive(Duration),
+    /// A leader that has revoked its lease.
+    Released,
+    /// A voter that has granted a lease to the leader at this index.
+    Granted(usize, Duration),
+    /// A restarted voter that does not vote until its earlier grants must have expired.
     Quarantine(Duration),
 }
 
@@ -63,18 +61,18 @@ impl Member {
     pub(super) fn of(cluster: &Cluster, at: usize) -> Member {
         let Some(node) = cluster.node(at) else {
             let (vote, leader, timer) = (None, None, None);
-            return Member { role: None, term: 0, vote, leader, timer, bond: Bond::None };
+            return Member { role: None, term: 0, vote, leader, timer, lease: LeaseState::None };
         };
-        let place = |name: &NodeId| (0..cluster.len()).find(|at| cluster.name(*at) == name);
+        let index_of = |name: &NodeId| (0..cluster.len()).find(|at| cluster.name(*at) == name);
         let (now, role) = (cluster.now(), node.role());
         let waits = role == Role::Follower && node.deadline() != Time::NEVER;
         Member {
             role: Some(role),
             term: node.term().0,
-            vote: node.hard_state().voted_for.as_ref().and_then(place),
-            leader: node.leader().and_then(place),
+            vote: node.hard_state().voted_for.as_ref().and_then(index_of),
+            leader: node.leader().and_then(index_of),
             timer: waits.then(|| node.deadline().since(now)),
-            bond: Bond::of(node, now, place),
+            lease: LeaseState::of(node, now, index_of),
         }
     }
 
@@ -87,37 +85,36 @@ impl Member {
     }
 }
 
-impl Bond {
-    fn of(node: &Node, now: Time, place: impl Fn(&NodeId) -> Option<usize>) -> Bond {
+impl LeaseState {
+    fn of(node: &Node, now: Time, index_of: impl Fn(&NodeId) -> Option<usize>) -> LeaseState {
         if let Some(lease) = node.lease() {
             return match lease.committed_at == Time::NEVER {
-                _ if lease.revoked => Bond::GivenUp,
-                true => Bond::Unconfirmed,
-                false if lease.begin() > now => Bond::Former(lease.begin().since(now)),
-                false => Bond::Alone(lease.end.since(now)),
+                _ if lease.revoked => LeaseState::Released,
+                true => LeaseState::Unconfirmed,
+                false if lease.begin() > now => LeaseState::Waiting(lease.begin().since(now)),
+                false => LeaseState::Exclusive(lease.end.since(now)),
             };
         }
         let promises = node.promises();
         let quarantine = promises.quarantine(now);
         if !quarantine.is_zero() {
-            return Bond::Quarantine(quarantine);
+            return LeaseState::Quarantine(quarantine);
         }
         let promise = promises.current().filter(|promise| promise.until > now);
         let bound = promise.and_then(|promise| {
-            Some(Bond::Promise(place(&promise.to.node)?, promise.until.since(now)))
+            Some(LeaseState::Granted(index_of(&promise.to.node)?, promise.until.since(now)))
         });
-        bound.unwrap_or(Bond::None)
+        bound.unwrap_or(LeaseState::None)
     }
 }
 
-impl Moment {
-    /// Before there is anybody.
-    pub(super) fn at(at: Time) -> Moment {
+impl Snapshot {
+    pub(super) fn at(at: Time) -> Snapshot {
         let (cuts, newest) = (Rc::default(), Rc::default());
-        Moment { at, members: Vec::new(), cuts, newest, won: None }
+        Snapshot { at, members: Vec::new(), cuts, newest, won: None }
     }
 
-    /// The leader of the newest term that has one. An older one may not know of it yet.
+    /// The index of the leader with the highest term. A stale leader may exist beside it.
     pub(super) fn leader(&self) -> Option<usize> {
         let leaders = self.members.iter().enumerate().filter(|(_, member)| member.leads());
         leaders.max_by_key(|(_, member)| member.term).map(|(at, _)| at)
@@ -128,7 +125,7 @@ impl Moment {
         Sample { at: self.at.0, marks: self.members.iter().map(Member::mark).collect(), leader }
     }
 
-    /// Who leads.
+    /// Names the leader, its term, and the time since its election.
     pub(super) fn headline(&self, names: &[String]) -> String {
         let led = self.leader().and_then(|at| Some((names.get(at)?, self.members.get(at)?.term)));
         let Some((name, term)) = led else { return "No leader".to_owned() };
@@ -139,9 +136,9 @@ impl Moment {
         format!("{name} leads term {term}{since}")
     }
 
-    /// Why it does, or why nobody does.
-    pub(super) fn why(&self, names: &[String]) -> String {
-        let Some(leader) = self.leader() else { return self.why_nobody(names) };
+    /// Explains how the leader was elected, or why there is none.
+    pub(super) fn explanation(&self, names: &[String]) -> String {
+        let Some(leader) = self.leader() else { return self.explain_no_leader(names) };
         let former = self.members.iter().enumerate().find(|(at, one)| one.leads() && *at != leader);
         if let Some((at, former)) = former {
             let name = names.get(at).map_or("", String::as_str);
@@ -160,13 +157,13 @@ impl Moment {
         Some((won, won.campaign()?))
     }
 
-    fn why_nobody(&self, names: &[String]) -> String {
+    fn explain_no_leader(&self, names: &[String]) -> String {
         let (all, needed) = (self.members.len(), self.members.len() / 2 + 1);
         let running = self.members.iter().filter(|member| member.role.is_some()).count();
         if running < needed {
             return format!("An election needs {needed} of {all} members. Running: {running}.");
         }
-        if (0..all).all(|at| self.reached(at) < needed) {
+        if (0..all).all(|at| self.reachable_count(at) < needed) {
             return format!(
                 "No member reaches {needed} of {all}, itself included: heal the network."
             );
@@ -177,16 +174,16 @@ impl Moment {
             found.map(|(_, name)| name.as_str()).collect::<Vec<_>>()
         };
         let verb = |names: &[&str]| if names.len() == 1 { "asks" } else { "ask" };
-        let (stand, ask) = (of_role(Role::Candidate), of_role(Role::PreCandidate));
-        if !stand.is_empty() {
+        let (candidates, pre_voting) = (of_role(Role::Candidate), of_role(Role::PreCandidate));
+        if !candidates.is_empty() {
             return format!(
                 "{} {} for votes: {needed} of {all} are needed.",
-                listed(&stand),
-                verb(&stand)
+                join_names(&candidates),
+                verb(&candidates)
             );
         }
-        if !ask.is_empty() {
-            return format!("{} {} for pre-votes.", listed(&ask), verb(&ask));
+        if !pre_voting.is_empty() {
+            return format!("{} {} for pre-votes.", join_names(&pre_voting), verb(&pre_voting));
         }
         let timers = self.members.iter().zip(names);
         let next = timers.filter_map(|(member, name)| Some((member.timer?, name))).min();
@@ -194,15 +191,15 @@ impl Moment {
             Some((left, name)) => {
                 format!(
                     "{name} campaigns in {}, unless it hears from a leader first.",
-                    ms(left).trim()
+                    format_ms(left).trim()
                 )
             }
             None => "The members are connecting to each other.".to_owned(),
         }
     }
 
-    /// How many members hear this one and are heard by it, itself included.
-    fn reached(&self, at: usize) -> usize {
+    /// The number of running members with two-way links to member `at`, including itself.
+    fn reachable_count(&self, at: usize) -> usize {
         let runs = |at: usize| self.members.get(at).is_some_and(|member| member.role.is_some());
         let open = |other: usize| {
             !self.cuts.contains(&(at, other)) && !self.cuts.contains(&(other, at)) && runs(other)
@@ -210,7 +207,7 @@ impl Moment {
         if runs(at) { (0..self.members.len()).filter(|other| open(*other)).count() } else { 0 }
     }
 
-    /// What is cut.
+    /// Describes the cut links.
     pub(super) fn network(&self, names: &[String]) -> String {
         if self.cuts.is_empty() {
             return "No link is cut.".to_owned();
@@ -223,19 +220,19 @@ impl Moment {
         format!("Messages are dropped from {}.", cut.collect::<Vec<_>>().join(", "))
     }
 
-    /// The sides of a partition, if it is one: on each everybody reaches everybody, and nobody on
-    /// another.
+    /// Returns the names on each side, if the cuts form a clean partition: full connectivity within
+    /// each side, and none between sides.
     fn sides(&self, names: &[String]) -> Option<Vec<String>> {
         let all = 0..self.members.len();
         let is_cut = |from: usize, to: usize| self.cuts.contains(&(from, to));
         let side = |at: usize| all.clone().filter(|to| !is_cut(at, *to)).collect::<Vec<_>>();
         let sides: BTreeSet<Vec<usize>> = all.clone().map(side).collect();
         let members: usize = sides.iter().map(Vec::len).sum();
-        let told = |side: &Vec<usize>| {
+        let side_text = |side: &Vec<usize>| {
             let names = side.iter().filter_map(|at| names.get(*at));
             names.map(String::as_str).collect::<Vec<_>>().join(" ")
         };
-        (members == self.members.len()).then(|| sides.iter().map(told).collect())
+        (members == self.members.len()).then(|| sides.iter().map(side_text).collect())
     }
 }
 
@@ -245,18 +242,17 @@ fn elected_by(won: &ElectionSummary, campaign: &Campaign) -> String {
     let mut voters = vec![won.candidate.as_str()];
     voters.extend(granted(round));
     let (count, all) = (voters.len(), round.voters);
-    format!("Elected by {} ({count} of {all} votes): {}.", listed(&voters), cause(campaign))
+    format!("Elected by {} ({count} of {all} votes): {}.", join_names(&voters), cause(campaign))
 }
 
-/// Who granted, but for the candidate itself.
+/// The voters that granted their vote, without the candidate.
 fn granted(round: &Round) -> impl Iterator<Item = &str> {
-    let granted = round.requests.iter().filter(|question| {
-        matches!(&question.answer, Answered::Reply { verdict: Verdict::Granted, .. })
+    let granted = round.requests.iter().filter(|request| {
+        matches!(&request.answer, Answered::Reply { verdict: Verdict::Granted, .. })
     });
-    granted.map(|question| question.to.as_str())
+    granted.map(|request| request.to.as_str())
 }
 
-/// Why it campaigned.
 pub(super) fn cause(campaign: &Campaign) -> String {
     let former = campaign.previous.as_ref().map(|(leader, _)| leader.as_str());
     let former = former.unwrap_or("the former leader");

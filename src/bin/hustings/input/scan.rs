@@ -1,0 +1,197 @@
+//! One pass over all inputs: filters the records, and reports unusable lines and files.
+
+use hustings::trace::{Each, Flaw, Reader, Record, printable};
+use indicatif::{ProgressBar, ProgressStyle};
+
+use super::files::{self, Visit};
+use super::selection::Selection;
+use super::{Input, warn};
+use crate::store::{Range, Store, TraceKind};
+
+/// The number of flaws that get a warning of their own.
+const FLAWS_MAX: usize = 5;
+const PROGRESS_EVERY: u64 = 50_000;
+const NO_ELECTIONS: &str = "it has no election events; for agent spans use `hustings costs`";
+
+/// One pass over the input.
+pub(super) struct Scan<'r> {
+    input: &'r Input,
+    pub(super) reader: Reader,
+    pub(super) selection: Selection<'r>,
+    /// The searches to run on each backend.
+    pub(super) subjects: Vec<TraceKind<'r>>,
+    pub(super) visited: Vec<Visit>,
+    pub(super) selected: u64,
+    pub(super) open_failed: bool,
+    /// Lines that are neither journal lines nor spans, summarized per file.
+    foreign: Vec<Flaw>,
+}
+
+impl<'r> Scan<'r> {
+    pub(super) fn new(input: &'r Input, reader: Reader) -> Result<Scan<'r>, String> {
+        if !input.stores.header.is_empty() && !input.stores.is_any_given() {
+            return Err("--header needs a backend: add --jaeger or --tempo".to_owned());
+        }
+        let selection =
+            Selection::new(input.window()?, input.cluster.as_deref(), input.group.as_deref());
+        let (visited, foreign) = Default::default();
+        let subjects = vec![TraceKind::Elections(input.cluster.as_deref())];
+        Ok(Scan {
+            input,
+            reader,
+            selection,
+            subjects,
+            visited,
+            selected: 0,
+            open_failed: false,
+            foreign,
+        })
+    }
+
+    pub(super) fn records(&mut self, trace: Option<u128>, each: Each<'_>) -> Result<(), String> {
+        let Scan { input, reader, selection, subjects, visited, selected, open_failed, foreign } =
+            self;
+        let style = ProgressStyle::with_template("{human_pos} events").expect("a valid template");
+        let (progress, mut events) = (ProgressBar::no_length().with_style(style), 0_u64);
+        let mut take = |selection: &mut Selection<'_>, read: Result<Record, Flaw>| {
+            events += 1;
+            if events.is_multiple_of(PROGRESS_EVERY) {
+                progress.set_position(events);
+            }
+            match read {
+                Ok(record) if !selection.accepts(&record) => {}
+                Err(flaw) if flaw.is_foreign() && !input.strict => foreign.push(flaw),
+                read => {
+                    *selected += u64::from(read.is_ok());
+                    *open_failed |= read.as_ref().is_err_and(|flaw| flaw.line == 0);
+                    each(read);
+                }
+            }
+        };
+        let journals = std::mem::take(&mut input.live()?.borrow_mut().journals);
+        let fetched = files::read_fetched(journals, reader, &mut |read| take(selection, read));
+        let live = input.live()?;
+        // Another input may have the records of a member that gave no journal.
+        let mut take = |selection: &mut Selection<'_>, read: Result<Record, Flaw>| {
+            if let Ok(Record { who, .. }) = &read {
+                live.borrow_mut().missing.retain(|it| !it.is_replaced_by(&who.cluster, &who.node));
+            }
+            take(selection, read);
+        };
+        *visited = files::read(&input.paths(), reader, &mut |read| take(selection, read));
+        visited.extend(fetched);
+        let searched = subjects.iter().try_for_each(|subject| {
+            input.stores.read(*subject, input.range()?, trace, &mut |store, range, answer| {
+                // A backend returns whole traces, also beyond the range that it was asked for.
+                reader.read(store, answer, &mut |read| match read {
+                    Ok(Record { wall: Some(wall), .. }) if !range.contains(wall) => {}
+                    read => take(selection, read),
+                });
+            })
+        });
+        progress.finish_and_clear();
+        searched
+    }
+
+    pub(super) fn no_events_error(&self) -> String {
+        self.not_found_error("hustings events", NO_ELECTIONS)
+    }
+
+    /// Lists where `what` was searched for. `otherwise` describes a file that was readable.
+    pub(super) fn not_found_error(&self, what: &str, otherwise: &str) -> String {
+        if let Some(reason) = self.selection.empty_reason() {
+            return reason;
+        }
+        let Input { cluster, stores, .. } = self.input;
+        let cluster = cluster.as_deref().map(|name| format!(" of cluster `{}`", printable(name)));
+        let time =
+            self.input.range().map(|Range { from, until }| format!(" from {from} to {until} UTC"));
+        let query = format!(
+            "no election or agent{}{}",
+            cluster.unwrap_or_default(),
+            time.unwrap_or_default()
+        );
+        let backend =
+            |store: Store| format!("{} ({query}; try an earlier --since)", printable(store.url()));
+        let files =
+            Some(files::describe(self.visited.iter(), otherwise)).filter(|list| !list.is_empty());
+        let places: Vec<String> =
+            files.into_iter().chain(stores.given_stores().map(backend)).collect();
+        format!("no {what} found in {}", places.join("; "))
+    }
+
+    /// Warns of skipped files and lines. A file that should have had events becomes a flaw.
+    pub(super) fn report_skipped(self, each: Each<'_>) {
+        let mut skipped = Vec::new();
+        for visited in &self.visited {
+            match &visited.skip_reason {
+                Some(what) if visited.is_required => {
+                    let reason = format!("no hustings events found ({what})");
+                    each(Err(Flaw { file: (*visited.name).into(), line: 1, reason, torn: false }));
+                }
+                Some(_) if !files::is_member_file(&visited.name) => skipped.push(visited),
+                _ => {}
+            }
+        }
+        if !skipped.is_empty() && self.visited.iter().any(|visited| visited.skip_reason.is_none()) {
+            warn(&format!("no evidence in {}", files::describe(skipped.into_iter(), "")));
+        }
+        warn_of_flaws(&self.foreign, self.foreign.len());
+        if let untimed @ 1.. = self.selection.untimed {
+            warn(&format!(
+                "--since or --until left out {untimed} events without a wall-clock time"
+            ));
+        }
+    }
+
+    /// Prints the flaws as warnings. Fails if a file could not be opened, if `--strict` rejects a
+    /// flaw or a missing journal, or with `not_found`.
+    pub(super) fn finish(self, mut flaws: Flaws, not_found: Option<String>) -> Result<(), String> {
+        let (input, is_strict) = (self.input, self.input.strict);
+        if not_found.is_none() {
+            self.report_skipped(&mut |read| read.map_or_else(|flaw| flaws.add(flaw), drop));
+        }
+        if let Some(fatal) = flaws.unopened.as_ref().or(flaws.first.first().filter(|_| is_strict)) {
+            return Err(fatal.to_string());
+        }
+        warn_of_flaws(&flaws.first, flaws.count);
+        if is_strict && !input.missing(None).is_empty() {
+            let lines = input.missing(None).into_iter().map(|missing| format!("\n  {missing}"));
+            return Err(format!(
+                "--strict needs every member's journal:{}",
+                lines.collect::<String>()
+            ));
+        }
+        if not_found.is_some() {
+            input.warn_of_missing();
+        }
+        not_found.map_or(Ok(()), Err)
+    }
+}
+
+/// The unusable lines and files of a scan. Line 0 marks a file that could not be opened.
+#[derive(Default)]
+pub(super) struct Flaws {
+    unopened: Option<Flaw>,
+    first: Vec<Flaw>,
+    count: usize,
+}
+
+impl Flaws {
+    pub(super) fn add(&mut self, flaw: Flaw) {
+        self.count += 1;
+        if flaw.line == 0 {
+            self.unopened.get_or_insert(flaw);
+        } else if self.first.len() < FLAWS_MAX {
+            self.first.push(flaw);
+        }
+    }
+}
+
+/// Prints the first few of `count` flaws, and the number of the others.
+fn warn_of_flaws(flaws: &[Flaw], count: usize) {
+    flaws.iter().take(FLAWS_MAX).for_each(|flaw| warn(&flaw.to_string()));
+    if count > FLAWS_MAX {
+        warn(&format!("{} more warnings of this kind", count - FLAWS_MAX));
+    }
+}

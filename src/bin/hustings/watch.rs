@@ -1,0 +1,163 @@
+//! `hustings watch`: polls the members, and prints each change.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::time::{Duration, SystemTime};
+
+use clap::Args;
+use hustings::trace::printable;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::Verdict;
+use super::status::{partial, several_leaders};
+use super::survey::{ConnectionArgs, Group, Survey, Surveyor};
+
+/// Whom to watch.
+#[derive(Debug, Args)]
+pub(crate) struct Watch {
+    /// The HOST:PORT of one or more members, as in the peer list.
+    #[arg(value_name = "ADDRESS", required = true)]
+    pub(crate) addresses: Vec<String>,
+    /// Open a full-screen view, with keys to hand leadership over.
+    #[arg(long)]
+    pub(crate) tui: bool,
+    /// Print each change as a line of JSON.
+    #[arg(long, conflicts_with = "tui")]
+    json: bool,
+    /// Contact only the given addresses, and show their view of the other members.
+    #[arg(long, conflicts_with = "tui")]
+    alone: bool,
+    #[command(flatten)]
+    pub(crate) reach: ConnectionArgs,
+}
+
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(crate) async fn run(arguments: Watch, out: &mut dyn Write) -> io::Result<Verdict> {
+    let Watch { addresses, reach, json, alone, .. } = arguments;
+    let security = reach.security().map_err(io::Error::other)?;
+    let mut surveyor = Surveyor::new(&addresses, &security, reach.timeout(), alone);
+    let mut previous = Facts::new();
+    loop {
+        let facts = facts(&surveyor.survey().await);
+        let lines = if json { changes_json(&previous, &facts) } else { changes(&previous, &facts) };
+        for change in lines {
+            writeln!(out, "{change}")?;
+        }
+        out.flush()?;
+        previous = facts;
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// The current state of each subject: a group, a member, a condition or an address.
+pub(crate) type Facts = BTreeMap<String, Fact>;
+
+#[derive(Debug, PartialEq)]
+pub(crate) struct Fact {
+    state: String,
+    /// Extra fields for `--json`: an object, or null.
+    fields: Value,
+}
+
+impl From<String> for Fact {
+    fn from(state: String) -> Fact {
+        Fact { state, fields: Value::Null }
+    }
+}
+
+/// Returns a timestamped line for each subject whose state changed or that disappeared.
+pub(crate) fn changes(previous: &Facts, facts: &Facts) -> Vec<String> {
+    let time = time_of_day(SystemTime::now());
+    let has_changed = |(subject, fact): &(&str, Option<&Fact>)| {
+        previous.get(*subject).map(|fact| &fact.state) != fact.map(|fact| &fact.state)
+    };
+    let line = |(subject, fact): (&str, Option<&Fact>)| {
+        let state = fact.map_or("no longer reported", |fact| &fact.state);
+        format!("{time}  {}: {}", printable(subject), printable(state))
+    };
+    differences(previous, facts).filter(has_changed).map(line).collect()
+}
+
+fn changes_json(previous: &Facts, facts: &Facts) -> Vec<String> {
+    #[derive(Serialize)]
+    struct Line<'a> {
+        at_unix_ms: u128,
+        #[serde(flatten)]
+        fields: Option<&'a serde_json::Map<String, Value>>,
+        state: Option<&'a str>,
+        subject: &'a str,
+    }
+    let at_unix_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
+    let line = |(subject, fact): (&str, Option<&Fact>)| {
+        let fields = fact.and_then(|fact| fact.fields.as_object());
+        let state = fact.map(|fact| fact.state.as_str());
+        // Serializing strings and numbers cannot fail.
+        serde_json::to_string(&Line { at_unix_ms, fields, state, subject }).unwrap_or_default()
+    };
+    differences(previous, facts).map(line).collect()
+}
+
+/// Returns each changed subject, with `None` if it has disappeared.
+fn differences<'f>(
+    previous: &'f Facts,
+    facts: &'f Facts,
+) -> impl Iterator<Item = (&'f str, Option<&'f Fact>)> {
+    let changed = facts.iter().filter(|(subject, fact)| previous.get(*subject) != Some(fact));
+    let removed = previous.keys().filter(|subject| !facts.contains_key(*subject));
+    let changed = changed.map(|(subject, fact)| (subject.as_str(), Some(fact)));
+    changed.chain(removed.map(|subject| (subject.as_str(), None)))
+}
+
+/// Extracts the states whose changes are printed.
+pub(crate) fn facts(survey: &Survey) -> Facts {
+    let mut facts = Facts::new();
+    for (name, group) in &survey.groups {
+        facts.insert(name.clone(), leader_fact(group));
+        let mut add = |subject: String, state: String| facts.insert(subject, state.into());
+        for (node, status) in &group.statuses {
+            let ready = if status.ready { "ready" } else { "not ready" };
+            let works = if status.working == "yes" { ", work is running" } else { "" };
+            add(format!("{name} {node}"), format!("{}, {ready}{works}", status.role));
+            for condition in &status.conditions {
+                add(format!("{name} {node} {}", condition.kind), condition.message.clone());
+            }
+        }
+        for node in group.absent() {
+            let state = match (group.partial, group.unreachable.get(node)) {
+                (Some(_), _) => partial::state(group, node),
+                (None, Some((_, error))) => format!("does not answer: {error}"),
+                (None, None) => continue,
+            };
+            add(format!("{name} {node}"), state);
+        }
+    }
+    for (address, error) in &survey.unanswered {
+        facts.insert(address.clone(), error.to_string().into());
+    }
+    facts
+}
+
+fn leader_fact(group: &Group) -> Fact {
+    let (leader, reporter) = (group.leader(), group.reporter());
+    let leads = leader.map(|(leader, term)| format!("{leader} leads term {term}"));
+    let state = several_leaders(group).or(leads).unwrap_or_else(|| "no leader".to_owned());
+    let term = leader.map(|(_, term)| term);
+    let fields = json!({
+        "cluster": reporter.map(|status| &status.cluster),
+        "group": reporter.map(|status| &status.group),
+        "leader": leader.map(|(leader, _)| leader),
+        "term": term,
+        "fence": term,
+        "exclusive": leader.and_then(|(leader, _)| group.statuses.get(leader)?.exclusive),
+        "advertised": leader.and(reporter).and_then(|status| status.advertised.as_deref()),
+    });
+    Fact { state, fields }
+}
+
+/// `12:03:04`, in UTC.
+fn time_of_day(now: SystemTime) -> String {
+    let s = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs() % 86_400;
+    format!("{:02}:{:02}:{:02}", s / 3_600, s / 60 % 60, s % 60)
+}
