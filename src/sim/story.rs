@@ -107,7 +107,8 @@ impl Story {
     ///   `disk a b write=0ms..5ms slow=0.1 slow_max=1s fail=0.1 full=0.1 rot=0.1`, `fail disk a`,
     ///   `heal disk a`, `clock a 9000ppm`.
     /// - Users: `campaign a`, `resign a`, `transfer a b`, `add a d`, `remove a b` (sent to a),
-    ///   `proclaim a "x"`, `ask a 5s` (the lease grant to request), `work a hold 500ms` (runs work
+    ///   `proclaim a "x"`, `ask a 5s` (the lease grant to request), `pace a 20ms` (the heartbeat
+    ///   interval), `work a hold 500ms` (runs work
     ///   from the next exclusive term on, which ends that long after it is cancelled),
     ///   `work a elected hold 0ms..1s after 0ms..50ms for 2s` (`after` delays the start, and `for`
     ///   ends the work by itself), `idle a`.

@@ -52,7 +52,7 @@ const SETTINGS: [&str; 8] =
     ["nodes", "founders", "seed", "timing", "priority", "trust", "volatile", "stray"];
 
 const COMMANDS: &str = "a command (nodes, founders, seed, timing, priority, trust, volatile, stray, start, restart, crash, vanish, \
-    wipe, lose, restore, pause, shutdown, retime, cut, heal, open, stall, link, delay, loss, duplicate, reset, refuse, disk, fail, \
+    wipe, lose, restore, pause, shutdown, retime, pace, cut, heal, open, stall, link, delay, loss, duplicate, reset, refuse, disk, fail, \
     clock, boot, campaign, resign, transfer, add, remove, proclaim, ask, work, idle, version, faults, calm, inject, run, mark, show, \
     expect, require)";
 

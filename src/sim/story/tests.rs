@@ -15,6 +15,7 @@ fn a_parse_error_gives_the_position() {
         ("nodes a b\nrun until", "s.txt:2:10", "an expectation", "the end of the line"),
         ("nodes a b\n  cut a -> x # why", "s.txt:2:12", "a node of a b", "x"),
         ("nodes a b\nloss a - b 1.5", "s.txt:2:12", "a probability, 0 to 1", "1.5"),
+        ("nodes a b\ninject a -> b vote from=x/y", "s.txt:2:20", "term=", "from=x/y"),
         ("nodes a b\nexpect term < 3", "s.txt:2:13", "=, <= or >=", "<"),
         ("nodes a b\nexpect term = x", "s.txt:2:15", "a number", "x"),
         (

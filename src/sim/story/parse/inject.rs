@@ -45,8 +45,8 @@ fn set_field(inject: &mut Inject, key: &str, value: &str) -> Option<()> {
         "members" => {
             inject.members = value.split(',').map(NodeId::new).collect::<Result<_, _>>().ok()?;
         }
-        "from" => inject.from = NodeId::new(value).ok().map(|_| value.to_owned()),
-        "cluster" => inject.cluster = ClusterId::new(value).ok().map(|_| value.to_owned()),
+        "from" => inject.from = Some(NodeId::new(value).ok()?.to_string()),
+        "cluster" => inject.cluster = Some(ClusterId::new(value).ok()?.to_string()),
         _ => return None,
     }
     Some(())
