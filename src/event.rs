@@ -517,5 +517,6 @@ pub enum EventKind {
 }
 
 /// The former name of `TimeoutWait`.
+#[doc(hidden)]
 #[deprecated(note = "use `TimeoutWait`")]
 pub type Waited = TimeoutWait;

@@ -567,9 +567,11 @@ pub enum Message {
 }
 
 /// The former name of `Instance`.
+#[doc(hidden)]
 #[deprecated(note = "use `Instance`")]
 pub type Holder = Instance;
 
 /// The former name of `LeaderHint`.
+#[doc(hidden)]
 #[deprecated(note = "use `LeaderHint`")]
 pub type Hearsay = LeaderHint;

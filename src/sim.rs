@@ -76,10 +76,12 @@ pub use self::parallel::run_parallel;
 pub use self::shrink::{Shrunk, shrink};
 
 /// The former name of `hustings::StartWhen`.
+#[doc(hidden)]
 #[deprecated(note = "use `hustings::StartWhen`")]
 pub type StartWhen = crate::StartWhen;
 
 /// The former name of `run_parallel`.
+#[doc(hidden)]
 #[deprecated(note = "use `run_parallel`")]
 pub fn side_by_side<T: Send>(
     numbers: std::ops::Range<u64>,

@@ -97,6 +97,7 @@ pub const SCOPE: &str = "hustings";
 pub const SCHEMA_URL: &str = "https://opentelemetry.io/schemas/1.39.0";
 
 /// The former name of `Exporter`.
+#[doc(hidden)]
 #[deprecated(note = "use `Exporter`")]
 #[cfg(feature = "otlp")]
 pub type Guard = Exporter;

@@ -381,6 +381,7 @@ fn hex(text: &str, len: usize) -> Option<u128> {
 }
 
 /// The former name of `ClusterHash`.
+#[doc(hidden)]
 #[deprecated(note = "use `ClusterHash`")]
 pub type Founding = ClusterHash;
 

@@ -548,6 +548,7 @@ impl Description<'_> {
 mod tests;
 
 /// The former name of `EventKind::is_routine`.
+#[doc(hidden)]
 #[deprecated(note = "use `EventKind::is_routine`")]
 pub fn is_routine(kind: &EventKind) -> bool {
     kind.is_routine()

@@ -7,6 +7,7 @@ use crate::message::RequestId;
 use crate::types::{GroupId, TraceContext};
 
 /// The former name of `observer::explain`.
+#[doc(hidden)]
 #[deprecated(note = "use `observer::explain`")]
 pub mod recent {
     pub use crate::observer::explain::{
@@ -31,25 +32,31 @@ impl Propagator for NoPropagator {
 }
 
 /// The former name of `Gauges`.
+#[doc(hidden)]
 #[deprecated(note = "use `Gauges`")]
 pub type Vitals = Gauges;
 
 /// The former name of `DriverGauges`.
+#[doc(hidden)]
 #[deprecated(note = "use `DriverGauges`")]
 pub type Workload = DriverGauges;
 
 /// The former name of `HeartbeatSample`.
+#[doc(hidden)]
 #[deprecated(note = "use `HeartbeatSample`")]
 pub type Beat = HeartbeatSample;
 
 /// The former name of `SampleKind`.
+#[doc(hidden)]
 #[deprecated(note = "use `SampleKind`")]
 pub type BeatKind = SampleKind;
 
 /// The former name of `UserCommand`.
+#[doc(hidden)]
 #[deprecated(note = "use `UserCommand`")]
 pub type Order = UserCommand;
 
 /// The former name of `UserCommandKind`.
+#[doc(hidden)]
 #[deprecated(note = "use `UserCommandKind`")]
 pub type OrderKind = UserCommandKind;

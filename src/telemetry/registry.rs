@@ -158,6 +158,7 @@ pub struct Metric {
 }
 
 /// The former name of `GROUP_ATTRIBUTES`.
+#[doc(hidden)]
 #[deprecated(note = "use `GROUP_ATTRIBUTES`")]
 pub const METRIC_ATTRIBUTES: &[&str] = GROUP_ATTRIBUTES;
 
