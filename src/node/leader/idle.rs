@@ -22,7 +22,7 @@ impl Leader {
     ) {
         let (now, works) = (common.now, common.working.is_some());
         let patience = patience(&common.timing);
-        self.idleness.change_willingness(now, (before, after), works, patience);
+        self.idleness.change_willingness(now, before, after, works, patience);
     }
 
     /// User work begins, if this leader is established and has not revoked its guard.

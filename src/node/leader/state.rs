@@ -82,7 +82,8 @@ impl Idleness {
     pub(super) fn change_willingness(
         &mut self,
         now: Time,
-        (before, after): (Willingness, Willingness),
+        before: Willingness,
+        after: Willingness,
         works: bool,
         patience: Duration,
     ) {
