@@ -87,7 +87,7 @@ impl Node {
     /// quarantine in its first event. `seed` must be random and new for each start, because the
     /// start id is also drawn from it (D1).
     pub fn new(config: Config, state: HardState, seed: u64, now: Time, out: &mut Output) -> Node {
-        Node::begun(Bootstrap::new(), config, state, seed, now, out)
+        Node::with_bootstrap(Bootstrap::new(), config, state, seed, now, out)
     }
 
     /// Like [`Node::new`], but it takes no part in a bootstrap before [`Node::set_consent`].
@@ -98,10 +98,10 @@ impl Node {
         now: Time,
         out: &mut Output,
     ) -> Node {
-        Node::begun(Bootstrap::held(), config, state, seed, now, out)
+        Node::with_bootstrap(Bootstrap::without_consent(), config, state, seed, now, out)
     }
 
-    fn begun(
+    fn with_bootstrap(
         bootstrap: Bootstrap,
         config: Config,
         state: HardState,
@@ -110,7 +110,7 @@ impl Node {
         out: &mut Output,
     ) -> Node {
         let common = Common::new(config, state, seed, now);
-        let idle = Follower::waiting(&common, Wait::for_a_leader(Trigger::Startup));
+        let idle = Follower::waiting(&common, Wait::for_leader(Trigger::Startup));
         let mut node =
             Node { role: Role::Follower(idle), common, bootstrap, claims: Claims::default() };
         std::mem::swap(&mut node.common.out, out);
@@ -142,7 +142,7 @@ impl Node {
         self.common.now = self.common.now.max(now);
         self.check_quorum(&input);
         self.handle(&input);
-        self.stop_if_free();
+        self.finish_shutdown();
         self.common.write_changes();
         std::mem::swap(&mut self.common.out, out);
     }
@@ -157,7 +157,7 @@ impl Node {
         self.role
             .deadline(&self.common)
             .min(self.bootstrap.deadline(&self.common))
-            .min(storage.starts_over_at())
+            .min(storage.resets_at())
             .min(storage.stalls_at(self.common.config.storage_stall))
             .min(self.common.handover_deadline())
     }
@@ -209,7 +209,7 @@ impl Node {
             }
             (_, Input::Shutdown) => return self.shut_down(),
 
-            (Role::Follower(follower), Input::Campaign) => follower.campaign_by_order(common),
+            (Role::Follower(follower), Input::Campaign) => follower.campaign_on_request(common),
 
             (Role::Leader(leader), Input::Transfer(to)) => {
                 let cause = match common.wants_to_lead {
@@ -250,11 +250,11 @@ impl Node {
         if self.common.now >= self.common.handover_deadline() {
             self.fail_transfer();
         }
-        self.common.start_over_if_due();
-        if self.common.notice_stall() {
+        self.common.reset_storage_if_due();
+        if self.common.detect_stall() {
             // A node that cannot write cannot make its own vote durable, nor its records.
             let next = match &mut self.role {
-                Role::Leader(leader) => leader.make_way(&mut self.common),
+                Role::Leader(leader) => leader.yield_if_needed(&mut self.common),
                 Role::Follower(_) => Next::Stay,
                 role => role.give_up(&mut self.common, LeadershipEnd::StorageStalled),
             };
@@ -287,7 +287,7 @@ impl Node {
                 Next::PreVote(campaign) => Role::PreCandidate(PreCandidate::new(campaign)),
                 Next::Vote(campaign) => Role::Candidate(Candidate::new(campaign, common)),
                 Next::Lead(victory) => {
-                    common.lead_with_own_timing();
+                    common.use_own_timing();
                     Role::Leader(Box::new(Leader::new(&victory, common)))
                 }
                 Next::StepDown => return self.step_down(),
@@ -431,7 +431,7 @@ impl Node {
 
     /// A node that was told to shut down stops once nothing holds it: no leadership, no work, no
     /// hand-over, no answer that waits for the disk.
-    fn stop_if_free(&mut self) {
+    fn finish_shutdown(&mut self) {
         let common = &self.common;
         let busy = common.working.is_some() || common.handover.is_some();
         let is_follower = matches!(self.role, Role::Follower(_));

@@ -95,7 +95,9 @@ impl Promises {
     #[must_use]
     #[inline]
     pub fn has_resigned(&self, to: &Instance, term: Term) -> bool {
-        self.released.as_ref().is_some_and(|(who, when)| who.is(to) && *when == term)
+        self.released
+            .as_ref()
+            .is_some_and(|(leader, resigned_in)| leader.is(to) && *resigned_in == term)
     }
 
     /// The connection to the leader was refused, and the user has declared that this proves its
@@ -151,7 +153,7 @@ impl Promises {
     /// Whether a promise to this leader would overlap no promise to another, and no quarantine.
     pub(crate) fn is_free_for(&self, now: Time, leader: &Instance, term: Term) -> bool {
         // A promise that is renewed has passed this check when it was first given.
-        let renews = self.current.as_ref().is_some_and(|it| it.to.is(leader) && it.term == term);
+        let renews = self.current.as_ref().is_some_and(|old| old.to.is(leader) && old.term == term);
         self.quarantine_until <= now && (renews || self.others_until(leader) <= now)
     }
 
@@ -239,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leaders_heartbeat_does_not_forget_the_old_promise() {
+    fn a_grant_to_a_new_leader_keeps_the_old_grant_in_force() {
         let mut promises = Promises::default();
         promises.give(at(0), &instance("a", 1), Term(1), 100 * MS);
         promises.give(at(10), &instance("b", 1), Term(2), 20 * MS);
@@ -253,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_promise_is_to_one_life_of_a_leader() {
+    fn a_grant_does_not_apply_to_a_restarted_leader() {
         let mut promises = Promises::default();
         promises.give(at(0), &instance("a", 1), Term(1), 100 * MS);
         assert_eq!(promises.forbids(at(40), &instance("a", 1)), Duration::ZERO);
@@ -268,7 +270,7 @@ mod tests {
 
     /// D1: two processes on copies of one disk can have the same incarnation.
     #[test]
-    fn a_promise_is_to_no_twin_of_a_leader() {
+    fn a_grant_does_not_apply_to_a_copy_of_the_leader() {
         let mut promises = Promises::default();
         let (one, twin) = (instance("a", 1), Instance { start_id: StartId(2), ..instance("a", 1) });
         promises.give(at(0), &one, Term(1), 100 * MS);
@@ -276,16 +278,16 @@ mod tests {
         assert_eq!(promises.others_until(&twin), at(100));
         promises.release(&twin, Term(1));
         assert_eq!(promises.forbids(at(40), &instance("b", 1)), 60 * MS, "released by a twin");
-        let unsaid = Instance { start_id: StartId(0), ..one };
+        let without_start_id = Instance { start_id: StartId(0), ..one };
         assert_eq!(
-            promises.forbids(at(40), &unsaid),
+            promises.forbids(at(40), &without_start_id),
             Duration::ZERO,
             "as an earlier release repeats it"
         );
     }
 
     #[test]
-    fn a_shorter_promise_never_shortens_a_longer_one() {
+    fn a_shorter_grant_never_shortens_a_longer_one() {
         let mut promises = Promises::default();
         promises.give(at(0), &instance("a", 1), Term(1), 100 * MS);
         promises.give(at(10), &instance("a", 1), Term(1), 20 * MS);
@@ -293,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_resigned_term_gets_no_more_promises() {
+    fn a_resigned_leader_gets_no_more_grants_in_its_term() {
         let mut promises = Promises::default();
         promises.release(&instance("a", 1), Term(1));
         assert!(!promises.give(at(0), &instance("a", 1), Term(1), MS));
@@ -301,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_owes_the_longest_promise() {
+    fn a_restart_is_quarantined_for_the_longest_grant() {
         let promises = Promises::after_start(at(5), 100 * MS);
         assert_eq!(promises.quarantine(at(5)), 100 * MS);
         assert_eq!(promises.others_until(&instance("a", 1)), at(105));

@@ -2,7 +2,7 @@
 //! What is refused here has changed nothing (S11).
 
 use super::Node;
-use super::claims::Doubt;
+use super::claims::SenderError;
 use super::common::Common;
 use crate::event::{Alarm, CallId, EventKind};
 use crate::message::{
@@ -65,16 +65,18 @@ impl Node {
         let unverified = match self.claims.check(common, request) {
             Ok(()) => None,
             // Without a record this node cannot tell a member of a cluster that it was removed.
-            Err(Doubt::Stranger)
+            Err(SenderError::Unknown)
                 if common.hard.cluster_hash != from.cluster_hash
                     && common.hard.record.is_none() =>
             {
                 return Err((Reason::Unverified, Some(Alarm::UnknownNode)));
             }
-            Err(Doubt::Stranger) => return Err((Reason::NotAMember, Some(Alarm::UnknownNode))),
-            Err(Doubt::Unverified(claim)) => Some(claim),
+            Err(SenderError::Unknown) => {
+                return Err((Reason::NotAMember, Some(Alarm::UnknownNode)));
+            }
+            Err(SenderError::Unverified(claim)) => Some(claim),
         };
-        if common.is_outlived(from) {
+        if common.is_superseded(from) {
             return Err((Reason::DuplicateNode, None));
         }
         if request.term > common.term_max() {
@@ -124,7 +126,7 @@ impl Common {
         let from = &request.from;
         let same_cluster = from.cluster == self.config.cluster && from.group == self.config.group;
         let authentic = peer.is_none_or(|peer| *peer == from.node);
-        same_cluster && authentic && self.expects(&from.node)
+        same_cluster && authentic && self.is_known_member(&from.node)
     }
 
     /// Whether a reply comes from a node of this cluster. A reply that is dropped raises an alarm:

@@ -18,7 +18,7 @@ use crate::record::{Member, Record, RecordId};
 use crate::types::{ClusterHash, DiskId, NodeId, Term, Time};
 
 /// How many rounds back an answer may come from: two election timeouts.
-const ROUNDS: usize = 8;
+const ROUNDS_KEPT: usize = 8;
 
 /// Whether a node without a record takes part in a bootstrap.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,16 +41,16 @@ pub(crate) enum Consent {
 pub(super) struct Bootstrap {
     consent: Consent,
     /// Members that said lately that they hold no record either, and from which disk.
-    blank: Vec<(NodeId, DiskId, Time)>,
+    empty: Vec<(NodeId, DiskId, Time)>,
     /// Members that were asked back since the last round: once, or two would ask each other for
     /// ever.
-    asked_back: Vec<(NodeId, DiskId)>,
+    probed_back: Vec<(NodeId, DiskId)>,
     next_round: Time,
     /// Answers to earlier requests mean nothing any more.
     first_request: RequestId,
     /// The first requests of the newest rounds, the oldest first. On a long path the answers to one
     /// round come in a later one.
-    rounds: [RequestId; ROUNDS],
+    rounds: [RequestId; ROUNDS_KEPT],
     missing: Vec<NodeId>,
 }
 
@@ -58,20 +58,20 @@ impl Bootstrap {
     pub(super) fn new() -> Bootstrap {
         Bootstrap {
             consent: Consent::Given { keeps_quarantine: false },
-            blank: Vec::new(),
-            asked_back: Vec::new(),
+            empty: Vec::new(),
+            probed_back: Vec::new(),
             next_round: Time::NEVER,
             first_request: RequestId(0),
-            rounds: [RequestId(0); ROUNDS],
+            rounds: [RequestId(0); ROUNDS_KEPT],
             missing: Vec::new(),
         }
     }
 
-    pub(super) fn held() -> Bootstrap {
+    pub(super) fn without_consent() -> Bootstrap {
         Bootstrap { consent: Consent::Withheld(Vec::new()), ..Bootstrap::new() }
     }
 
-    pub(super) fn is_held(&self, common: &Common) -> bool {
+    pub(super) fn lacks_consent(&self, common: &Common) -> bool {
         matches!(self.consent, Consent::Withheld(_)) && common.hard.record.is_none()
     }
 
@@ -83,7 +83,7 @@ impl Bootstrap {
             let members = common.config.members.iter().map(member).collect();
             self.form_cluster(common, Arc::new(Record::first(members)));
         } else {
-            self.ask_everybody(common);
+            self.probe_all(common);
         }
     }
 
@@ -93,45 +93,45 @@ impl Bootstrap {
 
     pub(super) fn tick(&mut self, common: &mut Common) {
         if common.now >= self.deadline(common) {
-            if !common.config.join_existing && !self.is_held(common) {
+            if !common.config.join_existing && !self.lacks_consent(common) {
                 self.announce_missing(common);
             }
-            self.ask_everybody(common);
+            self.probe_all(common);
         }
     }
 
     /// A pre-vote without a record is the question what its addressee holds.
-    fn ask_everybody(&mut self, common: &mut Common) {
+    fn probe_all(&mut self, common: &mut Common) {
         self.next_round = common.now + common.probe_interval();
         self.rounds.rotate_left(1);
-        self.rounds[ROUNDS - 1] = common.next_request;
-        self.asked_back.clear();
+        self.rounds[ROUNDS_KEPT - 1] = common.next_request;
+        self.probed_back.clear();
         let Some(term) = common.hard.term.next() else { return };
         for node in common.others() {
             common.send(node, term, RequestBody::PreVote { last: None });
         }
-        self.form_cluster_if_all_are_blank(common);
+        self.form_cluster_if_all_empty(common);
     }
 
     /// A member without a record asked. It is asked back, since its request may have been on its
     /// way since before it got one: only its answer says that it has none now.
-    pub(super) fn ask_back(&mut self, common: &mut Common, from: &Identity) {
+    pub(super) fn probe_back(&mut self, common: &mut Common, from: &Identity) {
         if !may_form_cluster_with(common, from) {
             return;
         }
         let asked = (from.node.clone(), from.disk);
-        if self.asked_back.contains(&asked) {
+        if self.probed_back.contains(&asked) {
             return;
         }
-        self.asked_back.push(asked);
-        self.blank.retain(|(node, disk, _)| *node != from.node || *disk == from.disk);
+        self.probed_back.push(asked);
+        self.empty.retain(|(node, disk, _)| *node != from.node || *disk == from.disk);
         if let Some(term) = common.hard.term.next() {
             common.send(from.node.clone(), term, RequestBody::PreVote { last: None });
         }
     }
 
     /// Whether a reply answers a question of the time before this node had a record.
-    pub(super) fn is_over_for(&self, common: &Common, reply: &Reply) -> bool {
+    pub(super) fn is_obsolete_reply(&self, common: &Common, reply: &Reply) -> bool {
         common.hard.record.is_some() && reply.id < self.first_request
     }
 
@@ -156,19 +156,19 @@ impl Bootstrap {
                 Verdict::Refused(Reason::Amnesiac | Reason::StorageError)
             ) =>
             {
-                self.blank.retain(|(node, ..)| *node != reply.from.node);
+                self.empty.retain(|(node, ..)| *node != reply.from.node);
             }
             _ if may_form_cluster_with(common, &reply.from) => {
                 let from = &reply.from;
-                let is_late = reply.id < self.rounds[ROUNDS - 1];
+                let is_late = reply.id < self.rounds[ROUNDS_KEPT - 1];
                 let has_other_disk = |(node, disk, _): &_| *node == from.node && *disk != from.disk;
-                if is_late && self.blank.iter().any(has_other_disk) {
+                if is_late && self.empty.iter().any(has_other_disk) {
                     // An answer of the disk before, perhaps.
                     return;
                 }
-                self.blank.retain(|(node, ..)| *node != from.node);
-                self.blank.push((from.node.clone(), from.disk, common.now));
-                self.form_cluster_if_all_are_blank(common);
+                self.empty.retain(|(node, ..)| *node != from.node);
+                self.empty.push((from.node.clone(), from.disk, common.now));
+                self.form_cluster_if_all_empty(common);
             }
             _ => {}
         }
@@ -194,17 +194,17 @@ impl Bootstrap {
     }
 
     /// Forms the first record once every member on the list has said that it holds none.
-    fn form_cluster_if_all_are_blank(&mut self, common: &mut Common) {
-        if common.config.join_existing || self.is_held(common) {
+    fn form_cluster_if_all_empty(&mut self, common: &mut Common) {
+        if common.config.join_existing || self.lacks_consent(common) {
             return;
         }
-        let lately = common.now.before(common.probe_interval() * 2);
-        self.blank.retain(|(.., heard)| *heard >= lately);
+        let cutoff = common.now.before(common.probe_interval() * 2);
+        self.empty.retain(|(.., replied_at)| *replied_at >= cutoff);
         let disk_of = |node: &NodeId| {
             if *node == common.config.node {
                 return Some(common.identity.disk);
             }
-            self.blank.iter().find(|(blank, ..)| blank == node).map(|(_, disk, _)| *disk)
+            self.empty.iter().find(|(empty, ..)| empty == node).map(|(_, disk, _)| *disk)
         };
         let member =
             |node: &NodeId| Some(Member { node: node.clone(), disk: disk_of(node)?, voter: true });
@@ -216,9 +216,9 @@ impl Bootstrap {
 
     /// Says for whom the first record waits, if that has changed.
     fn announce_missing(&mut self, common: &mut Common) {
-        let is_blank = |node: &NodeId| self.blank.iter().any(|(blank, ..)| blank == node);
+        let is_empty = |node: &NodeId| self.empty.iter().any(|(empty, ..)| empty == node);
         let others = common.config.members.iter().filter(|node| **node != common.config.node);
-        let missing: Vec<NodeId> = others.filter(|node| !is_blank(node)).cloned().collect();
+        let missing: Vec<NodeId> = others.filter(|node| !is_empty(node)).cloned().collect();
         if missing != self.missing && !missing.is_empty() {
             self.missing = missing.clone();
             common.emit(EventKind::MembersAwaited { missing });
@@ -273,7 +273,7 @@ impl Node {
             Consent::Given { .. } | Consent::With(_) => Vec::new(),
         };
         self.bootstrap.consent = consent;
-        self.bootstrap.blank.clear();
+        self.bootstrap.empty.clear();
         self.bootstrap.next_round = now;
     }
 
@@ -286,8 +286,8 @@ impl Node {
 
 /// Whether both nodes hold no record, and may form the first one together.
 fn may_form_cluster_with(common: &Common, from: &Identity) -> bool {
-    let both_blank = common.hard.record.is_none() && from.cluster_hash == ClusterHash(0);
-    both_blank && !common.config.join_existing && common.config.members.contains(&from.node)
+    let both_empty = common.hard.record.is_none() && from.cluster_hash == ClusterHash(0);
+    both_empty && !common.config.join_existing && common.config.members.contains(&from.node)
 }
 
 impl Common {

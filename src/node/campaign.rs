@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn a_retry_waits_for_as_many_promises_as_a_quorum_needs() {
+    fn a_retry_waits_until_the_grants_of_a_quorum_expire() {
         let alive = |at| refused(Reason::LeaderAlive, Time(at));
         let answers = [GRANTED, alive(30), alive(20), alive(40), Answer::Awaited];
         assert_eq!(round(Ballot::PreVote, &answers).free_at(3), Some(Time(30)));
@@ -377,7 +377,7 @@ mod tests {
 
     /// Time does not give a voter another record.
     #[test]
-    fn a_retry_waits_for_no_promise_where_other_reasons_forbid_a_quorum() {
+    fn a_retry_ignores_grants_if_other_refusals_prevent_a_quorum() {
         let behind = refused(Reason::RecordBehind, Time::NEVER);
         let answers = [GRANTED, behind.clone(), behind];
         assert_eq!(round(Ballot::PreVote, &answers).free_at(2), None);

@@ -38,7 +38,7 @@ impl Candidate {
         let drawn = common.draw(min, max);
         Candidate {
             campaign,
-            until: common.now + common.write_patience(drawn),
+            until: common.now + common.write_timeout(drawn),
             give_up_at: Time::NEVER,
             ask_again_at: Time::NEVER,
         }
@@ -102,7 +102,7 @@ impl Candidate {
                 self.lose(common, retry_at)
             }
             Tally::Won | Tally::Open => {
-                self.plan_to_give_up(common);
+                self.schedule_give_up(common);
                 Next::Stay
             }
         }
@@ -123,16 +123,16 @@ impl Candidate {
     /// Two candidates that each reach a bare quorum split the vote with the first refusal, and the
     /// voters that are left cannot be heard. To wait for those would cost an election timeout; to
     /// ask again costs nobody anything.
-    fn plan_to_give_up(&mut self, common: &mut Common) {
-        if self.is_hopeless(common) && self.give_up_at == Time::NEVER {
+    fn schedule_give_up(&mut self, common: &mut Common) {
+        if self.cannot_win(common) && self.give_up_at == Time::NEVER {
             let timeout = common.timing.round_timeout();
-            let patience = common.draw(timeout / 5, timeout * 3 / 5);
-            self.give_up_at = self.campaign.votes_requested + patience;
+            let wait = common.draw(timeout / 5, timeout * 3 / 5);
+            self.give_up_at = self.campaign.votes_requested + wait;
         }
     }
 
     /// Whether the voters that answered the pre-vote can no longer make a quorum.
-    fn is_hopeless(&self, common: &Common) -> bool {
+    fn cannot_win(&self, common: &Common) -> bool {
         let Campaign { round, transfer, .. } = &self.campaign;
         let may_grant = |(node, answer): &(&NodeId, &Answer)| {
             let reached = **node == common.config.node || self.campaign.has_reached(node);
@@ -144,7 +144,7 @@ impl Candidate {
     }
 
     pub(super) fn tick(&mut self, common: &mut Common) -> Next {
-        let gives_up = common.now >= self.give_up_at && self.is_hopeless(common);
+        let gives_up = common.now >= self.give_up_at && self.cannot_win(common);
         if common.now >= self.until || gives_up {
             // A node that gave up has waited already.
             let retry_at = if gives_up { common.now } else { self.campaign.retry_at(common) };

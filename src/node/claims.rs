@@ -29,9 +29,9 @@ pub(super) struct Claim {
 
 /// Why a request is not admitted.
 #[derive(Debug)]
-pub(super) enum Doubt {
+pub(super) enum SenderError {
     /// Its sender is a stranger.
-    Stranger,
+    Unknown,
     /// What it claims has to be verified first.
     Unverified(Claim),
 }
@@ -41,21 +41,21 @@ pub(super) enum Doubt {
 pub(super) struct Claims {
     newest: Option<Claim>,
     /// The requests of the newest round of questions.
-    asked: Range<u64>,
+    probes: Range<u64>,
     next_round: Time,
     /// The pause doubles, so that a stranger who goes on claiming causes ever fewer messages.
-    pause: Duration,
+    backoff: Duration,
     /// The members that hold nothing newer than this node.
     denied_by: Vec<NodeId>,
     /// A record that the leader has vouched for; its next message brings it.
-    vouched: Option<Arc<Record>>,
+    confirmed: Option<Arc<Record>>,
 }
 
 impl Claims {
     /// Whether the sender is a member by the record that this node holds, and what it sends can be
     /// judged by that record.
     #[inline]
-    pub(super) fn check(&self, common: &Common, request: &Request) -> Result<(), Doubt> {
+    pub(super) fn check(&self, common: &Common, request: &Request) -> Result<(), SenderError> {
         let by = &request.from.node;
         let (claimed, record) = match &request.body {
             RequestBody::PreVote { last } | RequestBody::RequestVote { last, .. } => (*last, None),
@@ -65,12 +65,12 @@ impl Claims {
             }
             RequestBody::TimeoutNow | RequestBody::Resign => (None, None),
         };
-        let unverified = |id| Doubt::Unverified(Claim { by: by.clone(), id });
-        if !common.expects(by) {
+        let unverified = |id| SenderError::Unverified(Claim { by: by.clone(), id });
+        if !common.is_known_member(by) {
             // A node without a record has nothing to compare a claim with.
             let last = common.hard.last();
             let newer = claimed.filter(|claimed| last.is_some_and(|last| *claimed > last));
-            return Err(newer.map_or(Doubt::Stranger, unverified));
+            return Err(newer.map_or(SenderError::Unknown, unverified));
         }
         match record {
             Some(record) if !self.is_credible(common, record) => Err(unverified(record.id)),
@@ -82,7 +82,7 @@ impl Claims {
     /// had a say in it.
     fn is_credible(&self, common: &Common, record: &Arc<Record>) -> bool {
         let is_old = common.hard.last() >= Some(record.id);
-        is_old || common.must_meet(record) || self.vouched.as_ref() == Some(record)
+        is_old || common.quorums_intersect(record) || self.confirmed.as_ref() == Some(record)
     }
 
     /// Asks every member what it holds, with growing pauses. It does so in any role, since the
@@ -102,9 +102,9 @@ impl Claims {
             common.send(node, term, RequestBody::PreVote { last: None });
         }
         self.newest = Some(claim);
-        self.asked = first..common.next_request.0;
-        self.pause = (self.pause * 2).clamp(common.probe_interval(), longest);
-        self.next_round = common.now + self.pause;
+        self.probes = first..common.next_request.0;
+        self.backoff = (self.backoff * 2).clamp(common.probe_interval(), longest);
+        self.next_round = common.now + self.backoff;
         self.denied_by.clear();
         self.alarm_if_denied(common);
     }
@@ -112,8 +112,10 @@ impl Claims {
     /// Whether a reply answers a question of the newest round.
     pub(super) fn is_answer(&self, common: &Common, reply: &Reply) -> bool {
         let brings_record = matches!(reply.body, ReplyBody::Vote { record: Some(_), .. });
-        let tells = common.hard.record.is_some() || brings_record;
-        self.asked.contains(&reply.id.0) && common.expects(&reply.from.node) && tells
+        let is_informative = common.hard.record.is_some() || brings_record;
+        self.probes.contains(&reply.id.0)
+            && common.is_known_member(&reply.from.node)
+            && is_informative
     }
 
     /// Reads a member's answer. Returns the newer record that it vouches for.
@@ -131,8 +133,10 @@ impl Claims {
             self.alarm_if_denied(common);
             return None;
         }
-        let known = |node: &NodeId| *node != common.config.node && common.expects(node);
-        if !common.must_meet(record) && !record.members.iter().any(|member| known(&member.node)) {
+        let known = |node: &NodeId| *node != common.config.node && common.is_known_member(node);
+        if !common.quorums_intersect(record)
+            && !record.members.iter().any(|member| known(&member.node))
+        {
             common.alarm(Alarm::ForeignRecord, Some(from.clone()));
             return None;
         }
@@ -140,8 +144,8 @@ impl Claims {
     }
 
     /// The leader that this node follows holds that record, and sends it with its next message.
-    pub(super) fn expect(&mut self, record: Arc<Record>) {
-        *self = Claims { vouched: Some(record), ..Claims::default() };
+    pub(super) fn trust(&mut self, record: Arc<Record>) {
+        *self = Claims { confirmed: Some(record), ..Claims::default() };
     }
 
     /// What a quorum does not know is of no leader of this cluster, unless it is in flight.
@@ -158,7 +162,7 @@ impl Claims {
 impl Common {
     /// Whether this node takes that one for a member: by its record, or by the configured list
     /// before it has one.
-    pub(super) fn expects(&self, node: &NodeId) -> bool {
+    pub(super) fn is_known_member(&self, node: &NodeId) -> bool {
         match &self.hard.record {
             Some(record) => record.member(node).is_some(),
             None => self.config.members.contains(node) || self.unlisted.contains(node),
@@ -167,7 +171,7 @@ impl Common {
 
     /// Whether every quorum of that record's voters shares a node with every quorum of the voters
     /// that this node knows.
-    fn must_meet(&self, record: &Record) -> bool {
+    fn quorums_intersect(&self, record: &Record) -> bool {
         let votes_here = |node: &NodeId| match &self.hard.record {
             Some(own) => own.member(node).is_some_and(|member| member.voter),
             None => self.config.members.contains(node),

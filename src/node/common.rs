@@ -23,7 +23,7 @@ use crate::types::{NodeId, StartId, Term, Time, nanos};
 const ALARMS_MAX: usize = 16;
 
 /// How many times longer than usual a node waits for slow disks.
-const PATIENCE_MAX: u32 = 16;
+const SLOW_DISK_FACTOR_MAX: u32 = 16;
 
 /// The state of a node that outlives its roles.
 #[derive(Debug)]
@@ -49,7 +49,7 @@ pub(super) struct Common {
     /// The start of the candidate that got this term's vote, unless that was before a restart.
     pub(super) voted_instance: Option<Instance>,
     /// The lost connection that permits a vote before a promise is over (E2).
-    pub(super) evidence: Option<Evidence>,
+    pub(super) evidence: Option<CrashEvidence>,
     /// The leader that this node follows, or itself. Every event carries it, and the role.
     pub(super) leader: Option<NodeId>,
     pub(super) role: Role,
@@ -57,7 +57,7 @@ pub(super) struct Common {
     pub(super) leader_hint: Option<(LeaderHint, Time)>,
     pub(super) history: History,
     pub(super) peers: Vec<Peer>,
-    pub(super) newer_start: NewerStartKnown,
+    pub(super) newer_start: NewerStartState,
     /// The term under which user work runs; the work may outlive the leadership.
     pub(super) working: Option<Term>,
     pub(super) handover: Option<Handover>,
@@ -78,7 +78,7 @@ pub(super) struct Common {
 /// A leader that is gone. The promise to it in that term no longer forbids a vote; its remainder
 /// still delays the next leader's lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Evidence {
+pub(super) struct CrashEvidence {
     pub(super) leader: Instance,
     pub(super) term: Term,
 }
@@ -137,16 +137,16 @@ pub(super) struct EarlierStart {
     pub(super) instance: Instance,
     /// The newest start has spoken since: both are alive.
     pub(super) both_alive: bool,
-    pub(super) first_heard: Time,
-    pub(super) last_heard: Time,
+    pub(super) first_seen: Time,
+    pub(super) last_seen: Time,
 }
 
 /// What this node knows of a newer start of its own disk.
 #[derive(Debug, Default)]
-pub(super) struct NewerStartKnown {
+pub(super) struct NewerStartState {
     /// From then on this disk counts for nothing.
     pub(super) known_since: Option<Time>,
-    pub(super) next_question: Time,
+    pub(super) next_probe: Time,
 }
 
 impl Common {
@@ -171,7 +171,7 @@ impl Common {
             leader_hint: None,
             history: History::since(now),
             peers: Vec::new(),
-            newer_start: NewerStartKnown::default(),
+            newer_start: NewerStartState::default(),
             working: None,
             handover: None,
             wants_to_lead: Willingness::Willing,
@@ -304,8 +304,8 @@ impl Common {
 
     /// How long this node waits for what takes a write here and on the disks of others, which are no
     /// quicker as a rule: `usual`, and longer where its own disk is slow.
-    pub(super) fn write_patience(&self, usual: Duration) -> Duration {
-        (self.storage.newest_took * 3).clamp(usual, usual * PATIENCE_MAX)
+    pub(super) fn write_timeout(&self, usual: Duration) -> Duration {
+        (self.storage.last_write_time * 3).clamp(usual, usual * SLOW_DISK_FACTOR_MAX)
     }
 
     /// A random duration between the bounds, drawn in nanoseconds: ticks would collide.

@@ -30,10 +30,10 @@ impl Common {
             return;
         }
         let (Some(record), Some(committed)) = (&self.hard.record, &self.committed) else { return };
-        let told = committed.id == record.id && record.id.term == self.hard.term;
+        let is_committed = committed.id == record.id && record.id.term == self.hard.term;
         let durable = &self.storage.durable;
         let held = durable.last == Some(record.id) && durable.disk == self.hard.disk;
-        if told && held && record.has_member(&self.config.node, self.identity.disk) {
+        if is_committed && held && record.has_member(&self.config.node, self.identity.disk) {
             self.hard.votes_above = Some(record.id.term);
             self.storage.changed(PersistCause::DiskAdmission);
         }

@@ -3,14 +3,14 @@
 //! proxy may have closed it.
 
 use super::Node;
-use super::common::{Common, Evidence};
+use super::common::{Common, CrashEvidence};
 use super::role::Role;
 use crate::event::EventKind;
 use crate::types::NodeId;
 
 impl Node {
     pub(super) fn receive_peer_lost(&mut self, peer: &NodeId, refused: bool) {
-        if !self.common.find_evidence(peer, refused) {
+        if !self.common.record_crash_evidence(peer, refused) {
             return;
         }
         if let Role::Follower(follower) = &mut self.role
@@ -37,7 +37,7 @@ impl Common {
     }
 
     /// A reconnect failed. Returns whether that is new evidence.
-    fn find_evidence(&mut self, node: &NodeId, refused: bool) -> bool {
+    fn record_crash_evidence(&mut self, node: &NodeId, refused: bool) -> bool {
         if !self.peers.iter().any(|peer| peer.newest.node == *node && peer.disconnected) {
             return false;
         }
@@ -45,7 +45,7 @@ impl Common {
         else {
             return false;
         };
-        let evidence = Evidence { leader: promise.to.clone(), term: promise.term };
+        let evidence = CrashEvidence { leader: promise.to.clone(), term: promise.term };
         if self.evidence.as_ref() == Some(&evidence) {
             return false;
         }

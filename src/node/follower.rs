@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::campaign::Campaign;
 use super::common::Common;
 use super::next::Next;
-use super::request::OpenRequest;
+use super::request::PendingRequest;
 use super::succession::Wait;
 use crate::config::Timing;
 use crate::event::{Alarm, CallId, EventKind, LossOfLeader, LostLeader, TimeoutWait, Trigger};
@@ -38,16 +38,16 @@ pub(super) struct Following {
 }
 
 /// What is told of the decision to campaign.
-struct Cause {
+struct CampaignCause {
     trigger: Trigger,
     waited: Option<TimeoutWait>,
     retry_after: Option<Duration>,
 }
 
-impl Cause {
+impl CampaignCause {
     /// An order, for which nobody waited.
-    fn of(trigger: Trigger) -> Cause {
-        Cause { trigger, waited: None, retry_after: None }
+    fn of(trigger: Trigger) -> CampaignCause {
+        CampaignCause { trigger, waited: None, retry_after: None }
     }
 }
 
@@ -83,7 +83,7 @@ impl Follower {
     /// When it campaigns, behind the nodes that want to lead if it does not. A node that could not
     /// campaign at all forgets its silent leader then (V6).
     pub(super) fn campaigns_at(&self, common: &Common) -> Time {
-        self.campaign_at + common.deference()
+        self.campaign_at + common.unwilling_delay()
     }
 
     pub(super) fn cancel_campaign(&mut self) {
@@ -91,9 +91,9 @@ impl Follower {
     }
 
     /// Campaigns at this turn, if that is earlier than what it waits for.
-    pub(super) fn campaign_earlier(&mut self, common: &Common, trigger: Trigger, turn: Time) {
-        if common.is_promotable() && turn < self.campaign_at {
-            self.campaign_at = turn;
+    pub(super) fn campaign_earlier(&mut self, common: &Common, trigger: Trigger, at: Time) {
+        if common.is_promotable() && at < self.campaign_at {
+            self.campaign_at = at;
             self.trigger = trigger;
             self.waiting_since = common.now;
         }
@@ -103,8 +103,8 @@ impl Follower {
     pub(super) fn campaign_after_obstacle(&mut self, common: &mut Common) {
         let cancelled = self.leader.is_none() && self.campaign_at == Time::NEVER;
         if cancelled && common.obstacle().is_none() && common.hard.record.is_some() {
-            let turn = common.next_turn(common.timing.round_timeout() / 2);
-            self.campaign_earlier(common, Trigger::ElectionTimeout, turn);
+            let at = common.next_campaign_time(common.timing.round_timeout() / 2);
+            self.campaign_earlier(common, Trigger::ElectionTimeout, at);
         }
     }
 
@@ -124,7 +124,7 @@ impl Follower {
         });
         self.forget_leader(common, LossOfLeader::Timeout);
         let retry_after = (common.history.attempts > 0).then_some(drawn);
-        self.campaign(common, Cause { trigger, waited, retry_after }, None)
+        self.campaign(common, CampaignCause { trigger, waited, retry_after }, None)
     }
 
     pub(super) fn forget_leader(&mut self, common: &mut Common, cause: LossOfLeader) {
@@ -153,11 +153,11 @@ impl Follower {
 /// Campaigning.
 impl Follower {
     /// The user wants this node to campaign now. One that cannot keeps its leader.
-    pub(super) fn campaign_by_order(&mut self, common: &mut Common) -> Next {
+    pub(super) fn campaign_on_request(&mut self, common: &mut Common) -> Next {
         if !common.can_campaign() {
             return Next::Stay;
         }
-        self.campaign(common, Cause::of(Trigger::Manual), None)
+        self.campaign(common, CampaignCause::of(Trigger::Manual), None)
     }
 
     /// Dissertation §3.10: the leader of this very term hands over, and this node campaigns at
@@ -165,7 +165,7 @@ impl Follower {
     pub(super) fn receive_timeout_now(
         &mut self,
         common: &mut Common,
-        request: &OpenRequest,
+        request: &PendingRequest,
     ) -> Result<Next, Reason> {
         let leader = request.sender();
         if !self.follows(common, &leader, request.term) {
@@ -190,7 +190,7 @@ impl Follower {
         common.promises.release(&leader, request.term);
         self.forget_leader(common, LossOfLeader::Resigned);
         let handover = Some((request.call, (leader, request.term)));
-        Ok(self.campaign(common, Cause::of(Trigger::Transfer), handover))
+        Ok(self.campaign(common, CampaignCause::of(Trigger::Transfer), handover))
     }
 
     /// Begins an election, unless this node cannot campaign now. `handover` is the call by which a
@@ -198,17 +198,17 @@ impl Follower {
     fn campaign(
         &mut self,
         common: &mut Common,
-        Cause { trigger, waited, retry_after }: Cause,
+        CampaignCause { trigger, waited, retry_after }: CampaignCause,
         handover: Option<(CallId, (Instance, Term))>,
     ) -> Next {
         if !common.can_campaign() {
             if common.hard.term.next().is_none() {
                 common.alarm(Alarm::TermExhausted, None);
             }
-            return Next::Wait(Wait::for_a_leader(trigger));
+            return Next::Wait(Wait::for_leader(trigger));
         }
         self.forget_leader(common, LossOfLeader::Campaign);
-        common.campaign_without_hurry();
+        common.restore_configured_timing();
         common.history.attempts += 1;
         let lost = common.history.lost.clone();
         let lost = lost.as_ref();
@@ -237,7 +237,7 @@ impl Follower {
         &mut self,
         common: &mut Common,
         leader: &Instance,
-        request: OpenRequest,
+        request: PendingRequest,
         append: &AppendEntries<'_>,
     ) {
         let has_same_timing = request.from.timing == common.identity.timing;
@@ -255,7 +255,7 @@ impl Follower {
             common.learn_committed(append.committed);
         }
         common.admit_disk();
-        let promised = promise(common, leader, append.promise);
+        let promised = grant_lease(common, leader, append.promise);
         if common.storage.has_failed() {
             let body = common.append_reply(promised);
             return common.answer(&request, Verdict::Refused(Reason::StorageError), body);
@@ -321,14 +321,14 @@ impl Follower {
         self.forget_leader(common, LossOfLeader::ConnectionLost);
         let within = common.random_slot();
         self.cancel_campaign();
-        let turn = common.next_turn(within);
-        self.campaign_earlier(common, Trigger::ConnectionLost, turn);
+        let at = common.next_campaign_time(within);
+        self.campaign_earlier(common, Trigger::ConnectionLost, at);
     }
 }
 
 /// Promises not to vote for the leader's rivals, for as long as it asked and the disk permits. A
 /// node that cannot keep a promise gives none.
-fn promise(common: &mut Common, leader: &Instance, asked: Duration) -> Duration {
+fn grant_lease(common: &mut Common, leader: &Instance, asked: Duration) -> Duration {
     if common.is_amnesiac() || common.storage.has_failed() {
         return Duration::ZERO;
     }

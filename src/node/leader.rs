@@ -26,7 +26,7 @@ use crate::promise::Lease;
 use crate::record::RecordId;
 use crate::types::{NodeId, Time};
 
-use followers::{Followers, Standing};
+use followers::{Followers, SenderStatus};
 use state::{Idleness, PendingChange, Phase, Rounds};
 
 /// What means something only to a leader.
@@ -163,7 +163,7 @@ impl Leader {
         }
         self.check_transfer_deadline(common);
         self.check_change_deadline(common);
-        let next = self.make_way(common);
+        let next = self.yield_if_needed(common);
         if let Next::Stay = next {
             self.send_due_heartbeats(common);
         }
@@ -204,7 +204,7 @@ impl Leader {
         if self.is_established() {
             return Time::NEVER;
         }
-        self.election.won_at + common.write_patience(common.timing.election_timeout_min)
+        self.election.won_at + common.write_timeout(common.timing.election_timeout_min)
     }
 }
 
@@ -255,14 +255,14 @@ impl Leader {
     /// The leader's own copy of a record is durable.
     pub(super) fn receive_persisted(&mut self, common: &mut Common) -> Next {
         self.advance_commit(common);
-        self.tell_admitted_disks(common);
+        self.notify_admitted_disks(common);
         Next::Stay
     }
 
     /// Takes every step that the answer may have made possible.
     fn proceed(&mut self, common: &mut Common) -> Next {
         self.advance_commit(common);
-        self.tell_admitted_disks(common);
+        self.notify_admitted_disks(common);
         self.replace_lost_disk(common);
         self.proceed_change(common);
         let next = self.proceed_transfer(common);
@@ -279,16 +279,16 @@ impl Leader {
         durable: Option<RecordId>,
     ) {
         let member = common.hard.record.as_ref().and_then(|r| r.member(&reply.from.node));
-        let standing = Standing {
+        let sender = SenderStatus {
             member: member.is_some(),
-            on_its_disk: member.is_some_and(|member| member.disk == reply.from.disk),
+            same_disk: member.is_some_and(|member| member.disk == reply.from.disk),
         };
-        let (heartbeats_sent_at, _) = self.rounds.newest();
+        let (round_start, _) = self.rounds.newest();
         let sent = self.rounds.sent_at(reply.id);
         let Some(follower) = self.followers.get_mut(&reply.from.node) else { return };
-        follower.awaited &= reply.id < heartbeats_sent_at;
+        follower.awaited &= reply.id < round_start;
         follower.has_same_timing = reply.from.timing == common.identity.timing;
-        if !follower.record_reply(reply, willingness, standing, common.now) {
+        if !follower.record_reply(reply, willingness, sender, common.now) {
             return;
         }
         follower.acknowledge(sent, promised, durable, &common.timing);
@@ -313,10 +313,10 @@ impl Leader {
         if durable >= common.hard.last() {
             return;
         }
-        let patience = common.timing.round_timeout() / 2;
-        let sent_lately = |(_, sent): (RequestId, Time)| common.now.since(sent) < patience;
+        let resend_after = common.timing.round_timeout() / 2;
+        let sent_recently = |(_, sent): (RequestId, Time)| common.now.since(sent) < resend_after;
         let follower = self.followers.get(node);
-        let is_coming = follower.is_none_or(|follower| follower.append.is_some_and(sent_lately));
+        let is_coming = follower.is_none_or(|follower| follower.append.is_some_and(sent_recently));
         if !is_coming && !self.has_handed_over() {
             self.send_record(common, node);
         }
@@ -389,7 +389,7 @@ impl Leader {
     /// What a member said last of its wish to lead.
     pub(super) fn willingness_of(&self, node: &NodeId) -> Option<Willingness> {
         let follower = self.followers.get(node)?;
-        (follower.heard > Time::ZERO).then_some(follower.willingness)
+        (follower.replied_at > Time::ZERO).then_some(follower.willingness)
     }
 
     /// Whether a member is in contact whose disk may not vote yet (D2).
@@ -397,7 +397,7 @@ impl Leader {
         let recent = common.now.before(common.timing.promise);
         self.phase == Phase::Leading
             && self.followers.iter().any(|follower| {
-                let in_contact = follower.heard >= recent;
+                let in_contact = follower.replied_at >= recent;
                 follower.amnesiac && in_contact && common.is_member(&follower.node)
             })
     }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::common::Common;
-use super::request::OpenRequest;
+use super::request::PendingRequest;
 use crate::event::{Alarm, EventKind, PersistCause};
 use crate::message::Identity;
 use crate::record::{Record, RecordId};
@@ -13,7 +13,7 @@ use crate::types::{ClusterHash, NodeId, Term};
 impl Common {
     /// Takes the record that the leader of the current term sent. It is never older than what a
     /// quorum holds (L2, L3). Returns whether it was new.
-    pub(super) fn accept_record(&mut self, record: &Arc<Record>, request: &OpenRequest) -> bool {
+    pub(super) fn accept_record(&mut self, record: &Arc<Record>, request: &PendingRequest) -> bool {
         let last = self.hard.last();
         if Some(record.id) < last || record.id.term > self.hard.term {
             return false;

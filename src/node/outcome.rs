@@ -14,13 +14,13 @@ impl Campaign {
         let others = self.round.answers().filter(|(voter, _)| **voter != common.config.node);
         let vote = |(voter, answer): (&NodeId, &Answer)| Vote {
             voter: voter.clone(),
-            answer: self.tell(voter, answer),
+            answer: self.voter_answer(voter, answer),
         };
         let votes = others.map(vote).collect();
         ElectionEvidence { lost: common.history.lost.clone(), votes, lost_to }
     }
 
-    fn tell(&self, voter: &NodeId, answer: &Answer) -> VoterAnswer {
+    fn voter_answer(&self, voter: &NodeId, answer: &Answer) -> VoterAnswer {
         match answer {
             _ if self.is_late(voter, answer) => VoterAnswer::Late,
             Answer::Awaited => VoterAnswer::Missing,

@@ -11,29 +11,29 @@ use std::time::Duration;
 
 use super::common::Common;
 use super::io::Persist;
-use super::request::OpenRequest;
-use super::storage::{Durable, Failure, HeldAnswer, InFlight, StartOver};
+use super::request::PendingRequest;
+use super::storage::{Durable, Failure, HeldAnswer, InFlight, ResetCause};
 use crate::event::{EventKind, PersistCause, WriteId};
 use crate::message::Reason;
 
 /// The pause before the first attempt to start over; each failed attempt doubles it.
-const PAUSE_MIN: Duration = Duration::from_millis(50);
+const RESET_BACKOFF_MIN: Duration = Duration::from_millis(50);
 /// The longest pause between two attempts.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+const RESET_BACKOFF_MAX: Duration = Duration::from_secs(5);
 
 /// What a finished write has ended beside itself.
 #[derive(Debug)]
-pub(super) struct Finished {
+pub(super) struct WriteOutcome {
     /// The storage had failed, and has started over.
-    pub(super) healed: bool,
+    pub(super) recovered: bool,
     /// The write had been in flight for too long.
     pub(super) stalled: bool,
 }
 
 impl Common {
     /// Grants the request as soon as everything that was decided so far is durable (S3, S12).
-    pub(super) fn grant_when_durable(&mut self, request: OpenRequest, promised: Duration) {
-        let needs = self.storage.write_of_changes();
+    pub(super) fn grant_when_durable(&mut self, request: PendingRequest, promised: Duration) {
+        let needs = self.storage.covering_write();
         // A node has one request of a kind open at a time, and has given up an older one.
         let older = self.storage.held.extract_if(.., |held| {
             held.request.kind == request.kind && held.request.from.node == request.from.node
@@ -76,23 +76,23 @@ impl Common {
     }
 
     /// Takes note that a write is durable. `None` for one that is not in flight.
-    pub(super) fn finish_write(&mut self, write: WriteId) -> Option<Finished> {
+    pub(super) fn finish_write(&mut self, write: WriteId) -> Option<WriteOutcome> {
         let done = self.storage.in_flight.take_if(|in_flight| in_flight.write <= write)?;
         self.storage.durable = done.contents;
         let took = self.now.since(done.since);
-        self.storage.newest_took = took;
+        self.storage.last_write_time = took;
         self.emit(EventKind::PersistEnded { write: done.write, took });
         // A write that was in flight when the disk was renewed has gone to the old one.
-        let healed = self.storage.durable.disk == self.hard.disk && self.heal_storage();
-        Some(Finished { healed, stalled: std::mem::take(&mut self.storage.stalled) })
+        let recovered = self.storage.durable.disk == self.hard.disk && self.finish_reset();
+        Some(WriteOutcome { recovered, stalled: std::mem::take(&mut self.storage.stalled) })
     }
 
     /// If the storage had to start over, it has. Returns whether it had failed.
-    fn heal_storage(&mut self) -> bool {
+    fn finish_reset(&mut self) -> bool {
         let Some(Failure { since, attempts, cause, .. }) = self.storage.failure.take() else {
             return false;
         };
-        if cause == StartOver::NewDisk {
+        if cause == ResetCause::NewDisk {
             self.refresh_identity();
             self.warn_if_not_voting();
             return false;
@@ -105,35 +105,35 @@ impl Common {
     /// attempt to start over may fail as well.
     pub(super) fn fail_write(&mut self, write: WriteId, error: String) -> bool {
         if self.storage.has_failed() {
-            self.postpone_start_over(write, error);
+            self.postpone_reset(write, error);
             return false;
         }
         let since = self.storage.in_flight.take().map_or(self.now, |in_flight| in_flight.since);
         self.storage.stalled = false;
         self.emit(EventKind::PersistFailed { write, took: self.now.since(since), error });
-        self.start_over(StartOver::WriteFailed, PAUSE_MIN);
+        self.schedule_reset(ResetCause::WriteFailed, RESET_BACKOFF_MIN);
         true
     }
 
     /// An attempt to start over failed, or a write that was in flight beside the failure.
-    fn postpone_start_over(&mut self, write: WriteId, error: String) {
+    fn postpone_reset(&mut self, write: WriteId, error: String) {
         let failed = self.storage.in_flight.take_if(|in_flight| in_flight.write == write);
         let Some(InFlight { since, .. }) = failed else { return };
         self.emit(EventKind::PersistFailed { write, took: self.now.since(since), error });
         if let Some(failure) = &mut self.storage.failure {
-            let doubled = PAUSE_MIN * (1 << failure.attempts.min(16));
-            failure.next_attempt = self.now + doubled.min(PAUSE_MAX);
+            let doubled = RESET_BACKOFF_MIN * (1 << failure.attempts.min(16));
+            failure.next_attempt = self.now + doubled.min(RESET_BACKOFF_MAX);
         }
     }
 
     /// The state has a new disk id: a file of its own takes the place of the old one.
-    pub(super) fn start_over_on_new_disk(&mut self) {
-        self.start_over(StartOver::NewDisk, Duration::ZERO);
+    pub(super) fn reset_storage_for_new_disk(&mut self) {
+        self.schedule_reset(ResetCause::NewDisk, Duration::ZERO);
     }
 
     /// Until the whole state is durable anew this node neither votes nor promises.
-    fn start_over(&mut self, cause: StartOver, pause: Duration) {
-        let next_attempt = self.now + pause;
+    fn schedule_reset(&mut self, cause: ResetCause, delay: Duration) {
+        let next_attempt = self.now + delay;
         self.storage.failure = Some(Failure { since: self.now, attempts: 0, next_attempt, cause });
         for held in std::mem::take(&mut self.storage.held) {
             self.refuse(&held.request, Reason::StorageError);
@@ -141,8 +141,8 @@ impl Common {
     }
 
     /// Asks the storage to start over, if it is time.
-    pub(super) fn start_over_if_due(&mut self) {
-        if self.now < self.storage.starts_over_at() {
+    pub(super) fn reset_storage_if_due(&mut self) {
+        if self.now < self.storage.resets_at() {
             return;
         }
         if let Some(failure) = &mut self.storage.failure {
@@ -154,7 +154,7 @@ impl Common {
     }
 
     /// Takes note of a write that has been in flight for too long. Returns whether that is news.
-    pub(super) fn notice_stall(&mut self) -> bool {
+    pub(super) fn detect_stall(&mut self) -> bool {
         let Some(InFlight { write, since, .. }) = self.storage.in_flight else { return false };
         if self.now < self.storage.stalls_at(self.config.storage_stall) {
             return false;

@@ -62,8 +62,8 @@ impl PreCandidate {
         }
         self.bootstrapping = 0;
         let timeout = common.attempt_timeout();
-        let patience = common.draw(timeout / 5, timeout * 3 / 5);
-        self.stage = Stage::Asking { until: common.now + patience };
+        let wait = common.draw(timeout / 5, timeout * 3 / 5);
+        self.stage = Stage::Asking { until: common.now + wait };
         self.campaign.start_round(common, Ballot::PreVote, term);
         let own = own_answer(common, term);
         if let Some(answer) = self.campaign.round.answer_of(&common.config.node) {
@@ -82,7 +82,8 @@ impl PreCandidate {
             if reply.verdict == Verdict::Refused(Reason::NotAMember) {
                 common.alarm(Alarm::NotAMember, Some(common.config.node.clone()));
             }
-            let first = common.hard.record.as_ref().filter(|it| it.id == RecordId::default());
+            let first =
+                common.hard.record.as_ref().filter(|record| record.id == RecordId::default());
             if reply.verdict == Verdict::Refused(Reason::Amnesiac)
                 && first.is_some_and(|first| first.has_voter(&reply.from.node, reply.from.disk))
             {
@@ -199,7 +200,7 @@ impl PreCandidate {
         // It campaigns no more, until a leader tells it otherwise, and the others elect without it.
         if common.voters() - self.excluded_by() < common.quorum() {
             let _ = self.end(common, outcome, None);
-            return Next::Wait(Wait::for_a_leader(Trigger::Startup));
+            return Next::Wait(Wait::for_leader(Trigger::Startup));
         }
         let retry_at = self.campaign.retry_at(common).max(self.may_be_removed_until(common));
         self.end(common, outcome, Some(retry_at))

@@ -7,9 +7,9 @@ use super::claims::Claims;
 use super::follower::AppendEntries;
 use super::io::Input;
 use super::next::Next;
-use super::request::OpenRequest;
+use super::request::PendingRequest;
 use super::role::Role;
-use super::starts::Outlived;
+use super::starts::NewerStartAction;
 use crate::event::{
     Alarm, CallId, Counted, EventKind, LeadershipEnd, LossOfLeader, Outcome, StopCause, Trigger,
     WriteId,
@@ -28,7 +28,7 @@ impl Node {
         context: TraceContext,
         peer: Option<&NodeId>,
     ) {
-        let mut open = OpenRequest::new(call, request, self.common.now);
+        let mut open = PendingRequest::new(call, request, self.common.now);
         open.announced = self.common.announce_request(call, request, context);
         if let Err((reason, alarm)) = self.admit_request(request, peer) {
             if let Some(alarm) = alarm {
@@ -39,15 +39,15 @@ impl Node {
         }
         self.common.remember_start(&request.from);
         if let Some(newer_start) = &request.newer_start {
-            self.common.question_newer_start(&request.from.node, newer_start);
+            self.common.verify_newer_start(&request.from.node, newer_start);
         }
         match request.body {
             // The asker would take the usual answer for consent to bootstrap.
-            RequestBody::PreVote { last: None } if self.bootstrap.is_held(&self.common) => {
+            RequestBody::PreVote { last: None } if self.bootstrap.lacks_consent(&self.common) => {
                 self.common.refuse(&open, Reason::Unverified);
             }
             RequestBody::PreVote { last } => {
-                self.bootstrap.ask_back(&mut self.common, &request.from);
+                self.bootstrap.probe_back(&mut self.common, &request.from);
                 self.receive_pre_vote(&open, last);
             }
             RequestBody::RequestVote { last, ref transfer } => {
@@ -74,14 +74,14 @@ impl Node {
     /// A stopped node still answers, so that nobody waits for it.
     pub(super) fn refuse_when_stopped(&mut self, input: &Input) {
         if let Input::Request { call, request, peer, .. } = input {
-            let mut open = OpenRequest::new(*call, request, self.common.now);
+            let mut open = PendingRequest::new(*call, request, self.common.now);
             open.from_member = self.common.is_from_member(request, peer.as_ref());
             self.common.refuse(&open, Reason::Stopping);
         }
     }
 
     /// Paper §5.2: a leader of the current term or a later one is followed, whatever this node was.
-    fn receive_append_entries(&mut self, request: OpenRequest, append: &AppendEntries<'_>) {
+    fn receive_append_entries(&mut self, request: PendingRequest, append: &AppendEntries<'_>) {
         let leader = request.sender();
         if let Err(reason) = self.check_leader(&leader, request.term) {
             let body = self.common.append_reply(Duration::ZERO);
@@ -127,7 +127,7 @@ impl Node {
     }
 
     /// Dissertation §3.10: the leader hands over to this node.
-    fn receive_timeout_now(&mut self, request: &OpenRequest) {
+    fn receive_timeout_now(&mut self, request: &PendingRequest) {
         let campaign = match &mut self.role {
             Role::Follower(follower) => follower.receive_timeout_now(&mut self.common, request),
             _ => Err(Reason::NotLeader),
@@ -142,7 +142,7 @@ impl Node {
     }
 
     /// A leader has resigned: the promise to it in that term is over (E4), and no other.
-    fn receive_resign(&mut self, request: &OpenRequest) {
+    fn receive_resign(&mut self, request: &PendingRequest) {
         let (common, leader, term) = (&mut self.common, request.sender(), request.term);
         common.promises.release(&leader, term);
         common.emit(EventKind::LeaderResigned { leader: leader.node.clone(), resigned_term: term });
@@ -152,9 +152,9 @@ impl Node {
             follower.forget_leader(common, LossOfLeader::Resigned);
         }
         if common.leader.is_none() && term >= common.hard.term {
-            let turn = common.next_turn(common.timing.round_timeout() / 2);
+            let at = common.next_campaign_time(common.timing.round_timeout() / 2);
             if let Role::Follower(follower) = &mut self.role {
-                follower.campaign_earlier(common, Trigger::LeaderResigned, turn);
+                follower.campaign_earlier(common, Trigger::LeaderResigned, at);
             }
         }
         common.grant(request, Duration::ZERO);
@@ -176,12 +176,12 @@ impl Node {
         if let Err(alarm) = common.admit_reply(reply) {
             return common.alarm(alarm, Some(reply.from.node.clone()));
         }
-        if common.is_outlived(&reply.from) {
+        if common.is_superseded(&reply.from) {
             return;
         }
         common.remember_start(&reply.from);
         if reply.verdict == Verdict::Refused(Reason::DuplicateNode)
-            && common.expects(&reply.from.node)
+            && common.is_known_member(&reply.from.node)
         {
             return self.receive_newer_start(reply);
         }
@@ -210,7 +210,7 @@ impl Node {
             Role::Candidate(candidate) => candidate.record_reachable(&reply.from.node),
             _ => {}
         }
-        if self.bootstrap.is_over_for(common, reply) {
+        if self.bootstrap.is_obsolete_reply(common, reply) {
             return;
         }
         if self.claims.is_answer(common, reply) {
@@ -240,7 +240,7 @@ impl Node {
             Role::Follower(follower)
                 if follower.follows(common, &reply.from.instance(), reply.term) =>
             {
-                self.claims.expect(record);
+                self.claims.trust(record);
             }
             // The leader was asked, too, and its answer counts.
             Role::Follower(_) => {}
@@ -283,13 +283,13 @@ impl Node {
     /// D1: a member says that it knows a newer start of this node's disk.
     fn receive_newer_start(&mut self, reply: &Reply) {
         match self.common.learn_newer_start(reply) {
-            Outlived::GoOn => {}
-            Outlived::StandBy => {
+            NewerStartAction::Continue => {}
+            NewerStartAction::Suspend => {
                 let next = self.role.give_up(&mut self.common, LeadershipEnd::Removed);
                 self.enter(next);
                 self.common.refresh_identity();
             }
-            Outlived::Stop => self.stop(StopCause::DuplicateNode),
+            NewerStartAction::Stop => self.stop(StopCause::DuplicateNode),
         }
     }
 }
@@ -299,7 +299,7 @@ impl Node {
     /// A write is durable, and releases what waited for it (S3).
     pub(super) fn receive_persisted(&mut self, write: WriteId) {
         let Some(finished) = self.common.finish_write(write) else { return };
-        if finished.healed && self.common.is_leaderless() {
+        if finished.recovered && self.common.is_leaderless() {
             let wait = self.common.election_timeout(Trigger::ElectionTimeout);
             self.enter(Next::Wait(wait));
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::common::Common;
-use super::request::OpenRequest;
+use super::request::PendingRequest;
 use crate::event::{Counted, EventKind, Role};
 use crate::message::{Identity, Reason, Reply, ReplyBody, RequestKind, Verdict};
 use crate::types::{ClusterHash, Term, TraceContext};
@@ -13,7 +13,7 @@ use crate::types::{ClusterHash, Term, TraceContext};
 impl Common {
     /// Grants what was asked. `promised` is how long this node follows the sender; only
     /// AppendEntries asks for that.
-    pub(super) fn grant(&mut self, request: &OpenRequest, promised: Duration) {
+    pub(super) fn grant(&mut self, request: &PendingRequest, promised: Duration) {
         let body = match request.kind {
             RequestKind::PreVote | RequestKind::RequestVote => {
                 // E2: what this voter still owes to others delays the new leader's lease.
@@ -27,7 +27,7 @@ impl Common {
         self.answer(request, Verdict::Granted, body);
     }
 
-    pub(super) fn refuse(&mut self, request: &OpenRequest, reason: Reason) {
+    pub(super) fn refuse(&mut self, request: &PendingRequest, reason: Reason) {
         self.answer(request, Verdict::Refused(reason), ReplyBody::None);
     }
 
@@ -39,7 +39,7 @@ impl Common {
     }
 
     /// Every answer leaves here.
-    pub(super) fn answer(&mut self, request: &OpenRequest, verdict: Verdict, body: ReplyBody) {
+    pub(super) fn answer(&mut self, request: &PendingRequest, verdict: Verdict, body: ReplyBody) {
         // A granted pre-vote echoes the requested term: the voter's own has not changed (S9).
         let echoes = request.kind == RequestKind::PreVote && verdict.is_granted();
         let term = if echoes { request.term } else { self.hard.term };
@@ -76,14 +76,14 @@ impl Common {
     }
 
     /// Heartbeats are too many for an event each; a refused one is worth one.
-    fn announces_answer(&self, request: &OpenRequest, verdict: &Verdict) -> bool {
+    fn announces_answer(&self, request: &PendingRequest, verdict: &Verdict) -> bool {
         let refused_heartbeat = request.kind == RequestKind::AppendEntries && !verdict.is_granted();
         request.announced || (refused_heartbeat && self.role != Role::Stopped)
     }
 
     /// S13: a stranger learns nothing that it did not say itself. With the cluster's hash and
     /// timing it could speak as if it were a member.
-    fn identity_for(&self, request: &OpenRequest) -> Arc<Identity> {
+    fn identity_for(&self, request: &PendingRequest) -> Arc<Identity> {
         let own = &self.identity;
         // A node without a record has no hash to hide, and must not look like another cluster.
         let knows_hash =

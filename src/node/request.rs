@@ -8,7 +8,7 @@ use crate::types::{Term, Time};
 
 /// A request that is not answered yet.
 #[derive(Debug, Clone)]
-pub(super) struct OpenRequest {
+pub(super) struct PendingRequest {
     pub(super) call: CallId,
     pub(super) id: RequestId,
     pub(super) from: Arc<Identity>,
@@ -21,9 +21,9 @@ pub(super) struct OpenRequest {
     pub(super) from_member: bool,
 }
 
-impl OpenRequest {
-    pub(super) fn new(call: CallId, request: &Request, received: Time) -> OpenRequest {
-        OpenRequest {
+impl PendingRequest {
+    pub(super) fn new(call: CallId, request: &Request, received: Time) -> PendingRequest {
+        PendingRequest {
             call,
             id: request.id,
             from: request.from.clone(),

@@ -16,11 +16,11 @@ use crate::types::{DiskId, Incarnation, NodeId};
 
 /// What a node has to do that learned of a newer start of its disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Outlived {
+pub(super) enum NewerStartAction {
     /// Nothing: it knew, or its store has no disk to lose.
-    GoOn,
+    Continue,
     /// Neither vote nor lead, until it has a new disk id.
-    StandBy,
+    Suspend,
     /// Stop: the newer start is alive.
     Stop,
 }
@@ -28,7 +28,7 @@ pub(super) enum Outlived {
 impl Common {
     /// Whether the sender speaks for an earlier start of its disk. It is remembered, so that it is
     /// told.
-    pub(super) fn is_outlived(&mut self, from: &Identity) -> bool {
+    pub(super) fn is_superseded(&mut self, from: &Identity) -> bool {
         let Some(peer) = self.peers.iter_mut().find(|peer| peer.newest.node == from.node) else {
             return false;
         };
@@ -43,14 +43,14 @@ impl Common {
             return false;
         }
         let now = self.now;
-        let fresh = EarlierStart { instance, both_alive: false, first_heard: now, last_heard: now };
+        let fresh = EarlierStart { instance, both_alive: false, first_seen: now, last_seen: now };
         let earlier = match &mut peer.earlier {
             Some(earlier) if earlier.instance == fresh.instance => earlier,
             other => other.insert(fresh),
         };
-        earlier.last_heard = now;
+        earlier.last_seen = now;
         // A single message may have been on its way since before the restart.
-        if now.since(earlier.first_heard) >= self.timing.heartbeat / 2 {
+        if now.since(earlier.first_seen) >= self.timing.heartbeat / 2 {
             self.alarm(Alarm::Outlived, Some(from.node.clone()));
         }
         true
@@ -59,7 +59,7 @@ impl Common {
     /// Remembers the newest start of a peer. A disk that the record names gives way to no other.
     /// Nothing is remembered of strangers, so that they cost no memory.
     pub(super) fn remember_start(&mut self, from: &Identity) {
-        if !self.expects(&from.node) {
+        if !self.is_known_member(&from.node) {
             return;
         }
         let record = self.hard.record.as_ref();
@@ -89,48 +89,50 @@ impl Common {
             let earlier = peer.earlier.as_ref()?;
             (peer.newest.node == *node).then_some((&peer.newest, earlier))
         })?;
-        let lately = self.now.before(self.timing.election_timeout_max * 4);
-        let told = NewerStart { by: newest.clone(), twin: earlier.both_alive };
-        (earlier.last_heard >= lately).then(|| Box::new(told))
+        let cutoff = self.now.before(self.timing.election_timeout_max * 4);
+        let newer_start = NewerStart { by: newest.clone(), twin: earlier.both_alive };
+        (earlier.last_seen >= cutoff).then(|| Box::new(newer_start))
     }
 
     /// A request says that a newer start of this disk is known: its sender is asked, at most once
     /// an interval.
-    pub(super) fn question_newer_start(&mut self, from: &NodeId, newer_start: &NewerStart) {
-        let due = self.now >= self.newer_start.next_question;
+    pub(super) fn verify_newer_start(&mut self, from: &NodeId, newer_start: &NewerStart) {
+        let due = self.now >= self.newer_start.next_probe;
         if self.role != Role::Follower || !due || !newer_start.by.outlives(&self.instance()) {
             return;
         }
-        self.newer_start.next_question = self.now + self.probe_interval();
+        self.newer_start.next_probe = self.now + self.probe_interval();
         if let Some(term) = self.hard.term.next() {
             self.send(from.clone(), term, RequestBody::PreVote { last: None });
         }
     }
 
     /// A member answers that it knows a newer start of this disk.
-    pub(super) fn learn_newer_start(&mut self, reply: &Reply) -> Outlived {
+    pub(super) fn learn_newer_start(&mut self, reply: &Reply) -> NewerStartAction {
         let newer = match &reply.newer_start {
-            Some(start) if !start.by.outlives(&self.instance()) => return Outlived::GoOn,
+            Some(start) if !start.by.outlives(&self.instance()) => {
+                return NewerStartAction::Continue;
+            }
             Some(start) if !start.twin => start.by.incarnation,
             // Both are alive, and this is the earlier one. A member of an earlier release says no
             // more than that it refuses.
             _ => {
                 self.alarm(Alarm::DuplicateNode, Some(self.config.node.clone()));
-                return Outlived::Stop;
+                return NewerStartAction::Stop;
             }
         };
         if self.newer_start.known_since.is_some() {
-            return Outlived::GoOn;
+            return NewerStartAction::Continue;
         }
         self.alarm(Alarm::Outlived, Some(self.config.node.clone()));
         if self.config.volatile {
             // Without a disk, starts are counted by a clock, and that was set back.
             self.hard.incarnation = Incarnation(newer.0.saturating_add(1));
             self.refresh_identity();
-            return Outlived::GoOn;
+            return NewerStartAction::Continue;
         }
         self.newer_start.known_since = Some(self.now);
-        Outlived::StandBy
+        NewerStartAction::Suspend
     }
 
     /// Goes on under a new disk id. That needs a leader that can name it, and the newer start must
@@ -148,6 +150,6 @@ impl Common {
         self.hard.promise_max = longest;
         self.promises.quarantine_again(self.now, longest);
         self.newer_start.known_since = None;
-        self.start_over_on_new_disk();
+        self.reset_storage_for_new_disk();
     }
 }

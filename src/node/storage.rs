@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::request::OpenRequest;
+use super::request::PendingRequest;
 use crate::event::{CallId, PersistCause, WriteId};
 use crate::record::{HardState, RecordId};
 use crate::types::{DiskId, NodeId, Term, Time};
@@ -26,7 +26,7 @@ pub(super) struct Storage {
     pub(super) started: WriteId,
     pub(super) in_flight: Option<InFlight>,
     /// How long the newest finished write took.
-    pub(super) newest_took: Duration,
+    pub(super) last_write_time: Duration,
     /// The write in flight takes too long.
     pub(super) stalled: bool,
     /// What has changed since the newest write was started.
@@ -45,7 +45,7 @@ pub(super) struct InFlight {
 /// A granted vote or an accepted record. It may not be acknowledged before it is durable (S3, L5).
 #[derive(Debug)]
 pub(super) struct HeldAnswer {
-    pub(super) request: OpenRequest,
+    pub(super) request: PendingRequest,
     pub(super) promised: Duration,
     pub(super) needs: WriteId,
 }
@@ -56,11 +56,11 @@ pub(super) struct Failure {
     pub(super) since: Time,
     pub(super) attempts: u32,
     pub(super) next_attempt: Time,
-    pub(super) cause: StartOver,
+    pub(super) cause: ResetCause,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum StartOver {
+pub(super) enum ResetCause {
     WriteFailed,
     /// The state goes on under a new disk id (D1).
     NewDisk,
@@ -86,7 +86,7 @@ impl Storage {
             durable: Durable::of(hard),
             started: WriteId(0),
             in_flight: None,
-            newest_took: Duration::ZERO,
+            last_write_time: Duration::ZERO,
             stalled: false,
             changes: Vec::new(),
             held: Vec::new(),
@@ -127,7 +127,7 @@ impl Storage {
     }
 
     /// When the storage is asked next to start over.
-    pub(super) fn starts_over_at(&self) -> Time {
+    pub(super) fn resets_at(&self) -> Time {
         match &self.failure {
             Some(failure) if self.in_flight.is_none() => failure.next_attempt,
             _ => Time::NEVER,
@@ -143,7 +143,7 @@ impl Storage {
     }
 
     /// The write that will contain every change so far, or has contained it.
-    pub(super) fn write_of_changes(&self) -> WriteId {
+    pub(super) fn covering_write(&self) -> WriteId {
         WriteId(self.started.0 + u64::from(!self.changes.is_empty()))
     }
 

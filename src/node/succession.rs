@@ -24,7 +24,7 @@ impl Wait {
     }
 
     /// No campaign, until a leader has been heard again.
-    pub(super) fn for_a_leader(trigger: Trigger) -> Wait {
+    pub(super) fn for_leader(trigger: Trigger) -> Wait {
         Wait { trigger, until: Time::NEVER }
     }
 }
@@ -108,7 +108,7 @@ impl Common {
 
     /// When the leader is gone for a known reason, nobody waits for an election timeout: each node
     /// campaigns at its rank, and without a rank `within` this time.
-    pub(super) fn next_turn(&mut self, within: Duration) -> Time {
+    pub(super) fn next_campaign_time(&mut self, within: Duration) -> Time {
         let delay = match self.rank() {
             Some(rank) => self.timing.succession_slot * u32::from(rank),
             None => self.draw(Duration::ZERO, within),
@@ -136,20 +136,20 @@ impl Common {
 
     /// A random place in a queue as long as the cluster.
     pub(super) fn random_slot(&mut self) -> Duration {
-        self.draw(Duration::ZERO, self.full_queue())
+        self.draw(Duration::ZERO, self.all_slots())
     }
 
     /// How long an unwilling node lets the willing ones go first: a round timeout,
     /// and in later attempts of the same election a turn for each member.
-    pub(super) fn deference(&self) -> Duration {
+    pub(super) fn unwilling_delay(&self) -> Duration {
         match self.history.attempts {
             _ if self.wants_to_lead.is_willing() => Duration::ZERO,
             0 => self.timing.round_timeout(),
-            _ => self.full_queue(),
+            _ => self.all_slots(),
         }
     }
 
-    fn full_queue(&self) -> Duration {
+    fn all_slots(&self) -> Duration {
         self.timing.succession_slot * u32::try_from(self.voters()).unwrap_or(u32::MAX)
     }
 

@@ -17,14 +17,14 @@ impl Common {
     /// Goes by the timing of the leader that has just been heard. `told` is absent where the leader
     /// goes by what it is configured for, and knows whether this node has the same. Returns whether
     /// the timing is another one now.
-    pub(super) fn follow_timing(&mut self, has_same: bool, told: Option<&Timing>) -> bool {
-        let untold = if has_same { &self.config.timing } else { &*self.timing };
-        let leaders = told.unwrap_or(untold);
-        self.drift_ppm = self.drift_ppm.max(leaders.drift_ppm);
-        if *leaders == *self.timing {
+    pub(super) fn follow_timing(&mut self, has_same: bool, received: Option<&Timing>) -> bool {
+        let fallback = if has_same { &self.config.timing } else { &*self.timing };
+        let leader_timing = received.unwrap_or(fallback);
+        self.drift_ppm = self.drift_ppm.max(leader_timing.drift_ppm);
+        if *leader_timing == *self.timing {
             return false;
         }
-        self.timing = Arc::new(leaders.clone());
+        self.timing = Arc::new(leader_timing.clone());
         true
     }
 
@@ -45,9 +45,9 @@ impl Common {
 
     /// A campaign has at least the time that is configured: its votes wait for disks, which no
     /// heartbeat has measured.
-    pub(super) fn campaign_without_hurry(&mut self) {
+    pub(super) fn restore_configured_timing(&mut self) {
         if self.timing.heartbeat < self.config.timing.heartbeat {
-            self.lead_with_own_timing();
+            self.use_own_timing();
         }
     }
 
@@ -65,7 +65,7 @@ impl Common {
     }
 
     /// This node leads, and its own timing is that of the term.
-    pub(super) fn lead_with_own_timing(&mut self) {
+    pub(super) fn use_own_timing(&mut self) {
         self.timing = Arc::new(self.own_timing());
     }
 
@@ -73,15 +73,15 @@ impl Common {
     /// its end (E3). It is told of a longer one before that is given, and of a shorter one once
     /// nothing lasts longer.
     pub(super) fn adjust_promise_max(&mut self, asked: Duration) {
-        let (held, permitted) = (self.hard.promise_max, self.timing.promise_max);
-        let needed = if asked > held {
-            asked.min(permitted).max(held)
-        } else if permitted < held && self.promises.end() <= self.now + permitted {
+        let (stored, permitted) = (self.hard.promise_max, self.timing.promise_max);
+        let needed = if asked > stored {
+            asked.min(permitted).max(stored)
+        } else if permitted < stored && self.promises.end() <= self.now + permitted {
             permitted
         } else {
-            held
+            stored
         };
-        if needed != held {
+        if needed != stored {
             self.hard.promise_max = needed;
             self.storage.changed(PersistCause::PromiseMax);
         }

@@ -73,7 +73,7 @@ impl Node {
     /// How long the newest write took: after a slow one a node has patience with the disks of others.
     #[cfg(feature = "sim")]
     pub(crate) fn newest_write_took(&self) -> std::time::Duration {
-        self.common.storage.newest_took
+        self.common.storage.last_write_time
     }
 
     /// The newest record known to be committed. Memory only: unknown after a restart.

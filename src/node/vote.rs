@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Node;
 use super::common::Common;
-use super::request::OpenRequest;
+use super::request::PendingRequest;
 use crate::event::PersistCause;
 use crate::message::{Instance, Reason, ReplyBody, Verdict};
 use crate::record::RecordId;
@@ -108,7 +108,7 @@ impl Common {
         }
         // E2: the promise to the leader that this node follows.
         let remaining = self.promises.forbids(self.now, candidacy.candidate);
-        if remaining > Duration::ZERO && !self.is_excused(candidacy) {
+        if remaining > Duration::ZERO && !self.is_exempt(candidacy) {
             return for_now(Reason::LeaderAlive, remaining);
         }
         Ok(())
@@ -116,7 +116,7 @@ impl Common {
 
     /// Whether the promise to the leader does not forbid this vote: that leader handed over to the
     /// candidate (E4), or this node itself has found the leader gone (E2).
-    fn is_excused(&self, candidacy: &Candidacy<'_>) -> bool {
+    fn is_exempt(&self, candidacy: &Candidacy<'_>) -> bool {
         let Some(promise) = self.promises.current() else { return true };
         let handed_over = candidacy
             .transfer
@@ -145,7 +145,7 @@ impl Common {
 
 impl Node {
     /// Dissertation §9.6: answers what the vote would be.
-    pub(super) fn receive_pre_vote(&mut self, request: &OpenRequest, last: Option<RecordId>) {
+    pub(super) fn receive_pre_vote(&mut self, request: &PendingRequest, last: Option<RecordId>) {
         let candidacy = Candidacy {
             candidate: &request.sender(),
             amnesiac: request.from.amnesiac,
@@ -162,12 +162,12 @@ impl Node {
     /// Paper §5.2, §5.4.1.
     pub(super) fn receive_request_vote(
         &mut self,
-        request: OpenRequest,
+        request: PendingRequest,
         last: Option<RecordId>,
         transfer: Option<(Instance, Term)>,
     ) {
         // E4: the exemption holds for one campaign, in the very next term.
-        let transfer = transfer.filter(|(_, its_term)| its_term.next() == Some(request.term));
+        let transfer = transfer.filter(|(_, leader_term)| leader_term.next() == Some(request.term));
         let candidate = request.sender();
         let candidacy = Candidacy {
             candidate: &candidate,
@@ -194,13 +194,13 @@ impl Node {
 
     fn grant_vote(
         &mut self,
-        request: OpenRequest,
+        request: PendingRequest,
         candidate: Instance,
         transfer: Option<(Instance, Term)>,
     ) {
         let common = &mut self.common;
-        if let Some((leader, its_term)) = transfer {
-            common.promises.release(&leader, its_term);
+        if let Some((leader, leader_term)) = transfer {
+            common.promises.release(&leader, leader_term);
         }
         // S5: a repeated request gets the same vote.
         if common.hard.voted_for.is_none() {
@@ -220,7 +220,7 @@ impl Node {
 
     /// Refuses, and says what the candidate can use: how long the reason lasts, a newer record, or
     /// the leader that this node knows.
-    fn refuse_vote(&mut self, request: &OpenRequest, refusal: &Refusal) {
+    fn refuse_vote(&mut self, request: &PendingRequest, refusal: &Refusal) {
         let record = match refusal.reason {
             // A1: the candidate learns the record before it leads.
             Reason::RecordBehind => self.common.hard.record.clone(),

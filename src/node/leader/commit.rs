@@ -124,7 +124,7 @@ impl Leader {
         let recent = common.now.before(common.timing.promise);
         let being_admitted = self.followers.iter().any(|follower| {
             let waits = follower.amnesiac && follower.new_disk.is_none();
-            follower.voter && waits && follower.heard >= recent
+            follower.voter && waits && follower.replied_at >= recent
         });
         if being_admitted {
             return;
@@ -159,7 +159,7 @@ impl Leader {
     /// A new disk hears at once that the record which names it is committed, and votes from then
     /// on. If the leader died before its next heartbeat, nobody else could tell the disk, and a
     /// quorum might be missing for good.
-    pub(super) fn tell_admitted_disks(&mut self, common: &mut Common) {
+    pub(super) fn notify_admitted_disks(&mut self, common: &mut Common) {
         let last = common.hard.last();
         if last.is_none() || self.committed != last || self.has_handed_over() {
             return;

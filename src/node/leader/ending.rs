@@ -44,13 +44,14 @@ impl Leader {
         let (last, now) = (common.hard.last(), common.now);
         let mut reachable = wanted().filter(|follower| follower.is_reachable(now));
         let first = reachable.clone().next();
-        let eager = reachable.find(|follower| follower.is_eager());
+        let willing = reachable.find(|follower| follower.is_willing_and_admitted());
         let ready = match to {
             Some(to) => self.followers.get(to).filter(|follower| follower.is_ready(last, now)),
             None => self.followers.successor(last, now),
         };
-        let ready = ready.filter(|follower| eager.is_none() || follower.is_eager());
-        let successor = ready.or(eager).or(first).ok_or(TransferRefused::NoSuccessor)?;
+        let ready =
+            ready.filter(|follower| willing.is_none() || follower.is_willing_and_admitted());
+        let successor = ready.or(willing).or(first).ok_or(TransferRefused::NoSuccessor)?;
         Ok(successor.node.clone())
     }
 

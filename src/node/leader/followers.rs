@@ -23,7 +23,7 @@ pub(crate) struct Progress {
     /// When the newest heartbeat was sent that it answered.
     contact: Time,
     /// When it last answered anything at all.
-    pub(super) heard: Time,
+    pub(super) replied_at: Time,
     /// The newest heartbeat is to be repeated: its answer is missing, and it was there lately.
     pub(super) awaited: bool,
     newest_reply: RequestId,
@@ -48,11 +48,11 @@ pub(crate) struct Progress {
 
 /// How a reply's sender stands in the newest record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Standing {
+pub(super) struct SenderStatus {
     /// The record names the node.
     pub(super) member: bool,
     /// The record names the node on the disk from which it answers.
-    pub(super) on_its_disk: bool,
+    pub(super) same_disk: bool,
 }
 
 impl Progress {
@@ -63,7 +63,7 @@ impl Progress {
             place,
             promised_until: Time::ZERO,
             contact: Time::ZERO,
-            heard: Time::ZERO,
+            replied_at: Time::ZERO,
             awaited: false,
             newest_reply: RequestId(0),
             durable: None,
@@ -88,21 +88,21 @@ impl Progress {
         &mut self,
         reply: &Reply,
         willingness: Willingness,
-        standing: Standing,
+        sender: SenderStatus,
         now: Time,
     ) -> bool {
         let from = &reply.from;
-        self.heard = now;
+        self.replied_at = now;
         // Replies may overtake each other.
         if reply.id > self.newest_reply {
             self.newest_reply = reply.id;
             self.record_willingness(willingness, now);
             self.priority = from.priority;
             self.amnesiac = from.amnesiac;
-            let is_new = !standing.on_its_disk && (from.amnesiac || !standing.member);
+            let is_new = !sender.same_disk && (from.amnesiac || !sender.member);
             self.new_disk = is_new.then_some(from.disk);
         }
-        standing.on_its_disk && !from.amnesiac && reply.verdict.is_granted()
+        sender.same_disk && !from.amnesiac && reply.verdict.is_granted()
     }
 
     fn record_willingness(&mut self, willingness: Willingness, now: Time) {
@@ -189,9 +189,14 @@ impl Followers {
     }
 
     /// Follows the members of a new record; `guest` is a node that is about to become one.
-    pub(super) fn follow_members(&mut self, record: &Record, me: &NodeId, guest: Option<&NodeId>) {
+    pub(super) fn follow_members(
+        &mut self,
+        record: &Record,
+        me: &NodeId,
+        joining: Option<&NodeId>,
+    ) {
         self.0.retain(|progress| {
-            record.member(&progress.node).is_some() || guest == Some(&progress.node)
+            record.member(&progress.node).is_some() || joining == Some(&progress.node)
         });
         for member in record.members.iter().filter(|member| member.node != *me) {
             match self.get_mut(&member.node) {
@@ -314,7 +319,7 @@ impl Progress {
     }
 
     /// Whether it wants to lead, and its disk counts.
-    pub(super) fn is_eager(&self) -> bool {
+    pub(super) fn is_willing_and_admitted(&self) -> bool {
         self.is_willing() && !self.amnesiac
     }
 
@@ -357,13 +362,13 @@ mod tests {
     }
 
     #[test]
-    fn the_first_in_the_list_succeeds_among_equals() {
+    fn equal_followers_are_ranked_in_list_order() {
         let ranks = ranking(&followers("abcd"));
         assert_eq!(ranks, [("b".into(), 0), ("c".into(), 1), ("d".into(), 2)]);
     }
 
     #[test]
-    fn a_node_that_wants_to_lead_succeeds_before_one_that_is_up_to_date() {
+    fn a_willing_follower_outranks_an_unwilling_up_to_date_one() {
         let mut followers = followers("abcd");
         followers.get_mut(&node("b")).expect("a follower").willingness = Willingness::Idle;
         followers.get_mut(&node("c")).expect("a follower").durable = None;
@@ -383,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_voters_of_a_membership_make_its_lease() {
+    fn only_voters_of_the_record_count_for_the_lease() {
         let mut followers = followers("abc");
         followers.get_mut(&node("c")).expect("a follower").promised_until = Time(300);
         assert_eq!(followers.promised_by_quorum(), Time(300));

@@ -28,9 +28,9 @@ impl Leader {
         }
         self.repeat_at = common.now + interval / REPEATS;
         self.rounds.begin(common.next_request, common.now);
-        let lately = common.now.before(common.timing.election_timeout_max);
+        let cutoff = common.now.before(common.timing.election_timeout_max);
         for follower in self.followers.iter_mut() {
-            follower.awaited = common.config.repeat_heartbeats && follower.heard >= lately;
+            follower.awaited = common.config.repeat_heartbeats && follower.replied_at >= cutoff;
         }
         for follower in self.followers.iter() {
             self.send_heartbeat(common, follower);

@@ -20,9 +20,9 @@ impl Leader {
         before: Willingness,
         after: Willingness,
     ) {
-        let (now, works) = (common.now, common.working.is_some());
-        let patience = patience(&common.timing);
-        self.idleness.change_willingness(now, before, after, works, patience);
+        let (now, work_running) = (common.now, common.working.is_some());
+        let idle_delay = idle_delay(&common.timing);
+        self.idleness.change_willingness(now, before, after, work_running, idle_delay);
     }
 
     /// User work begins, if this leader is established and has not revoked its guard.
@@ -43,7 +43,7 @@ impl Leader {
     ///
     /// Both must have been so for a while, so that two nodes never hand leadership to
     /// and fro.
-    pub(crate) fn make_way(&mut self, common: &mut Common) -> Next {
+    pub(crate) fn yield_if_needed(&mut self, common: &mut Common) -> Next {
         if !self.is_established() || self.phase != Phase::Leading {
             return Next::Stay;
         }
@@ -51,8 +51,9 @@ impl Leader {
         let is_useful = match willingness {
             Willingness::Willing | Willingness::WorkFailed => true,
             Willingness::StorageStalled => {
-                let sound = self.followers.iter().any(|f| f.is_reachable(now) && !f.amnesiac);
-                if sound {
+                let has_successor =
+                    self.followers.iter().any(|f| f.is_reachable(now) && !f.amnesiac);
+                if has_successor {
                     return self.revoke(common, Revocation::StorageStalled);
                 }
                 true
@@ -64,9 +65,9 @@ impl Leader {
             | Willingness::Drained
             | Willingness::Witness => common.working == Some(common.hard.term),
         };
-        let patience = patience(&common.timing);
-        let useless_since = self.idleness.since.max(self.lease.committed_at);
-        if is_useful || now.since(useless_since) < patience {
+        let idle_delay = idle_delay(&common.timing);
+        let idle_since = self.idleness.since.max(self.lease.committed_at);
+        if is_useful || now.since(idle_since) < idle_delay {
             return Next::Stay;
         }
         let successor = self.can_transfer(common, None).ok();
@@ -75,8 +76,8 @@ impl Leader {
             .and_then(|to| self.followers.get(to))
             .map_or(Time::NEVER, |follower| follower.willing_since);
         if willing_since == Time::NEVER {
-            self.announce_idle(common, willingness, useless_since);
-        } else if willing_since + patience <= now {
+            self.announce_idle(common, willingness, idle_since);
+        } else if willing_since + idle_delay <= now {
             let cause = match willingness {
                 Willingness::Unfit => TransferCause::Unfit,
                 _ => TransferCause::Idle,
@@ -95,6 +96,6 @@ impl Leader {
 }
 
 /// How long a change of willingness must last until it counts. Members report theirs with heartbeats.
-fn patience(timing: &Timing) -> Duration {
+fn idle_delay(timing: &Timing) -> Duration {
     timing.round_timeout().max(timing.heartbeat * 3).min(timing.election_timeout_min)
 }

@@ -19,7 +19,7 @@ use crate::types::{NodeId, TraceContext};
 use std::time::Duration;
 
 /// How many election timeouts a newcomer may take until it votes.
-const PATIENCE: u32 = 10;
+const ADD_TIMEOUT_FACTOR: u32 = 10;
 
 impl Leader {
     pub(crate) fn can_change(
@@ -67,11 +67,11 @@ impl Leader {
         if self.can_change(common, change, node).is_err() {
             return;
         }
-        let patience = match change {
-            Change::Add => common.config.timing.election_timeout_max * PATIENCE,
+        let timeout = match change {
+            Change::Add => common.config.timing.election_timeout_max * ADD_TIMEOUT_FACTOR,
             Change::Remove => common.config.timing.election_timeout_max,
         };
-        let (since, deadline) = (common.now, common.now + patience);
+        let (since, deadline) = (common.now, common.now + timeout);
         common.emit(EventKind::ChangeStarted { change, node: node.clone() });
         self.change = Some(PendingChange { change, node: node.clone(), since, deadline });
         if change == Change::Add && self.followers.get(node).is_none() {

@@ -84,14 +84,14 @@ impl Idleness {
         now: Time,
         before: Willingness,
         after: Willingness,
-        works: bool,
-        patience: Duration,
+        work_running: bool,
+        idle_delay: Duration,
     ) {
         let was_willing = before.is_willing();
         let is_willing = after.is_willing();
         if is_willing {
             self.wanted_since = now;
-        } else if works || (was_willing && now.since(self.wanted_since) >= patience) {
+        } else if work_running || (was_willing && now.since(self.wanted_since) >= idle_delay) {
             self.since = now;
         }
         self.announced &= !was_willing && !is_willing;
@@ -99,26 +99,26 @@ impl Idleness {
 }
 
 /// A reply to a round that is older than this many extends no lease.
-const ROUNDS: usize = 16;
+const ROUNDS_KEPT: usize = 16;
 
 /// When the last rounds of heartbeats were sent. A request between two rounds counts as sent with
 /// the earlier one, which can only shorten the lease.
 #[derive(Debug)]
 pub(crate) struct Rounds {
     /// The first request of each round.
-    sent: [(RequestId, Time); ROUNDS],
+    sent: [(RequestId, Time); ROUNDS_KEPT],
     newest: usize,
 }
 
 impl Rounds {
     pub(super) fn beginning_with(first: RequestId, now: Time) -> Rounds {
-        let mut rounds = Rounds { sent: [(RequestId(0), Time::ZERO); ROUNDS], newest: 0 };
+        let mut rounds = Rounds { sent: [(RequestId(0), Time::ZERO); ROUNDS_KEPT], newest: 0 };
         rounds.begin(first, now);
         rounds
     }
 
     pub(super) fn begin(&mut self, first: RequestId, now: Time) {
-        self.newest = (self.newest + 1) % ROUNDS;
+        self.newest = (self.newest + 1) % ROUNDS_KEPT;
         self.sent[self.newest] = (first, now);
     }
 
@@ -154,7 +154,7 @@ mod tests {
     #[test]
     fn old_rounds_are_forgotten() {
         let mut rounds = Rounds::beginning_with(RequestId(1), Time(1));
-        for at in 2..=ROUNDS as u64 + 1 {
+        for at in 2..=ROUNDS_KEPT as u64 + 1 {
             rounds.begin(RequestId(at), Time(at));
         }
         assert_eq!(rounds.sent_at(RequestId(1)), None);
