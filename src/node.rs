@@ -2,7 +2,8 @@
 //! randomness are arguments.
 //!
 //! A [`Node`] consists of a role and the state that all roles share. A role owns its data, handles
-//! its inputs, and returns the next transition. Only `Node::enter` changes the role.
+//! its inputs, and returns the next transition. Only `Node::enter` changes the role. Ids such as E3
+//! and S11 name the rules in `src/properties.md`. A `promise` is a lease grant.
 //!
 //! | to read about | look into |
 //! |---|---|
@@ -90,7 +91,7 @@ impl Node {
         Node::with_bootstrap(Bootstrap::new(), config, state, seed, now, out)
     }
 
-    /// Like [`Node::new`], but it takes no part in a bootstrap before [`Node::set_consent`].
+    /// Like [`Node::new`], but the node does not bootstrap before [`Node::set_consent`].
     pub(crate) fn held(
         config: Config,
         state: HardState,
@@ -163,9 +164,9 @@ impl Node {
     }
 }
 
-/// What happens in which role.
+/// Dispatch of inputs.
 impl Node {
-    /// E6: a leader whose lease has ended leads no longer, whatever the input is.
+    /// E6: a leader whose lease has ended steps down before it handles any input.
     fn check_quorum(&mut self, input: &Input) {
         let cause = match input {
             Input::Paused(duration) => {
@@ -180,7 +181,7 @@ impl Node {
         }
     }
 
-    /// An input is large, and is read where it lies.
+    /// Passes the input to its handler, by reference because `Input` is large.
     fn handle(&mut self, input: &Input) {
         let common = &mut self.common;
         let next = match (&mut self.role, input) {
@@ -239,20 +240,20 @@ impl Node {
                 return leader.change_pace(common, *heartbeat);
             }
 
-            // An order for another role, and a pause that has been told already.
+            // A command for another role, or a pause that `check_quorum` has already reported.
             _ => return,
         };
         self.enter(next);
     }
 
-    /// Every deadline that may have come.
+    /// Handles every deadline that has passed.
     fn tick(&mut self) {
         if self.common.now >= self.common.handover_deadline() {
             self.fail_transfer();
         }
         self.common.reset_storage_if_due();
         if self.common.detect_stall() {
-            // A node that cannot write cannot make its own vote durable, nor its records.
+            // A stalled disk can persist neither this node's vote nor its records.
             let next = match &mut self.role {
                 Role::Leader(leader) => leader.yield_if_needed(&mut self.common),
                 Role::Follower(_) => Next::Stay,
@@ -266,9 +267,9 @@ impl Node {
     }
 }
 
-/// How roles follow each other.
+/// Role transitions.
 impl Node {
-    /// The one place where the role changes. Hardly any step changes it.
+    /// Applies a transition. Most steps have none, so that check is inlined.
     #[inline]
     fn enter(&mut self, next: Next) {
         if !matches!(next, Next::Stay) {
@@ -276,7 +277,7 @@ impl Node {
         }
     }
 
-    /// Goes on until a role stays: a cluster of one wins its pre-vote in the step that began it.
+    /// Applies transitions until the role is stable: a cluster of one wins its pre-vote at once.
     #[cold]
     fn change_role(&mut self, mut next: Next) {
         loop {
@@ -310,15 +311,15 @@ impl Node {
         }
     }
 
-    /// Paper §5.1: another node has reached this term. This one becomes a follower in it.
+    /// Paper §5.1: becomes a follower in a later term that another node has reached.
     fn enter_term(&mut self, term: Term) {
         let next = self.role.leave_term(&mut self.common);
         self.enter(next);
         self.common.advance_term(term);
     }
 
-    /// The leader has ended its leadership. It says so as soon as no work of its runs: then the
-    /// followers are released from their promises (E5).
+    /// Turns the leader into a follower. `Resign` releases the followers' lease grants, so it is
+    /// sent only once no work runs (E5).
     fn step_down(&mut self) {
         let common = &mut self.common;
         let last_contact = match &self.role {
@@ -360,7 +361,7 @@ impl Node {
         }
     }
 
-    /// Whether that request told a successor to take over, and nobody leads yet.
+    /// Whether `id` is the `TimeoutNow` of a handover that still waits for the successor.
     fn awaits_successor(&self, id: RequestId) -> bool {
         let handover = self.common.handover.as_ref();
         matches!(&self.role, Role::Leader(leader) if leader.has_handed_over())
@@ -368,11 +369,11 @@ impl Node {
     }
 }
 
-/// What the user does.
+/// Commands from the application.
 impl Node {
-    /// Makes a leader whose work has failed hand over to this member, if it is ready, instead of
-    /// resigning. If that is the leader itself, it resigns and campaigns at once. It holds for the
-    /// current leadership.
+    /// Sets the member to which this leader hands over if its work fails and that member is ready;
+    /// otherwise it resigns. If the member is the leader itself, it resigns and campaigns at once.
+    /// The setting lasts for the current leadership.
     pub(crate) fn set_successor_after_failure(&mut self, successor: Option<NodeId>) {
         if let Role::Leader(leader) = &mut self.role {
             leader.successor_after_failure = successor;
@@ -390,19 +391,18 @@ impl Node {
         self.common.emit(EventKind::WillingnessChanged { willingness, why });
     }
 
-    /// The user's work has ended, under this leadership or under a former one.
+    /// Handles the end of the user's work, which may belong to a former leadership.
     fn end_work(&mut self) {
         let common = &mut self.common;
         let Some(work_term) = common.working.take() else { return };
         common.emit(EventKind::WorkEnded { work_term });
         let is_former = !common.leads(work_term);
         if is_former {
-            // E5: the guard was revoked when that leadership ended, and now its work has ended,
-            // too.
+            // E5: the guard was revoked with that leadership, and now the work has ended too.
             common.promises.end_own_lease();
             common.send_resign(work_term);
         }
-        // A leadership that is draining has waited for the work of any term.
+        // A draining leader waits for the work of any term.
         if let Role::Leader(leader) = &mut self.role {
             let next = leader.finish_drain(common);
             self.enter(next);
@@ -412,7 +412,7 @@ impl Node {
         }
     }
 
-    /// What kept a follower from campaigning is over.
+    /// Lets a follower campaign again after its `Common::obstacle` has cleared.
     fn campaign_after_obstacle(&mut self) {
         if let Role::Follower(follower) = &mut self.role {
             follower.campaign_after_obstacle(&mut self.common);
@@ -429,8 +429,7 @@ impl Node {
         self.enter(next);
     }
 
-    /// A node that was told to shut down stops once nothing holds it: no leadership, no work, no
-    /// hand-over, no answer that waits for the disk.
+    /// Completes a requested shutdown once no leadership, work, handover or write is pending.
     fn finish_shutdown(&mut self) {
         let common = &self.common;
         let busy = common.working.is_some() || common.handover.is_some();
@@ -440,9 +439,9 @@ impl Node {
         }
     }
 
-    /// Stops for good.
+    /// Stops the node permanently.
     fn stop(&mut self, cause: StopCause) {
-        // Nobody waits for the successor any more.
+        // A stopped node cannot wait for the outcome of a handover.
         self.fail_transfer();
         let next = self.role.give_up(&mut self.common, LeadershipEnd::Shutdown);
         self.enter(next);

@@ -1,8 +1,8 @@
-//! Leader leases (dissertation §6.4.1): what a follower promises, and what a leader may claim from
-//! it. Clocks in, facts out.
+//! Leader leases (dissertation §6.4.1). A [`Promise`] is a *lease grant*: a voter's agreement to
+//! elect no other leader for a limited time. A quorum of grants makes a leader's [`Lease`].
 //!
-//! A follower remembers every promise until its time is over. A new leader, a resignation or a
-//! restart ends no promise to another leader.
+//! A grant binds the follower until it expires. A new leader, another leader's resignation or a
+//! restart does not end it. This module reads no clock: times are arguments.
 
 use std::time::Duration;
 
@@ -10,55 +10,55 @@ use crate::config::Timing;
 use crate::message::Instance;
 use crate::types::{Term, Time};
 
-/// A promise to the leader that this node follows: not to vote for another before `until`.
+/// A lease grant to the current leader: the node votes for no other candidate before `until`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Promise {
     /// The leader: one start of a node on one disk.
     pub to: Instance,
-    /// Its term.
+    /// The leader's term.
     pub term: Term,
-    /// The end, on this node's clock.
+    /// The end of the grant, on this node's clock.
     pub until: Time,
 }
 
-/// Every promise that binds one node.
+/// All lease grants that bind one node, and its restart quarantine.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Promises {
     current: Option<Promise>,
-    /// The latest end of all other promises that this node ever gave. Only time clears it.
+    /// The latest end of all other grants that this node gave. Only time clears it.
     others_until: Time,
     /// The end of this node's own lease, if it stepped down while work ran.
     own_lease_until: Time,
-    /// No vote at all before that: promises from before a restart are forgotten.
+    /// No vote is given before this time, since grants from before a restart are forgotten.
     quarantine_until: Time,
     /// The newest resignation.
     released: Option<(Instance, Term)>,
 }
 
 impl Promises {
-    /// After a start the node is bound by whatever it may have promised before, and votes for
-    /// nobody until that is over (E3).
+    /// Returns the state after a start. The node may have given a grant of up to `promise_max`
+    /// before, so it does not vote until that has expired (E3).
     #[must_use]
     pub fn after_start(now: Time, promise_max: Duration) -> Promises {
         let until = now + promise_max;
         Promises { others_until: until, quarantine_until: until, ..Promises::default() }
     }
 
-    /// Another start of the same disk may have given promises until now. They bind this one like
-    /// those from before a restart (D1).
+    /// Extends the quarantine to `promise_max` from `now`, because another start of the same disk
+    /// may have given grants until now (D1).
     pub fn quarantine_again(&mut self, now: Time, promise_max: Duration) {
         self.others_until = self.others_until.max(now + promise_max);
         self.quarantine_until = self.quarantine_until.max(now + promise_max);
     }
 
-    /// A cluster that has just been formed had no leader to promise anything to (E3).
+    /// Ends the quarantine after a bootstrap: a new cluster had no leader to grant a lease to (E3).
     pub fn clear_quarantine(&mut self) {
         self.others_until = Time::ZERO;
         self.quarantine_until = Time::ZERO;
     }
 
-    /// Promises `length` from `now` to this leader. A promise to another leader stays in force.
-    /// Returns false, and promises nothing, if this leader has resigned in that term.
+    /// Grants the leader a lease of `length` from `now`. A grant to another leader stays in force.
+    /// Returns false, and grants nothing, if this leader has resigned in `term`.
     #[inline]
     pub fn give(&mut self, now: Time, to: &Instance, term: Term, length: Duration) -> bool {
         if self.has_resigned(to, term) {
@@ -79,8 +79,7 @@ impl Promises {
         true
     }
 
-    /// The leader has resigned. That ends the promise to exactly this start of it in this term, and
-    /// no other (E4).
+    /// Records a resignation. It ends only the grant to this start of the leader in `term` (E4).
     pub fn release(&mut self, to: &Instance, term: Term) {
         if self.current.as_ref().is_some_and(|promise| promise.to.is(to) && promise.term == term) {
             self.current = None;
@@ -100,25 +99,25 @@ impl Promises {
             .is_some_and(|(leader, resigned_in)| leader.is(to) && *resigned_in == term)
     }
 
-    /// The connection to the leader was refused, and the user has declared that this proves its
-    /// death. A dead leader relies on no promise.
+    /// Drops the current grant, because the leader refused a connection and the user has declared
+    /// that this proves a crash. A dead leader relies on no grant.
     pub fn drop_current(&mut self) {
         self.current = None;
     }
 
-    /// This node has stepped down as leader while work runs, which may act until the lease ends.
-    /// Its own lease binds it like a promise to another (E5).
+    /// Keeps this node's own lease binding until `until`, like a grant to another leader. Call it
+    /// when stepping down while work runs, which may act until the lease ends (E5).
     pub fn keep_own_lease(&mut self, until: Time) {
         self.own_lease_until = self.own_lease_until.max(until);
     }
 
-    /// The guard is revoked and the work has ended, so that this node's own lease is over. Promises
-    /// to others are not.
+    /// Ends this node's own lease, once its guard is revoked and its work has ended. Grants to
+    /// other nodes stay in force.
     pub fn end_own_lease(&mut self) {
         self.own_lease_until = Time::ZERO;
     }
 
-    /// For how long the promise to the current leader still forbids a vote for `candidate`.
+    /// Returns how long the grant to the current leader still forbids a vote for `candidate`.
     #[must_use]
     pub fn forbids(&self, now: Time, candidate: &Instance) -> Duration {
         match &self.current {
@@ -127,20 +126,20 @@ impl Promises {
         }
     }
 
-    /// For how long this node votes for nobody after its start.
+    /// Returns the remaining restart quarantine, during which this node does not vote.
     #[must_use]
     pub fn quarantine(&self, now: Time) -> Duration {
         self.quarantine_until.since(now)
     }
 
-    /// When the quarantine ends.
+    /// Returns the end of the restart quarantine.
     #[must_use]
     pub fn quarantine_until(&self) -> Time {
         self.quarantine_until
     }
 
-    /// When all promises to others than `candidate` are over. A vote may come earlier; the elected
-    /// leader's lease may not.
+    /// Returns when all grants to nodes other than `candidate` have ended. A vote may be given
+    /// earlier, but the elected leader's lease may not begin earlier.
     #[must_use]
     pub fn others_until(&self, candidate: &Instance) -> Time {
         let current = match &self.current {
@@ -150,43 +149,43 @@ impl Promises {
         self.others_until.max(self.own_lease_until).max(current)
     }
 
-    /// Whether a promise to this leader would overlap no promise to another, and no quarantine.
+    /// Whether a grant to this leader would overlap neither a grant to another nor the quarantine.
     pub(crate) fn is_free_for(&self, now: Time, leader: &Instance, term: Term) -> bool {
-        // A promise that is renewed has passed this check when it was first given.
+        // A grant that is being renewed passed this check when it was first given.
         let renews = self.current.as_ref().is_some_and(|old| old.to.is(leader) && old.term == term);
         self.quarantine_until <= now && (renews || self.others_until(leader) <= now)
     }
 
-    /// When everything is over that binds this node.
+    /// Returns when all grants, the quarantine and this node's own lease have ended.
     #[must_use]
     pub fn end(&self) -> Time {
         let current = self.current.as_ref().map_or(Time::ZERO, |promise| promise.until);
         self.others_until.max(self.own_lease_until).max(self.quarantine_until).max(current)
     }
 
-    /// The promise to the leader that is followed.
+    /// Returns the grant to the current leader.
     #[must_use]
     pub fn current(&self) -> Option<&Promise> {
         self.current.as_ref()
     }
 }
 
-/// What a leader may claim. It is *exclusive*, and no other node leads or runs work of a former
-/// leadership, from [`Lease::begin`] to [`Lease::end`] (E1).
+/// A leader's lease. From [`Lease::begin`] to [`Lease::end`] the leader is *exclusive*: no other
+/// node leads or runs work of a former leadership (E1).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lease {
-    /// When a quorum of the voters is free from promises to former leaders.
+    /// The time at which a quorum of voters is free of grants to former leaders.
     pub barrier: Time,
-    /// When the promises of a quorum end.
+    /// The time until which a quorum has granted the lease.
     pub end: Time,
-    /// When the first record of its term was committed; [`Time::NEVER`] before.
+    /// The commit time of the term's first record; [`Time::NEVER`] until then.
     pub committed_at: Time,
-    /// Given up for the rest of the term (E4).
+    /// Whether the lease is given up for the rest of the term (E4).
     pub revoked: bool,
 }
 
 impl Lease {
-    /// The lease of a leader that has just been elected, and may claim nothing yet.
+    /// Returns the lease of a newly elected leader, which is not yet exclusive.
     #[must_use]
     pub fn new(barrier: Time) -> Lease {
         Lease { barrier, end: Time::ZERO, committed_at: Time::NEVER, revoked: false }
@@ -198,7 +197,7 @@ impl Lease {
         !self.revoked && self.begin() <= now && now < self.end
     }
 
-    /// When the leader becomes exclusive, if the lease lasts so long.
+    /// Returns when the leader becomes exclusive, provided that the lease lasts until then.
     #[must_use]
     pub fn begin(&self) -> Time {
         self.barrier.max(self.committed_at)
@@ -212,8 +211,8 @@ impl Lease {
     }
 }
 
-/// When a follower's promise ends on the leader's clock. The promise began when the follower
-/// received the heartbeat; the leader counts from `sent`, when it sent it, and subtracts the drift.
+/// Returns when a follower's grant ends on the leader's clock. The grant began when the heartbeat
+/// arrived; the leader counts from its send time `sent`, and subtracts the drift.
 #[must_use]
 pub fn lease_end(timing: &Timing, sent: Time, promised: Duration) -> Time {
     sent + timing.lease_of(promised)

@@ -1,5 +1,5 @@
-//! Who may speak: identity, version and proportion are checked before any rule of the protocol.
-//! What is refused here has changed nothing (S11).
+//! Message validation: checks the sender's identity, version, term and record before any rule of
+//! the protocol applies. A refused message changes no state (S11).
 
 use super::Node;
 use super::claims::SenderError;
@@ -10,16 +10,16 @@ use crate::message::{
 };
 use crate::types::{ClusterHash, NodeId, Term, TraceContext};
 
-/// How far a term may jump in one message: an honest one never does by 2^32.
+/// The largest term increase accepted from one message. A correct node never reaches it.
 const TERM_JUMP_MAX: u64 = 1 << 32;
-/// The same for a node without a record: it joins at whatever term recoveries have led to.
+/// The limit for a node without a record, which joins at whatever term recoveries have produced.
 const FIRST_TERM_JUMP_MAX: u64 = 1 << 48;
 
-/// Why a request is not admitted, and what the operator is told.
+/// The reason for a refusal, and the alarm to raise.
 type Rejection = (Reason, Option<Alarm>);
 
 impl Node {
-    /// Whether the sender may speak, and what it says makes sense.
+    /// Checks that the sender is a member and that the request is well-formed.
     pub(super) fn admit_request(
         &mut self,
         request: &Request,
@@ -35,15 +35,14 @@ impl Node {
         if !may_be_same_cluster(from.cluster_hash, common.hard.cluster_hash) {
             return Err((Reason::WrongCluster, Some(Alarm::OtherBootstrap)));
         }
-        // The transport knows better than the sender who it is.
+        // The name that the transport authenticated overrides the one that the sender claims.
         if peer.is_some_and(|peer| *peer != from.node) {
             return Err((Reason::NotAMember, Some(Alarm::UnknownNode)));
         }
         if from.version < PROTOCOL_VERSION_MIN {
             return Err((Reason::Unsupported, Some(Alarm::UnsupportedVersion)));
         }
-        // E10: without a disk nobody knows after a restart how long its promises were under another
-        // timing.
+        // E10: a restarted volatile node cannot know the length of grants under another timing.
         if common.config.volatile && from.timing != common.identity.timing {
             return Err((Reason::Unsupported, Some(Alarm::DifferentTiming)));
         }
@@ -53,7 +52,7 @@ impl Node {
             return Err((Reason::Unsupported, Some(Alarm::DifferentTiming)));
         }
         if from.node == common.config.node {
-            // An address that leads back to this very process is no second node.
+            // A peer address that points at this same process is not a duplicate node.
             let is_other = !from.instance().is(&common.instance());
             return Err((Reason::DuplicateNode, is_other.then_some(Alarm::DuplicateNode)));
         }
@@ -64,7 +63,7 @@ impl Node {
         }
         let unverified = match self.claims.check(common, request) {
             Ok(()) => None,
-            // Without a record this node cannot tell a member of a cluster that it was removed.
+            // Without a record, this node must not tell a member that it was removed.
             Err(SenderError::Unknown)
                 if common.hard.cluster_hash != from.cluster_hash
                     && common.hard.record.is_none() =>
@@ -91,8 +90,8 @@ impl Node {
 }
 
 impl Common {
-    /// Announces a request, unless it is one of those that repeat without end: a heartbeat, or the
-    /// question of a node without a record.
+    /// Emits `RequestReceived`, except for the periodic requests: heartbeats and record probes.
+    /// Returns whether it emitted the event.
     pub(super) fn announce_request(
         &mut self,
         call: CallId,
@@ -120,8 +119,8 @@ impl Common {
         true
     }
 
-    /// Whether the sender is a member as far as this node knows. Nobody else learns from an answer
-    /// what it did not say itself (S13).
+    /// Whether the sender is a known member. A reply to any other sender reveals nothing that the
+    /// request did not contain (S13).
     pub(super) fn is_from_member(&self, request: &Request, peer: Option<&NodeId>) -> bool {
         let from = &request.from;
         let same_cluster = from.cluster == self.config.cluster && from.group == self.config.group;
@@ -129,8 +128,8 @@ impl Common {
         same_cluster && authentic && self.is_known_member(&from.node)
     }
 
-    /// Whether a reply comes from a node of this cluster. A reply that is dropped raises an alarm:
-    /// otherwise a member would be left out that looks as if it took part.
+    /// Checks that a reply is valid and from this cluster. A dropped reply raises an alarm, because
+    /// its sender would otherwise appear to take part while it is ignored.
     pub(super) fn admit_reply(&self, reply: &Reply) -> Result<(), Alarm> {
         let from = &reply.from;
         if from.cluster != self.config.cluster || from.group != self.config.group {
@@ -156,13 +155,13 @@ impl Common {
         Ok(())
     }
 
-    /// The last term that a message may name.
+    /// The highest term accepted in a message.
     fn term_max(&self) -> Term {
         let jump = if self.hard.record.is_some() { TERM_JUMP_MAX } else { FIRST_TERM_JUMP_MAX };
         Term(self.hard.term.0.saturating_add(jump))
     }
 
-    /// A refused heartbeat is no event. If the reason will last, the operator is told.
+    /// Raises an alarm if a heartbeat was refused for a lasting reason. The refusal has no event.
     pub(super) fn alarm_refusal(&mut self, from: &Identity, reason: Reason) {
         let alarm = match reason {
             Reason::Unsupported if from.timing != self.identity.timing => Alarm::DifferentTiming,

@@ -1,11 +1,11 @@
-//! How the first record comes to be (D2).
+//! Bootstrap: creates the cluster's first membership record (D2).
 //!
-//! A node without a record asks everybody on its list what they hold. Either it learns the record
-//! of a cluster that exists, or it hears from every member that it has none either: then each of
-//! them forms the same first record from their disks.
+//! A node without a record *probes* every configured member: it sends `PreVote { last: None }`,
+//! which asks for the receiver's record. Either it learns the record of an existing cluster, or all
+//! members reply that they have none, and each builds the same first record from their disk ids.
 //!
-//! The list may be outdated, and nodes that are not on it may hold a record. Only the driver can find
-//! those, so that it decides when a node consents to a bootstrap.
+//! The configured list may be outdated, and unlisted nodes may hold a record. Only the driver can
+//! find those, so it decides when a node consents to a bootstrap.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,39 +17,38 @@ use crate::message::{Identity, Reason, Reply, ReplyBody, RequestBody, RequestId,
 use crate::record::{Member, Record, RecordId};
 use crate::types::{ClusterHash, DiskId, NodeId, Term, Time};
 
-/// How many rounds back an answer may come from: two election timeouts.
+/// The number of probe rounds whose replies are accepted: two round timeouts.
 const ROUNDS_KEPT: usize = 8;
 
 /// Whether a node without a record takes part in a bootstrap.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Consent {
-    /// It only asks for the record of a cluster that exists: the nodes on its list, and these, whose
-    /// addresses are configured in another way.
+    /// The node only probes for an existing cluster: its configured members, and these nodes, whose
+    /// addresses are configured elsewhere.
     Withheld(Vec<NodeId>),
-    /// With the configured list, unless it only joins.
+    /// The node bootstraps with the configured members, unless `join_existing` is set.
     Given {
-        /// Nodes beyond the list may have joined a former cluster, whose leader may still count on
-        /// promises of lost disks.
+        /// Keep the restart quarantine: unlisted nodes may have joined a former cluster, whose
+        /// leader may still rely on lease grants from disks that are now lost.
         keeps_quarantine: bool,
     },
-    /// With these members instead of the list, also if it only joins.
+    /// The node bootstraps with these members instead, even if `join_existing` is set.
     With(Vec<NodeId>),
 }
 
-/// What a node without a record knows of the others on its list.
+/// The probing state of a node without a record.
 #[derive(Debug)]
 pub(super) struct Bootstrap {
     consent: Consent,
-    /// Members that said lately that they hold no record either, and from which disk.
+    /// Members that recently replied that they have no record, with their disk and the time.
     empty: Vec<(NodeId, DiskId, Time)>,
-    /// Members that were asked back since the last round: once, or two would ask each other for
-    /// ever.
+    /// Members probed back in this round. Once each, or two nodes would probe each other forever.
     probed_back: Vec<(NodeId, DiskId)>,
     next_round: Time,
-    /// Answers to earlier requests mean nothing any more.
+    /// Replies to requests before this one are ignored.
     first_request: RequestId,
-    /// The first requests of the newest rounds, the oldest first. On a long path the answers to one
-    /// round come in a later one.
+    /// The first request of each recent round, oldest first. On a slow link, replies arrive during
+    /// a later round.
     rounds: [RequestId; ROUNDS_KEPT],
     missing: Vec<NodeId>,
 }
@@ -77,7 +76,7 @@ impl Bootstrap {
 
     pub(super) fn begin(&mut self, common: &mut Common) {
         if common.config.volatile {
-            // Without disks everybody forms the same record alone. The quarantine holds (E3).
+            // Volatile members each build the same record alone. The quarantine still applies (E3).
             let member =
                 |node: &NodeId| Member { node: node.clone(), disk: DiskId::NONE, voter: true };
             let members = common.config.members.iter().map(member).collect();
@@ -100,7 +99,7 @@ impl Bootstrap {
         }
     }
 
-    /// A pre-vote without a record is the question what its addressee holds.
+    /// Starts a round of probes.
     fn probe_all(&mut self, common: &mut Common) {
         self.next_round = common.now + common.probe_interval();
         self.rounds.rotate_left(1);
@@ -113,8 +112,8 @@ impl Bootstrap {
         self.form_cluster_if_all_empty(common);
     }
 
-    /// A member without a record asked. It is asked back, since its request may have been on its
-    /// way since before it got one: only its answer says that it has none now.
+    /// Probes an empty member that has sent a probe. Its request may predate a record that it has
+    /// since received, so only a reply proves that it has none now.
     pub(super) fn probe_back(&mut self, common: &mut Common, from: &Identity) {
         if !may_form_cluster_with(common, from) {
             return;
@@ -130,27 +129,27 @@ impl Bootstrap {
         }
     }
 
-    /// Whether a reply answers a question of the time before this node had a record.
+    /// Whether the reply is to a probe sent before this node had a record.
     pub(super) fn is_obsolete_reply(&self, common: &Common, reply: &Reply) -> bool {
         common.hard.record.is_some() && reply.id < self.first_request
     }
 
-    /// A member answers what it holds.
+    /// Handles the reply to a probe.
     pub(super) fn receive_reply(&mut self, common: &mut Common, reply: &Reply) {
         if reply.id < self.first_request.max(self.rounds[0]) {
             return;
         }
-        // A node without a record has only its list, and excludes nobody.
+        // `NotAMember` counts only from a node with a record; others have just a configured list.
         let has_record = reply.from.cluster_hash != ClusterHash(0);
         if has_record && reply.verdict == Verdict::Refused(Reason::NotAMember) {
             common.alarm(Alarm::NotAMember, Some(common.config.node.clone()));
         }
         match &reply.body {
-            // A1: a node with a leader learns nothing from others: the leader sends its record.
+            // A1: a node with a leader adopts no record from others. The leader sends its own.
             ReplyBody::Vote { record: Some(record), .. } if common.leader.is_none() => {
                 self.learn_record(common, record, reply.term, &reply.from);
             }
-            // It does not list this node, does not consent yet, or has not read the question.
+            // The sender does not list this node, does not consent yet, or rejected the probe.
             _ if !matches!(
                 reply.verdict,
                 Verdict::Refused(Reason::Amnesiac | Reason::StorageError)
@@ -163,7 +162,7 @@ impl Bootstrap {
                 let is_late = reply.id < self.rounds[ROUNDS_KEPT - 1];
                 let has_other_disk = |(node, disk, _): &_| *node == from.node && *disk != from.disk;
                 if is_late && self.empty.iter().any(has_other_disk) {
-                    // An answer of the disk before, perhaps.
+                    // The late reply may come from the member's previous disk.
                     return;
                 }
                 self.empty.retain(|(node, ..)| *node != from.node);
@@ -174,7 +173,7 @@ impl Bootstrap {
         }
     }
 
-    /// Takes over a record from a refusal. A node without one thereby joins the cluster.
+    /// Adopts the record that came with a refusal. A node without one thereby joins the cluster.
     pub(super) fn learn_record(
         &mut self,
         common: &mut Common,
@@ -193,7 +192,7 @@ impl Bootstrap {
         common.adopt_record(record, term, from);
     }
 
-    /// Forms the first record once every member on the list has said that it holds none.
+    /// Creates the first record once every configured member has replied that it has none.
     fn form_cluster_if_all_empty(&mut self, common: &mut Common) {
         if common.config.join_existing || self.lacks_consent(common) {
             return;
@@ -214,7 +213,7 @@ impl Bootstrap {
         }
     }
 
-    /// Says for whom the first record waits, if that has changed.
+    /// Emits `MembersAwaited` if the set of members that have not replied has changed.
     fn announce_missing(&mut self, common: &mut Common) {
         let is_empty = |node: &NodeId| self.empty.iter().any(|(empty, ..)| empty == node);
         let others = common.config.members.iter().filter(|node| **node != common.config.node);
@@ -225,8 +224,8 @@ impl Bootstrap {
         }
     }
 
-    /// The first record counts as committed, and nothing is owed to anybody. Its disks vote once it
-    /// is durable on them.
+    /// Installs the first record, which counts as committed. Each listed disk may vote once it has
+    /// stored the record.
     fn form_cluster(&mut self, common: &mut Common, record: Arc<Record>) {
         let cluster_hash = record.cluster_hash();
         self.first_request = common.next_request;
@@ -238,12 +237,12 @@ impl Bootstrap {
                 && common.config.fence_floor == 0
                 && self.consent == (Consent::Given { keeps_quarantine: false })
             {
-                // E3: there was no leader to whom a promise could be owed.
+                // E3: a new cluster had no leader, so no lease grant can be in force.
                 common.promises.clear_quarantine();
             }
         }
-        // F1: only here, and not at the start. A disk that joins a living cluster must not overtake
-        // the term of its leader.
+        // F1: the floor applies at bootstrap, not at startup. A disk that joins a running cluster
+        // must not exceed its leader's term.
         let floor = Term(common.config.fence_floor);
         if floor > common.hard.term {
             common.advance_term(floor);
@@ -258,8 +257,7 @@ impl Bootstrap {
 }
 
 impl Node {
-    /// Decides whether a node without a record takes part in a bootstrap. It acts on that at its next
-    /// tick, which is due at once.
+    /// Sets whether a node without a record may bootstrap. The next tick, due at once, acts on it.
     pub(crate) fn set_consent(&mut self, now: Time, consent: Consent) {
         if self.common.hard.record.is_some() || self.bootstrap.consent == consent {
             return;
@@ -277,8 +275,8 @@ impl Node {
         self.bootstrap.next_round = now;
     }
 
-    /// Whether a member withheld the cluster's hash from this node before it had joined. That is no
-    /// sign of another cluster, and the core ignores it.
+    /// Whether the reply withholds the cluster hash because the request was sent before this node
+    /// joined. Such a reply does not indicate another cluster, and the core ignores it.
     pub(crate) fn is_outdated_refusal(&self, reply: &Reply) -> bool {
         reply.from.cluster_hash == ClusterHash::WITHHELD && reply.id < self.common.joined_at
     }
@@ -291,7 +289,7 @@ fn may_form_cluster_with(common: &Common, from: &Identity) -> bool {
 }
 
 impl Common {
-    /// How often a node asks what others hold.
+    /// The interval between two rounds of probes.
     pub(super) fn probe_interval(&self) -> Duration {
         self.timing.round_timeout() / 4
     }

@@ -1,5 +1,4 @@
-//! A campaign: from the decision to stand for election to its outcome, one or more rounds of
-//! ballots. Pre-candidate and candidate share all of it.
+//! The rounds of pre-votes and votes in one election attempt, for pre-candidate and candidate.
 
 use std::time::Duration;
 
@@ -18,18 +17,18 @@ use crate::types::{NodeId, Term, Time};
 pub(super) struct Campaign {
     pub(super) trigger: Trigger,
     pub(super) started: Time,
-    /// How many rounds there have been.
+    /// The number of rounds started.
     pub(super) rounds: u64,
     /// The leader that has handed over to this node, and its term.
     pub(super) transfer: Option<(Instance, Term)>,
-    /// When the first RequestVote left.
+    /// When the first RequestVote was sent.
     pub(super) votes_requested: Time,
-    /// The nodes that have answered a pre-vote, in time or late: those at least can be reached.
+    /// The nodes known to be reachable, because they answered a pre-vote, even late.
     reachable: Vec<NodeId>,
     pub(super) round: Round,
 }
 
-/// One round: the voters in force, this node among them, and what each answered.
+/// One round of requests, with the answer of each voter, including this node.
 #[derive(Debug, Clone)]
 pub(super) struct Round {
     pub(super) ballot: Ballot,
@@ -42,11 +41,11 @@ pub(super) struct Round {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Answer {
     Awaited,
-    /// Granted. The voter's promises to others are over at this point of the candidate's clock.
+    /// The voter's lease grants to other nodes end at `free_at`, on the candidate's clock.
     Granted {
         free_at: Time,
     },
-    /// Refused. If only a promise forbids the vote, it ends then.
+    /// `free_at` is the end of the lease grant that forbids the vote; `NEVER` for other reasons.
     Refused {
         reason: Reason,
         free_at: Time,
@@ -57,7 +56,7 @@ pub(super) enum Answer {
 }
 
 impl Answer {
-    /// Reads a reply at its receipt.
+    /// Converts a reply that was received at `now`.
     fn of(reply: &Reply, now: Time) -> Answer {
         let free_at = now + remainder_of(&reply.body);
         match reply.verdict {
@@ -83,7 +82,7 @@ impl Answer {
         matches!(self, Answer::Failed(_))
     }
 
-    /// Whether the voter has given no answer yet, and may.
+    /// Whether the voter has not answered yet, and still may.
     pub(super) fn is_open(&self) -> bool {
         matches!(self, Answer::Awaited | Answer::Failed(_))
     }
@@ -127,8 +126,8 @@ impl Round {
         self.count(|answer| matches!(answer, Answer::Refused { .. }))
     }
 
-    /// What the answers come to. A failed call refuses a pre-vote, since asking again costs
-    /// nothing; a vote stays open, since a term is at stake.
+    /// Tallies the answers. A failed call counts as a refusal in a pre-vote, which is free to
+    /// retry. In a vote it stays open, because giving up costs a term.
     pub(super) fn tally(&self) -> Tally {
         let failed = match self.ballot {
             Ballot::PreVote => self.count(Answer::has_failed),
@@ -137,7 +136,7 @@ impl Round {
         Tally::of(self.granted(), self.refused() + failed, self.answers.len())
     }
 
-    /// When `needed` voters will be free to vote, if only their promises forbid it.
+    /// When `needed` voters will be free to vote; `None` if expiring lease grants are not enough.
     fn free_at(&self, needed: usize) -> Option<Time> {
         let free_at = |answer: &Answer| match answer {
             Answer::Granted { .. } => Some(Time::ZERO),
@@ -150,7 +149,6 @@ impl Round {
     }
 }
 
-/// Rounds.
 impl Campaign {
     pub(super) fn new(
         trigger: Trigger,
@@ -168,7 +166,7 @@ impl Campaign {
         }
     }
 
-    /// Asks every other voter.
+    /// Starts a round, and sends its request to every other voter.
     pub(super) fn start_round(&mut self, common: &mut Common, ballot: Ballot, term: Term) {
         self.round = Round::new(ballot, common);
         self.rounds += 1;
@@ -187,8 +185,8 @@ impl Campaign {
         }
     }
 
-    /// Asks those again whose call brought no reply; and after an election timeout those who have
-    /// answered, too: there may be a leader by now that one of them knows (V6).
+    /// Repeats the request to voters whose call failed. After the attempt timeout it also asks
+    /// those that have answered, since one of them may know a leader by now (V6).
     pub(super) fn ask_again(&mut self, common: &mut Common, term: Term) {
         let is_old = common.now.since(self.votes_requested) >= common.attempt_timeout();
         let mut voters = Vec::new();
@@ -218,8 +216,7 @@ impl Campaign {
     /// Counts a reply, if it belongs to this round.
     pub(super) fn record_reply(&mut self, common: &mut Common, reply: &Reply) {
         let in_round = self.round.contains(reply.id);
-        // S7, D2: a vote counts only from the disk that the record names. A refusal by another disk
-        // is a refusal all the same.
+        // S7, D2: a vote counts only from the disk in the record. A refusal counts from any disk.
         let record = common.hard.record.as_ref();
         let from_voter = record.is_some_and(|r| r.has_voter(&reply.from.node, reply.from.disk));
         // A vote that was granted cannot be taken back, and counts once.
@@ -235,7 +232,7 @@ impl Campaign {
         }
     }
 
-    /// Takes note of a call that failed. Returns whether it belongs to this round.
+    /// Records a failed call. Returns whether this round was waiting for it.
     pub(super) fn record_failure(
         &mut self,
         common: &mut Common,
@@ -283,10 +280,9 @@ impl Campaign {
     }
 }
 
-/// The end.
+/// Ending and retrying.
 impl Campaign {
-    /// The election is over without a win. The next campaign comes at `retry_at`, or after an
-    /// election timeout.
+    /// Ends a lost campaign. The next starts at `retry_at`, or after an election timeout.
     pub(super) fn end(
         &self,
         common: &mut Common,
@@ -313,25 +309,24 @@ impl Campaign {
         }
     }
 
-    /// When to campaign again after a refusal: as soon as enough promises are over and this node's
-    /// turn has come, else after 0.2 to 0.6 round timeouts. Never after a whole new election
-    /// timeout, for a promise that has only a moment left.
+    /// When to campaign again after a refusal: at [`Campaign::free_at`], or else after 0.2 to 0.6
+    /// round timeouts. A whole election timeout would be too long for a grant that is about to end.
     pub(super) fn retry_at(&self, common: &mut Common) -> Time {
         let timeout = common.timing.round_timeout();
         let later = common.draw(timeout / 5, timeout * 3 / 5);
         self.free_at(common).unwrap_or(common.now + later)
     }
 
-    /// When a quorum is free to vote and this node's turn has come, if only promises stand in the
-    /// way.
+    /// When a quorum is free to vote, plus this node's succession delay. `None` unless only lease
+    /// grants prevent a quorum.
     pub(super) fn free_at(&self, common: &mut Common) -> Option<Time> {
         let free_at = self.round.free_at(common.quorum())?;
         Some(free_at.max(common.now) + common.succession_delay())
     }
 
-    /// A node that has lost its connection to the leader expects the voters to lose theirs in a
-    /// moment, and asks them again: soon, and then less and less soon. `None` once their promises
-    /// end earlier.
+    /// When to repeat a pre-vote after evidence of the leader's crash, with exponential backoff:
+    /// the voters are expected to find the same evidence shortly. `None` without evidence, or if
+    /// their lease grants end first.
     pub(super) fn evidence_retry_at(&self, common: &mut Common) -> Option<Time> {
         common.evidence.as_ref()?;
         let free_at = self.round.free_at(common.quorum())?;
@@ -359,7 +354,7 @@ mod tests {
         Answer::Refused { reason, free_at, voted_for: None }
     }
 
-    /// To ask again for a pre-vote costs nothing, but a vote that is given up costs a term.
+    /// Retrying a pre-vote is free, but giving up a vote costs a term.
     #[test]
     fn a_failed_call_ends_a_pre_vote_and_leaves_a_vote_open() {
         let failed = || Answer::Failed(CallError::Refused);
@@ -375,7 +370,7 @@ mod tests {
         assert_eq!(round(Ballot::PreVote, &answers).free_at(3), Some(Time(30)));
     }
 
-    /// Time does not give a voter another record.
+    /// Unlike a lease grant, `RecordBehind` does not expire.
     #[test]
     fn a_retry_ignores_grants_if_other_refusals_prevent_a_quorum() {
         let behind = refused(Reason::RecordBehind, Time::NEVER);

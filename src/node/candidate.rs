@@ -1,4 +1,4 @@
-//! The candidate: asks for votes in a term of its own.
+//! The candidate role: requests votes in a new term (paper §5.2).
 
 use super::campaign::{Answer, Campaign};
 use super::common::Common;
@@ -8,15 +8,15 @@ use crate::message::{CallError, Reply, RequestId};
 use crate::quorum::{Tally, within};
 use crate::types::{NodeId, Time};
 
-/// What means something only to a candidate.
+/// The state of a candidate.
 #[derive(Debug)]
 pub(super) struct Candidate {
     campaign: Campaign,
-    /// A candidacy lasts an election timeout at most...
+    /// The deadline of the candidacy: at most an election timeout, unless the disk is slow.
     until: Time,
-    /// ...but ends here if no voter that can be reached is left to answer.
+    /// An earlier deadline, set when the reachable voters cannot make a quorum.
     give_up_at: Time,
-    /// When the voters are asked again whose call failed.
+    /// When to repeat the requests whose calls failed.
     ask_again_at: Time,
 }
 
@@ -48,7 +48,7 @@ impl Candidate {
         self.until.min(self.give_up_at).min(self.ask_again_at)
     }
 
-    /// The requests may leave beside the write of this node's own vote (S3).
+    /// Sends the requests, which need not wait for the write of this node's own vote (S3).
     pub(super) fn request_votes(&mut self, common: &mut Common) -> Next {
         self.campaign.start_round(common, Ballot::Vote, common.hard.term);
         Next::Stay
@@ -63,7 +63,7 @@ impl Candidate {
         self.count(common)
     }
 
-    /// A pre-vote's answer comes late, and shows that its sender can be reached.
+    /// Records a late pre-vote reply, which shows that its sender is reachable.
     pub(super) fn record_reachable(&mut self, node: &NodeId) {
         self.campaign.record_reachable(node);
     }
@@ -81,7 +81,7 @@ impl Candidate {
         }
     }
 
-    /// Counts the votes; called as well when a write is durable.
+    /// Counts the votes, after each reply and each finished write.
     pub(super) fn count(&mut self, common: &mut Common) -> Next {
         let me = &common.config.node;
         let durable = &common.storage.durable;
@@ -108,8 +108,8 @@ impl Candidate {
         }
     }
 
-    /// When the promises of a quorum of voters to former leaders are over, this node's among them.
-    /// Every quorum that promised has a voter in common with this one (E1).
+    /// When the lease grants to former leaders have ended on a quorum that includes this node.
+    /// Every quorum that granted a lease shares a voter with this one (E1).
     fn barrier(&self, common: &Common) -> Time {
         let free_at = |(node, answer): (&NodeId, &Answer)| match answer {
             Answer::Granted { free_at } if *node != common.config.node => Some(*free_at),
@@ -120,9 +120,9 @@ impl Candidate {
         others.max(common.own_barrier())
     }
 
-    /// Two candidates that each reach a bare quorum split the vote with the first refusal, and the
-    /// voters that are left cannot be heard. To wait for those would cost an election timeout; to
-    /// ask again costs nobody anything.
+    /// Shortens a candidacy that cannot win. If two candidates each reach a bare quorum, the first
+    /// refusal splits the vote and the other voters are unreachable. Waiting for them would cost an
+    /// election timeout, while a new pre-vote is free.
     fn schedule_give_up(&mut self, common: &mut Common) {
         if self.cannot_win(common) && self.give_up_at == Time::NEVER {
             let timeout = common.timing.round_timeout();
@@ -139,7 +139,7 @@ impl Candidate {
             reached && answer.is_open()
         };
         let open = round.answers().filter(may_grant).count();
-        // A transfer skips the pre-vote: nobody knows which voters can be reached.
+        // A transfer skips the pre-vote, so reachability is unknown.
         transfer.is_none() && round.granted() + open < common.quorum()
     }
 
@@ -151,7 +151,7 @@ impl Candidate {
             return self.lose(common, retry_at);
         }
         if common.now >= self.give_up_at {
-            // A late answer to the pre-vote has brought hope.
+            // A late pre-vote reply has made a quorum possible again.
             self.give_up_at = Time::NEVER;
         }
         if common.now >= self.ask_again_at {
@@ -173,7 +173,7 @@ impl Candidate {
         Next::Wait(self.campaign.end(common, Outcome::Lost, Some(leader), None))
     }
 
-    /// The election ends, whatever the votes are.
+    /// Ends the election with this outcome, regardless of the votes.
     pub(super) fn end(&mut self, common: &mut Common, outcome: Outcome) -> Next {
         self.campaign.end_round(common, RoundOutcome::NotWon);
         Next::Wait(self.campaign.end(common, outcome, None, None))

@@ -1,13 +1,13 @@
-//! No record is believed on its sender's word (S13).
+//! Verifies claims of a newer membership record before this node accepts them (S13).
 //!
-//! A member that was away knows neither who was added meanwhile nor whether what it is told of them
-//! is true: anybody can claim to hold a newer record, and anybody can write one. So it refuses what
-//! it cannot judge, and asks the members that its own record lists what they hold. Those went by
-//! the same rule, so that what they hold was created by a leader of this cluster.
+//! A member that was offline does not know which members were added meanwhile, and any sender can
+//! forge a newer record. So it refuses a request that its own record cannot validate, and probes
+//! the members of that record for theirs. They follow the same rule, so any record that they hold
+//! was created by a leader of this cluster.
 //!
-//! The price is a round trip. And a member whose record lists nobody who is left takes no part any
-//! more, for it cannot tell its cluster from another one. It says so ([`Alarm::ForeignRecord`]),
-//! and a person must give it a new disk and the present list.
+//! This costs a round trip. Also, a member whose record lists no remaining member cannot tell its
+//! cluster from another, and stops taking part. It raises [`Alarm::ForeignRecord`], and an operator
+//! must give it a new disk and the current member list.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -20,40 +20,39 @@ use crate::quorum::quorum;
 use crate::record::{Record, RecordId};
 use crate::types::{NodeId, Time};
 
-/// A record that somebody spoke of, and that nobody here vouches for.
+/// A sender's claim to hold a record that no known member has confirmed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Claim {
     by: NodeId,
     id: RecordId,
 }
 
-/// Why a request is not admitted.
+/// The reason why a request's sender is not trusted.
 #[derive(Debug)]
 pub(super) enum SenderError {
-    /// Its sender is a stranger.
+    /// The sender is not a member, and claims no newer record.
     Unknown,
-    /// What it claims has to be verified first.
+    /// The sender's claim must be verified first.
     Unverified(Claim),
 }
 
-/// The newest claim, and what the members know of it.
+/// The verification state of the newest claim.
 #[derive(Debug, Default)]
 pub(super) struct Claims {
     newest: Option<Claim>,
-    /// The requests of the newest round of questions.
+    /// The request ids of the newest round of probes.
     probes: Range<u64>,
     next_round: Time,
-    /// The pause doubles, so that a stranger who goes on claiming causes ever fewer messages.
+    /// Doubles with each round, so that repeated false claims cause ever fewer messages.
     backoff: Duration,
     /// The members that hold nothing newer than this node.
     denied_by: Vec<NodeId>,
-    /// A record that the leader has vouched for; its next message brings it.
+    /// A record that the leader has confirmed, and will send with its next message.
     confirmed: Option<Arc<Record>>,
 }
 
 impl Claims {
-    /// Whether the sender is a member by the record that this node holds, and what it sends can be
-    /// judged by that record.
+    /// Checks that the local record lists the sender, and that any attached record is credible.
     #[inline]
     pub(super) fn check(&self, common: &Common, request: &Request) -> Result<(), SenderError> {
         let by = &request.from.node;
@@ -78,21 +77,21 @@ impl Claims {
         }
     }
 
-    /// Whether a record may be taken from a message alone: somebody whom this node knows must have
-    /// had a say in it.
+    /// Whether a record may be accepted without probing: it is not newer, the leader has confirmed
+    /// it, or each of its quorums includes a voter that this node knows.
     fn is_credible(&self, common: &Common, record: &Arc<Record>) -> bool {
         let is_old = common.hard.last() >= Some(record.id);
         is_old || common.quorums_intersect(record) || self.confirmed.as_ref() == Some(record)
     }
 
-    /// Asks every member what it holds, with growing pauses. It does so in any role, since the
-    /// answers may show that the claim is a stranger's.
+    /// Probes every member for its record, with backoff. This happens in any role, since the
+    /// replies may show that the claim is false.
     pub(super) fn verify(&mut self, common: &mut Common, claim: Claim) {
         if common.now < self.next_round {
             return;
         }
         if self.newest.as_ref() == Some(&claim) {
-            // The members were asked before, and none knew of it.
+            // An earlier round of probes did not confirm this claim.
             common.alarm(Alarm::ForeignRecord, Some(claim.by.clone()));
         }
         let Some(term) = common.hard.term.next() else { return };
@@ -109,7 +108,7 @@ impl Claims {
         self.alarm_if_denied(common);
     }
 
-    /// Whether a reply answers a question of the newest round.
+    /// Whether the reply is a member's answer to the newest round of probes.
     pub(super) fn is_answer(&self, common: &Common, reply: &Reply) -> bool {
         let brings_record = matches!(reply.body, ReplyBody::Vote { record: Some(_), .. });
         let is_informative = common.hard.record.is_some() || brings_record;
@@ -118,7 +117,7 @@ impl Claims {
             && is_informative
     }
 
-    /// Reads a member's answer. Returns the newer record that it vouches for.
+    /// Handles a member's reply to a probe. Returns its record if that is newer and acceptable.
     pub(super) fn receive_reply(
         &mut self,
         common: &mut Common,
@@ -143,12 +142,13 @@ impl Claims {
         Some(record.clone())
     }
 
-    /// The leader that this node follows holds that record, and sends it with its next message.
+    /// Accepts this record from now on: the current leader has confirmed it, and sends it next.
     pub(super) fn trust(&mut self, record: Arc<Record>) {
         *self = Claims { confirmed: Some(record), ..Claims::default() };
     }
 
-    /// What a quorum does not know is of no leader of this cluster, unless it is in flight.
+    /// Raises an alarm once a quorum lacks the claimed record. Unless the record is still being
+    /// replicated, no leader of this cluster created it.
     fn alarm_if_denied(&self, common: &mut Common) {
         if self.denied_by.len() + 1 < common.quorum() {
             return;
@@ -160,8 +160,7 @@ impl Claims {
 }
 
 impl Common {
-    /// Whether this node takes that one for a member: by its record, or by the configured list
-    /// before it has one.
+    /// Whether the record lists `node` or, before there is a record, the configuration does.
     pub(super) fn is_known_member(&self, node: &NodeId) -> bool {
         match &self.hard.record {
             Some(record) => record.member(node).is_some(),

@@ -1,5 +1,5 @@
-//! What a node keeps whatever its role is (paper, figure 2: the state on all servers), and what
-//! every role does with it: emit an event, send a request, enter a term.
+//! The state that all roles share (paper, figure 2: the state on all servers), and the shared
+//! operations: emitting an event, sending a request and advancing the term.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,41 +19,41 @@ use crate::quorum::quorum;
 use crate::record::{HardState, Member, Record};
 use crate::types::{NodeId, StartId, Term, Time, nanos};
 
-/// Alarms that are remembered, so that each is raised once.
+/// The number of raised alarms that are remembered to suppress repeats.
 const ALARMS_MAX: usize = 16;
 
-/// How many times longer than usual a node waits for slow disks.
+/// The largest factor by which a slow disk extends a timeout.
 const SLOW_DISK_FACTOR_MAX: u32 = 16;
 
 /// The state of a node that outlives its roles.
 #[derive(Debug)]
 pub(super) struct Common {
     pub(super) config: Config,
-    /// Before there is a record: nodes beyond the list whose record this node would take.
+    /// Nodes outside the configured list whose record is accepted while this node has none.
     pub(super) unlisted: Vec<NodeId>,
-    /// The timing in force: that of the leader of the term, or else the configured one (E10).
-    /// Heartbeats that tell of it share it.
+    /// The timing in force: that of the term's leader, or else the configured one (E10). The `Arc`
+    /// is shared with the heartbeats that carry it.
     pub(super) timing: Arc<Timing>,
-    /// What this node says of itself in every message.
+    /// The sender identity in this node's messages.
     pub(super) identity: Arc<Identity>,
     /// Term, vote and record as decided in memory; the disk may be behind (S12).
     pub(super) hard: HardState,
-    /// What the disk is known to hold, and what waits for it.
+    /// The durable state, pending writes, and the replies that wait for them.
     pub(super) storage: Storage,
-    /// The largest bound on the drift of clocks that this node was told of, its own included.
+    /// The largest bound on clock drift that this node has seen, including its own.
     pub(super) drift_ppm: u32,
     /// The newest record known to be committed. Memory only: unknown after a restart.
     pub(super) committed: Option<Arc<Record>>,
-    /// What this node owes to leaders, former leaders and itself.
+    /// The lease grants that bind this node.
     pub(super) promises: Promises,
-    /// The start of the candidate that got this term's vote, unless that was before a restart.
+    /// The candidate process that got this term's vote; `None` if the vote predates a restart.
     pub(super) voted_instance: Option<Instance>,
-    /// The lost connection that permits a vote before a promise is over (E2).
+    /// Evidence of a crash, which permits a vote before the lease grant has ended (E2).
     pub(super) evidence: Option<CrashEvidence>,
     /// The leader that this node follows, or itself. Every event carries it, and the role.
     pub(super) leader: Option<NodeId>,
     pub(super) role: Role,
-    /// A leader that only a neighbour is in contact with, and when the neighbour said so.
+    /// A leader that only a peer is in contact with, and when the peer reported it.
     pub(super) leader_hint: Option<(LeaderHint, Time)>,
     pub(super) history: History,
     pub(super) peers: Vec<Peer>,
@@ -61,7 +61,7 @@ pub(super) struct Common {
     /// The term under which user work runs; the work may outlive the leadership.
     pub(super) working: Option<Term>,
     pub(super) handover: Option<Handover>,
-    /// What the user said last: see [`Common::willingness`].
+    /// The willingness that the user last set. [`Common::willingness`] is the effective one.
     pub(super) wants_to_lead: Willingness,
     /// The user has asked for a shutdown.
     pub(super) stopping: bool,
@@ -75,15 +75,15 @@ pub(super) struct Common {
     rng: Xoshiro256PlusPlus,
 }
 
-/// A leader that is gone. The promise to it in that term no longer forbids a vote; its remainder
-/// still delays the next leader's lease.
+/// A leader that appears to have crashed. The lease grant to it in that term no longer forbids a
+/// vote, but its remainder still delays the next leader's lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct CrashEvidence {
     pub(super) leader: Instance,
     pub(super) term: Term,
 }
 
-/// `TimeoutNow` has left, and the successor has until the deadline to lead.
+/// A handover in progress: `TimeoutNow` was sent, and the successor must lead by the deadline.
 #[derive(Debug)]
 pub(super) struct Handover {
     pub(super) to: NodeId,
@@ -91,7 +91,7 @@ pub(super) struct Handover {
     pub(super) deadline: Time,
 }
 
-/// What is remembered of the last leader, and of the elections since.
+/// The last known leader, and the election attempts since it was lost.
 #[derive(Debug)]
 pub(super) struct History {
     pub(super) lost: Option<LostLeader>,
@@ -121,38 +121,38 @@ impl History {
     }
 }
 
-/// What is remembered of another node.
+/// The known starts of another node, and the state of the connection to it.
 #[derive(Debug)]
 pub(super) struct Peer {
-    /// Its newest start.
+    /// The peer's newest start.
     pub(super) newest: Instance,
-    /// This node's outbound connection to it closed, and has not come back.
+    /// The outbound connection to the peer closed, and has not been re-established.
     pub(super) disconnected: bool,
     pub(super) earlier: Option<EarlierStart>,
 }
 
-/// An earlier start of a peer's disk, heard after the newest one was known.
+/// An earlier start of a peer's disk that sent a message after the newest start was known.
 #[derive(Debug, Clone)]
 pub(super) struct EarlierStart {
     pub(super) instance: Instance,
-    /// The newest start has spoken since: both are alive.
+    /// The newest start has sent a message since, so both processes are running.
     pub(super) both_alive: bool,
     pub(super) first_seen: Time,
     pub(super) last_seen: Time,
 }
 
-/// What this node knows of a newer start of its own disk.
+/// Tracks reports of a newer start of this node's own disk (D1).
 #[derive(Debug, Default)]
 pub(super) struct NewerStartState {
-    /// From then on this disk counts for nothing.
+    /// When a member confirmed the newer start. From then on this disk may not vote.
     pub(super) known_since: Option<Time>,
     pub(super) next_probe: Time,
 }
 
 impl Common {
     pub(super) fn new(config: Config, hard: HardState, seed: u64, now: Time) -> Common {
-        // E3. What an empty disk has forgotten may have been the longest promise that is permitted,
-        // should it turn out that the cluster exists (D2).
+        // E3: if the cluster already exists, an empty disk may replace one that gave the longest
+        // permitted lease grant (D2).
         let forgotten = match hard.record {
             Some(_) => Duration::ZERO,
             None => config.timing.promise_max,
@@ -202,7 +202,7 @@ impl Common {
         self.emit(EventKind::TermAdvanced { from });
     }
 
-    /// Every event leaves here, with the state after the change that it tells of.
+    /// Emits an event, with the node's state after the change that it reports.
     #[inline]
     pub(super) fn emit(&mut self, kind: EventKind) {
         let event = Event {
@@ -219,7 +219,7 @@ impl Common {
         self.out.events.push(event);
     }
 
-    /// Tells the operator of a condition, once.
+    /// Raises an alarm, unless it has been raised already.
     pub(super) fn alarm(&mut self, alarm: Alarm, about: Option<NodeId>) {
         let raised = (alarm, about);
         if self.alarms.contains(&raised) {
@@ -232,12 +232,12 @@ impl Common {
         self.emit(EventKind::Alarmed { alarm, about: raised.1 });
     }
 
-    /// The condition is over: if it comes back, the operator is told again.
+    /// Forgets an alarm, so that it is raised again if its cause returns.
     pub(super) fn clear_alarm(&mut self, alarm: Alarm) {
         self.alarms.retain(|(raised, _)| *raised != alarm);
     }
 
-    /// Sends a request without an event: heartbeats and questions that repeat without end.
+    /// Sends a request without an event, for periodic requests: heartbeats and probes.
     #[inline]
     pub(super) fn send(&mut self, to: NodeId, term: Term, body: RequestBody) -> RequestId {
         let id = self.next_request;
@@ -248,7 +248,7 @@ impl Common {
         id
     }
 
-    /// Sends a request, and announces it in an event before.
+    /// Emits `RequestSent`, and sends the request.
     pub(super) fn send_announced(
         &mut self,
         to: &NodeId,
@@ -260,12 +260,12 @@ impl Common {
         self.send(to.clone(), term, body)
     }
 
-    /// This start of this node on this disk.
+    /// Identifies this process: its node, disk and start.
     pub(super) fn instance(&self) -> Instance {
         self.identity.instance()
     }
 
-    /// The members of the newest record, this node among them; nobody before there is a record.
+    /// The members of the newest record; empty before there is a record.
     pub(super) fn members(&self) -> &[Member] {
         self.hard.record.as_ref().map_or(&[], |record| &record.members)
     }
@@ -274,7 +274,7 @@ impl Common {
         self.members().iter().any(|member| member.node == *node)
     }
 
-    /// How many nodes vote: by the record, or by the configured list before there is one.
+    /// The number of voters in the record, or in the configured list before there is one.
     pub(super) fn voters(&self) -> usize {
         self.hard.record.as_ref().map_or(self.config.members.len(), |record| record.voters())
     }
@@ -302,13 +302,13 @@ impl Common {
         }
     }
 
-    /// How long this node waits for what takes a write here and on the disks of others, which are no
-    /// quicker as a rule: `usual`, and longer where its own disk is slow.
+    /// The timeout for an operation that writes to this disk and to those of peers: `usual`,
+    /// extended if the last local write was slow. The peers' disks are assumed to be no faster.
     pub(super) fn write_timeout(&self, usual: Duration) -> Duration {
         (self.storage.last_write_time * 3).clamp(usual, usual * SLOW_DISK_FACTOR_MAX)
     }
 
-    /// A random duration between the bounds, drawn in nanoseconds: ticks would collide.
+    /// A random duration between the bounds. It is in nanoseconds, as coarser values would collide.
     pub(super) fn draw(&mut self, min: Duration, max: Duration) -> Duration {
         if min >= max {
             return min;
@@ -323,7 +323,7 @@ impl Common {
     }
 }
 
-/// The number of this start, from a generator of its own: it tells nothing of what else is drawn.
+/// Draws the start id from a separate generator, so that it reveals nothing about other draws.
 fn start_id(seed: u64) -> StartId {
     let mut rng = Xoshiro256PlusPlus::seed_from_u64(seed.rotate_left(32) ^ 0x6c69_6665);
     StartId(rng.random_range(1..=u64::MAX))

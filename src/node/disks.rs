@@ -1,6 +1,5 @@
-//! Which disks vote (D2). A member is a node *and* a disk: a disk that was wiped has forgotten its
-//! votes, and counts for nothing until the record names the new one and that record is committed.
-//! Until then it is *amnesiac*.
+//! Disk admission (D2). A member is a node *and* a disk. A wiped disk has lost its votes, so it is
+//! *amnesiac*: it does not count until a committed record names its new id.
 
 use std::sync::Arc;
 
@@ -16,15 +15,15 @@ impl Common {
         durable.votes_above.is_none() || replaced || self.newer_start.known_since.is_some()
     }
 
-    /// Admits this disk to vote, once a leader has said that a record of its own term which names
-    /// it is committed, and the disk holds that record. It votes only in terms above the record's.
+    /// Admits this disk to vote, once the leader has reported a record of its own term committed
+    /// that names the disk and is stored on it. The disk votes only in terms above the record's.
     ///
-    /// A record that names the disk as a non-voter's admits it as well. What must not happen is
-    /// that an earlier disk of this node voted or acknowledged something, and this one acts as if
-    /// it had not. A candidate that needs this disk's vote in a later term holds that record or a
-    /// later one, as every leader of such a term does (L3). So the earlier disk counts for nobody
-    /// any more, and this one remembers everything since. The quorum that committed the record did
-    /// not count this disk, with a vote or without.
+    /// A record that lists the disk as a non-voter also admits it. The hazard is that this disk
+    /// contradicts a vote or acknowledgement of the node's earlier disk. A candidate that needs
+    /// this disk's vote in a later term holds that record or a later one, as does every leader of
+    /// such a term (L3). So no such node counts the earlier disk, and this disk has stored
+    /// everything since. The quorum that committed the record did not count this disk, voter or
+    /// not.
     pub(super) fn admit_disk(&mut self) {
         if self.hard.votes_above.is_some() {
             return;
@@ -39,7 +38,7 @@ impl Common {
         }
     }
 
-    /// Rebuilds what this node says of itself. Returns whether its disk votes from now on.
+    /// Updates the identity sent in messages. Returns whether the disk has just been admitted.
     pub(super) fn refresh_identity(&mut self) -> bool {
         let identity = Identity {
             cluster_hash: self.hard.cluster_hash,
@@ -59,7 +58,7 @@ impl Common {
         admitted
     }
 
-    /// Tells the operator if the newest record leaves this node or its disk out.
+    /// Raises an alarm if the newest record omits this node or its disk.
     pub(super) fn warn_if_not_voting(&mut self) {
         let Some(record) = &self.hard.record else { return };
         let me = self.config.node.clone();

@@ -36,7 +36,7 @@ impl Common {
         }
     }
 
-    /// A reconnect failed. Returns whether that is new evidence.
+    /// Records a failed reconnect. Returns whether it is new evidence of the leader's crash.
     fn record_crash_evidence(&mut self, node: &NodeId, refused: bool) -> bool {
         if !self.peers.iter().any(|peer| peer.newest.node == *node && peer.disconnected) {
             return false;

@@ -1,4 +1,4 @@
-//! The follower: obeys a leader, or waits for its turn to campaign.
+//! The follower role: accepts a leader's heartbeats and records, and campaigns when they stop.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,14 +14,14 @@ use crate::message::{Instance, Reason, Verdict};
 use crate::record::{Record, RecordId};
 use crate::types::{Term, Time, TraceContext};
 
-/// What means something only to a follower.
+/// The state of a follower.
 #[derive(Debug)]
 pub(super) struct Follower {
     leader: Option<Following>,
-    /// When it campaigns, unless a leader is heard before.
+    /// The election deadline. Each heartbeat postpones it.
     campaign_at: Time,
     trigger: Trigger,
-    /// When it began to wait for that, or heard the leader last.
+    /// The start of the wait for that deadline, or the last contact with the leader.
     waiting_since: Time,
 }
 
@@ -30,14 +30,14 @@ pub(super) struct Follower {
 pub(super) struct Following {
     pub(super) instance: Instance,
     pub(super) term: Term,
-    /// When its newest heartbeat came.
+    /// When the newest heartbeat arrived.
     pub(super) contact: Time,
-    /// How long its silence is borne, unless it gives a rank.
+    /// The election timeout, used unless the leader assigns a rank.
     timeout: Duration,
     rank: Option<u8>,
 }
 
-/// What is told of the decision to campaign.
+/// The cause of a campaign, as reported in `ElectionStarted`.
 struct CampaignCause {
     trigger: Trigger,
     waited: Option<TimeoutWait>,
@@ -45,16 +45,16 @@ struct CampaignCause {
 }
 
 impl CampaignCause {
-    /// An order, for which nobody waited.
+    /// The cause of a campaign that starts on request, without a wait.
     fn of(trigger: Trigger) -> CampaignCause {
         CampaignCause { trigger, waited: None, retry_after: None }
     }
 }
 
-/// A leader's heartbeat, or a record of its.
+/// The body of an AppendEntries request: a heartbeat, with or without a record.
 #[derive(Debug)]
 pub(super) struct AppendEntries<'a> {
-    /// How long this node is to refuse the leader's rivals.
+    /// The requested lease grant: how long to refuse votes to other candidates.
     pub(super) promise: Duration,
     pub(super) record: Option<&'a Arc<Record>>,
     pub(super) committed: Option<RecordId>,
@@ -80,8 +80,8 @@ impl Follower {
         followed && term == common.hard.term
     }
 
-    /// When it campaigns, behind the nodes that want to lead if it does not. A node that could not
-    /// campaign at all forgets its silent leader then (V6).
+    /// The election deadline, delayed if this node is unwilling to lead. A node that cannot
+    /// campaign still forgets its silent leader at that time (V6).
     pub(super) fn campaigns_at(&self, common: &Common) -> Time {
         self.campaign_at + common.unwilling_delay()
     }
@@ -90,7 +90,7 @@ impl Follower {
         self.campaign_at = Time::NEVER;
     }
 
-    /// Campaigns at this turn, if that is earlier than what it waits for.
+    /// Moves the election deadline to `at`, if that is earlier.
     pub(super) fn campaign_earlier(&mut self, common: &Common, trigger: Trigger, at: Time) {
         if common.is_promotable() && at < self.campaign_at {
             self.campaign_at = at;
@@ -99,7 +99,7 @@ impl Follower {
         }
     }
 
-    /// An obstacle is gone: campaigns at its turn, if it had to cancel the campaign.
+    /// Reschedules a campaign that was cancelled because of an obstacle, if none remains.
     pub(super) fn campaign_after_obstacle(&mut self, common: &mut Common) {
         let cancelled = self.leader.is_none() && self.campaign_at == Time::NEVER;
         if cancelled && common.obstacle().is_none() && common.hard.record.is_some() {
@@ -115,7 +115,7 @@ impl Follower {
         }
         let (trigger, drawn) = (self.trigger, due.since(self.waiting_since));
         let timing = &common.timing;
-        // Only an election timeout tells something: a retry or a turn is shorter.
+        // Only a full election timeout is reported; a retry or a succession slot is shorter.
         let waited = (drawn >= timing.election_timeout_min).then(|| TimeoutWait {
             min: timing.election_timeout_min,
             max: timing.election_timeout_max,
@@ -136,7 +136,7 @@ impl Follower {
         let lost = LostLeader { leader: leader.clone(), term, last_contact: contact, cause };
         common.history.lose_leader(lost, rank);
         if cause == LossOfLeader::Resigned {
-            // It led until it said so. The wait for it may go on, and then ends for this reason.
+            // The leader led until now. If the current deadline stays, it gets this trigger.
             common.history.leaderless_since = common.now;
             self.trigger = Trigger::LeaderResigned;
         }
@@ -152,7 +152,7 @@ impl Follower {
 
 /// Campaigning.
 impl Follower {
-    /// The user wants this node to campaign now. One that cannot keeps its leader.
+    /// Campaigns now at the user's request. A node that cannot campaign keeps its leader.
     pub(super) fn campaign_on_request(&mut self, common: &mut Common) -> Next {
         if !common.can_campaign() {
             return Next::Stay;
@@ -160,8 +160,7 @@ impl Follower {
         self.campaign(common, CampaignCause::of(Trigger::Manual), None)
     }
 
-    /// Dissertation §3.10: the leader of this very term hands over, and this node campaigns at
-    /// once.
+    /// Dissertation §3.10: campaigns at once, because the leader of the current term hands over.
     pub(super) fn receive_timeout_now(
         &mut self,
         common: &mut Common,
@@ -221,8 +220,8 @@ impl Follower {
             last_contact: lost.map(|lost| lost.last_contact),
             call: handover.as_ref().map(|(call, _)| *call),
         });
-        // S10: a new term is entered only after a pre-vote, or by order of the leader. A node that
-        // would not be elected must not disturb the others with its term (dissertation §9.6).
+        // S10: a new term is entered only after a pre-vote or on `TimeoutNow`. A node that would
+        // not be elected must not disrupt the others with its term (dissertation §9.6).
         match handover {
             Some((_, leader)) => Next::Vote(Campaign::new(trigger, Some(leader), common)),
             None => Next::PreVote(Campaign::new(trigger, None, common)),
@@ -248,7 +247,7 @@ impl Follower {
         }
         self.follow(common, leader, append);
         common.renew_disk();
-        // The leader may speak of the record that this node holds, or of the one that it sends.
+        // `committed` may name the record that this node holds, or the one in the request.
         common.learn_committed(append.committed);
         if let Some(record) = append.record {
             common.accept_record(record, &request);
@@ -268,8 +267,8 @@ impl Follower {
         }
     }
 
-    /// The leader is in contact. The next campaign comes an election timeout from now, in the order
-    /// of the ranks that the leader gives.
+    /// Records contact with the leader, and resets the election deadline according to the rank that
+    /// the leader assigned.
     fn follow(&mut self, common: &mut Common, leader: &Instance, append: &AppendEntries<'_>) {
         if !self.leader.as_ref().is_some_and(|known| known.instance.is(leader)) {
             self.follow_new_leader(common, leader, append.election);
@@ -315,8 +314,8 @@ impl Follower {
         common.complete_handover();
     }
 
-    /// The outbound connection to the leader is lost, and a reconnect failed: campaigns at its
-    /// turn, without waiting for the timeout.
+    /// Handles evidence of the leader's crash: campaigns in this node's succession slot, without
+    /// waiting for the election timeout.
     pub(super) fn lose_connection(&mut self, common: &mut Common) {
         self.forget_leader(common, LossOfLeader::ConnectionLost);
         let within = common.random_slot();
@@ -326,20 +325,20 @@ impl Follower {
     }
 }
 
-/// Promises not to vote for the leader's rivals, for as long as it asked and the disk permits. A
-/// node that cannot keep a promise gives none.
+/// Grants the leader a lease, as long as requested and as the stored `promise_max` permits. Returns
+/// the length to report; zero if this node could not honour a grant.
 fn grant_lease(common: &mut Common, leader: &Instance, asked: Duration) -> Duration {
     if common.is_amnesiac() || common.storage.has_failed() {
         return Duration::ZERO;
     }
-    // E1: a volatile node may have forgotten a vote for this leader's successor. It backs one leader
-    // at a time, so the quorums of two leases cannot both last.
+    // E1: a volatile node may have forgotten a vote for this leader's successor. It grants to one
+    // leader at a time, so that two leases cannot both have a quorum.
     if common.config.volatile && !common.promises.is_free_for(common.now, leader, common.hard.term)
     {
         return Duration::ZERO;
     }
     common.adjust_promise_max(asked);
-    // E3: after a restart the node owes what its disk remembers, and so it promises no more.
+    // E3: a restart waits only for the `promise_max` on disk, so no grant may be longer.
     let remembered = common.storage.promise_max().min(common.hard.promise_max);
     let length = asked.min(remembered).min(common.timing.promise_max);
     let given = common.promises.give(common.now, leader, common.hard.term, length);

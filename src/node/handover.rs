@@ -1,5 +1,5 @@
-//! A hand-over whose outcome is not known: `TimeoutNow` has left (dissertation §3.10), and nobody
-//! leads yet. It may outlive the leadership that it ends.
+//! The last phase of a handover (dissertation §3.10): `TimeoutNow` was sent, and no new leader is
+//! known yet. This phase may outlast the leadership that it ends.
 
 use super::common::{Common, Handover};
 use crate::event::{EventKind, TransferOutcome};
@@ -7,15 +7,15 @@ use crate::message::RequestBody;
 use crate::types::{NodeId, Term, Time};
 
 impl Common {
-    /// Tells the successor to campaign at once. There is no way back from here (E4).
+    /// Sends `TimeoutNow`, so that the successor campaigns at once. This is irreversible (E4).
     pub(super) fn hand_over(&mut self, to: NodeId) {
         let deadline = self.now + self.handover_timeout();
         let request = self.send_announced(&to, self.hard.term, RequestBody::TimeoutNow);
         self.handover = Some(Handover { to, request, deadline });
     }
 
-    /// Releases everybody from the promises to this node in that term. The caller knows that the
-    /// guard is revoked and the user's work has ended (E5).
+    /// Sends `Resign`, which releases the lease grants to this node in `term`. The guard must be
+    /// revoked and the user's work must have ended (E5).
     pub(super) fn send_resign(&mut self, term: Term) {
         self.emit(EventKind::Resigned { resigned_term: term });
         for node in self.others() {
@@ -23,7 +23,7 @@ impl Common {
         }
     }
 
-    /// Somebody leads: if there was a hand-over, it is complete.
+    /// Completes the pending handover, if any, because a new leader is known.
     pub(super) fn complete_handover(&mut self) {
         self.end_handover(TransferOutcome::Completed);
     }

@@ -1,5 +1,5 @@
-//! A leader that this node cannot hear itself, and a neighbour can (V6). Such a hint tells users
-//! who leads. It refuses no vote and delays no campaign.
+//! Leader hints: a leader that a peer can reach and this node cannot (V6). A hint only informs the
+//! user. It neither refuses a vote nor delays a campaign.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -10,8 +10,8 @@ use super::role::Role;
 use crate::message::{LeaderHint, Reply, ReplyBody};
 
 impl Node {
-    /// What this node tells others of the leader: with the age of the last *direct* contact, so
-    /// that a hint that is passed on grows no younger.
+    /// The hint to send to peers. Its age counts from the last *direct* contact with the leader, so
+    /// that forwarding does not refresh it.
     pub(super) fn known_leader(&self) -> Option<LeaderHint> {
         let common = &self.common;
         let direct = |leader, age| Some(LeaderHint { leader, term: common.hard.term, age });

@@ -1,4 +1,4 @@
-//! What goes into a node and what comes out of it.
+//! The inputs and outputs of a node.
 
 use std::time::Duration;
 
@@ -31,9 +31,9 @@ pub enum Input {
     CallFailed {
         /// The request.
         id: RequestId,
-        /// Its addressee.
+        /// The receiver.
         to: NodeId,
-        /// Why it failed.
+        /// The cause of the failure.
         error: CallError,
     },
     /// Everything up to this write is durable.
@@ -59,7 +59,7 @@ pub enum Input {
     /// Leadership ends when the work does, regardless of later acknowledgements (E11).
     Revoke(Revocation),
     /// The user's work did not end within the drain limit. The leader steps down without sending
-    /// `Resign`, so the followers' promises expire on their own.
+    /// `Resign`, so the followers' lease grants expire on their own.
     DrainExpired,
     /// Transfer leadership to this member, or to the best successor. Ignored unless this node
     /// leads: ask [`Node::can_transfer`](super::Node::can_transfer).
@@ -71,7 +71,7 @@ pub enum Input {
     AddMember(NodeId),
     /// Remove a member. Ignored unless [`Node::can_change`](super::Node::can_change) permits it.
     RemoveMember(NodeId),
-    /// As leader, ask followers for this promise from now on, at most the configured `promise_max`.
+    /// As leader, request lease grants of this length, at most the configured `promise_max`.
     AskPromise(Duration),
     /// The user's work began in the current term. Ignored unless this node leads the term, so that
     /// [`Node::working`](super::Node::working) stays `None`.

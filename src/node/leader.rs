@@ -1,5 +1,4 @@
-//! The leader: keeps its followers' promises alive with heartbeats, and steps down when too few of
-//! them answer.
+//! The leader role: renews its lease with heartbeats, and steps down without a quorum of replies.
 
 mod commit;
 mod ending;
@@ -29,39 +28,39 @@ use crate::types::{NodeId, Time};
 use followers::{Followers, SenderStatus};
 use state::{Idleness, PendingChange, Phase, Rounds};
 
-/// What means something only to a leader.
+/// The state of a leader.
 #[derive(Debug)]
 pub(super) struct Leader {
     election: Election,
-    /// What the user's guard is published from.
+    /// The lease, from which the driver publishes the user's guard.
     pub(super) lease: Lease,
     phase: Phase,
-    /// A new leader has this long to reach a quorum. It never extends the lease.
+    /// The deadline for a new leader to reach a quorum. It never extends the lease.
     grace_until: Time,
-    /// The promise that followers are asked for.
+    /// The length of the lease grant requested from followers.
     promise: Duration,
     next_heartbeat: Time,
-    /// When the heartbeats of the newest round are repeated that are not answered yet.
+    /// When to resend the unanswered heartbeats of the newest round.
     repeat_at: Time,
     rounds: Rounds,
     followers: Followers,
-    /// Replies to earlier requests are for an earlier role of this node.
+    /// The first request of this leadership. Replies to earlier ones are ignored.
     first_request: RequestId,
     committed: Option<RecordId>,
-    /// Proposed by the user while a record was in flight.
+    /// A value that the user proclaimed while a record was uncommitted.
     queued_proposal: Option<Bytes>,
     /// The change of members that is under way (dissertation §4).
     change: Option<PendingChange>,
     first_accepted: Option<Time>,
     exclusive_announced: bool,
     idleness: Idleness,
-    /// The member that gets leadership once work that has failed here has ended.
+    /// The member to hand over to if the work fails, once that work has ended.
     pub(super) successor_after_failure: Option<NodeId>,
-    /// Whose acknowledgements were missing when the lease lapsed, while the work still ends.
+    /// The voters that were silent when the lease lapsed, kept until the work has drained.
     missing: Vec<LastContact>,
 }
 
-/// What is told of the election once its leader is established.
+/// The details of the won election, reported once the leader is established.
 #[derive(Debug)]
 struct Election {
     won_at: Time,
@@ -92,9 +91,9 @@ impl Leader {
         let (now, timing) = (common.now, &common.timing);
         let followers = Followers::of(common.members(), &common.config.node);
         let mut lease = Lease::new(*barrier);
-        // A cluster of one needs nobody's promise.
+        // A cluster of one needs no lease grants.
         lease.end = followers.promised_by_quorum();
-        // Volatile followers give no promise before their former ones have ended.
+        // Volatile followers grant no lease before their earlier grants have ended.
         let promises_from = if common.config.volatile { now.max(*barrier) } else { now };
         Leader {
             election: Election {
@@ -136,8 +135,8 @@ impl Leader {
         Next::Stay
     }
 
-    /// Until when this node refuses its rivals and leads (E6, E7). Before the leader was exclusive
-    /// for the first time, the grace counts as well.
+    /// When this node stops leading and refusing other candidates (E6, E7): the end of the lease,
+    /// or of the grace period if that is later and the leader has never been exclusive.
     pub(super) fn leads_until(&self, now: Time) -> Time {
         if self.lease.was_exclusive(now) {
             self.lease.end
@@ -146,7 +145,8 @@ impl Leader {
         }
     }
 
-    /// Asked before anything else happens: does it still lead (E6), and alone by now (E1)?
+    /// Runs before each input: steps down if the lease has ended (E6), and reports when the leader
+    /// has become exclusive (E1).
     #[inline]
     pub(super) fn check_quorum(&mut self, common: &mut Common, cause: LeadershipEnd) -> Next {
         if self.has_handed_over() || common.now < self.leads_until(common.now) {
@@ -157,7 +157,7 @@ impl Leader {
     }
 
     pub(super) fn tick(&mut self, common: &mut Common) -> Next {
-        // E8: user code waits for the no-op, and not for ever.
+        // E8: user code waits for the no-op, so its commit has a deadline.
         if common.now >= self.established_by(common) {
             return self.step_down(common, LeadershipEnd::NotEstablished);
         }
@@ -191,15 +191,15 @@ impl Leader {
             .min(change)
     }
 
-    /// Until when it led anybody: until now, or until a quorum was last in contact with one whose
-    /// lease has lapsed since. A process that stood still has led nobody meanwhile.
+    /// The effective end of this leadership: now, or the last contact with a quorum if the lease
+    /// has lapsed since. Time in which the process was paused does not count as leading.
     pub(super) fn led_until(&self, common: &Common) -> Time {
         let contact = self.quorum_contact(common.now).max(self.election.won_at);
         let has_lapsed = common.now.since(contact) >= common.timing.promise;
         if has_lapsed { contact } else { common.now }
     }
 
-    /// When the no-op must be committed, if it is not.
+    /// The deadline for committing the no-op; `NEVER` once it is committed.
     fn established_by(&self, common: &Common) -> Time {
         if self.is_established() {
             return Time::NEVER;
@@ -208,7 +208,7 @@ impl Leader {
     }
 }
 
-/// Answers.
+/// Replies and finished writes.
 impl Leader {
     /// Paper §5.3.
     pub(super) fn receive_append_reply(&mut self, common: &mut Common, reply: &Reply) -> Next {
@@ -222,15 +222,15 @@ impl Leader {
             common.announce_reply(reply, Counted::Yes);
         }
         let is_member = common.is_member(node);
-        // §5.1: a leader that discovers a later term becomes a follower, even if the answer is yes:
-        // the follower may have moved on while its disk was busy.
+        // §5.1: a leader that discovers a later term becomes a follower, even if the request was
+        // granted: the follower's term may have advanced while its reply waited for the disk.
         if reply.term > common.hard.term {
-            // S11: a node that is no member yet deposes nobody.
+            // S11: a node that is not yet a member cannot depose the leader.
             return if is_member { Next::EnterTerm(reply.term) } else { Next::Stay };
         }
         match reply.verdict {
             Verdict::Granted | Verdict::Refused(Reason::Resigned | Reason::StorageError) => {}
-            // Its record is older than its membership: it takes the newer one.
+            // The follower refused because its record is outdated, so send it the newest one.
             Verdict::Refused(Reason::NotAMember) if is_member => {
                 self.send_missing_record(common, node, None);
                 return Next::Stay;
@@ -252,14 +252,14 @@ impl Leader {
         self.proceed(common)
     }
 
-    /// The leader's own copy of a record is durable.
+    /// Handles a finished write of the leader's own copy of a record.
     pub(super) fn receive_persisted(&mut self, common: &mut Common) -> Next {
         self.advance_commit(common);
         self.notify_admitted_disks(common);
         Next::Stay
     }
 
-    /// Takes every step that the answer may have made possible.
+    /// Advances everything that a reply may have unblocked.
     fn proceed(&mut self, common: &mut Common) -> Next {
         self.advance_commit(common);
         self.notify_admitted_disks(common);
@@ -293,7 +293,7 @@ impl Leader {
         }
         follower.acknowledge(sent, promised, durable, &common.timing);
         if let Some(sent) = sent.filter(|_| promised > Duration::ZERO && promised < self.promise) {
-            // Its disk remembers no longer promise yet: this one is renewed before it ends.
+            // The follower has not yet stored a larger `promise_max`: renew its short grant early.
             self.next_heartbeat = self.next_heartbeat.min(sent + promised / 3).max(common.now);
         }
         if follower.voter {
@@ -302,8 +302,7 @@ impl Leader {
         self.lease.end = self.followers.promised_by_quorum();
     }
 
-    /// L5: a follower that lacks the newest record gets it within a round trip, and not with the
-    /// next heartbeat.
+    /// L5: sends the newest record to a follower that lacks it, without waiting for a heartbeat.
     fn send_missing_record(
         &mut self,
         common: &mut Common,
@@ -322,7 +321,7 @@ impl Leader {
         }
     }
 
-    /// A record did not arrive. A heartbeat that fails is no event.
+    /// Reports a failed call that carried a record. A failed heartbeat has no event.
     pub(super) fn receive_call_failed(
         &mut self,
         common: &mut Common,
@@ -338,10 +337,10 @@ impl Leader {
     }
 }
 
-/// What the driver asks.
+/// Commands and queries from the driver.
 impl Leader {
-    /// The user wants longer or shorter promises. A lease that could not last is not asked for
-    /// (E10).
+    /// Sets the length of the requested lease grants. Ignored if it exceeds `promise_max`, or if
+    /// the lease would not cover a heartbeat interval and a round trip (E10).
     pub(super) fn ask_promise(&mut self, common: &Common, promise: Duration) {
         let timing = &common.timing;
         let lasts = timing.lease_of(promise) > timing.heartbeat + timing.round_trip_max;
@@ -350,8 +349,8 @@ impl Leader {
         }
     }
 
-    /// The driver has measured that heartbeats may be faster, or must be slower. Everybody is told at
-    /// once: who expects fast ones campaigns soon.
+    /// Changes the heartbeat interval, and sends the new timing at once: a follower that still
+    /// expects fast heartbeats would soon campaign.
     pub(super) fn change_pace(&mut self, common: &mut Common, heartbeat: Duration) {
         let configured = common.own_timing();
         let timing = configured.paced(heartbeat.min(configured.heartbeat));
@@ -367,7 +366,7 @@ impl Leader {
         self.send_heartbeats(common);
     }
 
-    /// The value that waits for the record in flight.
+    /// The proclaimed value that waits for the previous record to commit.
     pub(super) fn queued_proposal(&self) -> Option<&Bytes> {
         self.queued_proposal.as_ref()
     }
@@ -377,7 +376,7 @@ impl Leader {
         self.rounds.newest().1
     }
 
-    /// When a quorum was in contact last.
+    /// The send time of the newest heartbeats that a quorum answered.
     pub(super) fn quorum_contact(&self, now: Time) -> Time {
         self.followers.quorum_contact(now)
     }
@@ -386,7 +385,7 @@ impl Leader {
         self.followers.get(voter).is_some_and(|follower| follower.is_reachable(now))
     }
 
-    /// What a member said last of its wish to lead.
+    /// The willingness that a member last reported.
     pub(super) fn willingness_of(&self, node: &NodeId) -> Option<Willingness> {
         let follower = self.followers.get(node)?;
         (follower.replied_at > Time::ZERO).then_some(follower.willingness)

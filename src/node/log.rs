@@ -11,15 +11,15 @@ use crate::record::{Record, RecordId};
 use crate::types::{ClusterHash, NodeId, Term};
 
 impl Common {
-    /// Takes the record that the leader of the current term sent. It is never older than what a
-    /// quorum holds (L2, L3). Returns whether it was new.
+    /// Accepts a record from the current leader, which is never older than one that a quorum holds
+    /// (L2, L3). Returns whether it was new.
     pub(super) fn accept_record(&mut self, record: &Arc<Record>, request: &PendingRequest) -> bool {
         let last = self.hard.last();
         if Some(record.id) < last || record.id.term > self.hard.term {
             return false;
         }
         if Some(record.id) == last {
-            // L1: one term and index name one content.
+            // L1: records with the same term and index must be equal.
             if self.hard.record.as_ref().is_some_and(|own| **own != **record) {
                 self.alarm(Alarm::Equivocation, Some(request.from.node.clone()));
             }
@@ -36,8 +36,8 @@ impl Common {
         true
     }
 
-    /// A1 (learn before lead): takes over a strictly newer record from a refusal, and enters at
-    /// least the refuser's term. Only a pre-candidate or a follower without a leader may do so.
+    /// A1 (learn before lead): adopts a strictly newer record from a refusal, and advances to at
+    /// least the sender's term. Only a pre-candidate or a follower without a leader may do so.
     pub(super) fn adopt_record(&mut self, record: &Arc<Record>, term: Term, from: &Identity) {
         if Some(record.id) <= self.hard.last() {
             return;
@@ -53,8 +53,8 @@ impl Common {
         self.warn_if_not_voting();
     }
 
-    /// The leader says which record of its term is committed. Only a node that holds that record
-    /// knows its content.
+    /// Marks the local record committed if the leader reports its id. Any other id is ignored,
+    /// since this node lacks that record's content.
     #[inline]
     pub(super) fn learn_committed(&mut self, committed: Option<RecordId>) {
         let Some(record) = self.hard.record.as_ref().filter(|own| Some(own.id) == committed) else {
@@ -71,7 +71,7 @@ impl Common {
         }
     }
 
-    /// Belongs to the cluster with that first record from now on, and to no other (S11).
+    /// Binds this node permanently to the cluster whose first record has this hash (S11).
     pub(super) fn join_cluster(&mut self, cluster_hash: ClusterHash) {
         if self.hard.cluster_hash.0 == 0 && cluster_hash.0 != 0 {
             self.hard.cluster_hash = cluster_hash;
@@ -80,7 +80,7 @@ impl Common {
         }
     }
 
-    /// Says who the members are, if the newest record differs in them from the one before.
+    /// Emits `MembersChanged` and forgets removed peers, if the members differ from those of `old`.
     pub(super) fn announce_members(&mut self, old: Option<&Record>) {
         let (Some(old), Some(record)) = (old, self.hard.record.clone()) else { return };
         if record.has_members_of(old) {

@@ -1,26 +1,26 @@
-//! What a role answers to an input: that it goes on, or what the node is to become.
+//! The role transition that results from an input.
 
 use super::campaign::Campaign;
 use super::succession::Wait;
 use crate::types::{Term, Time};
 
-/// Carried out by [`super::Node::enter`], and nowhere else.
+/// A role transition. Only [`super::Node::enter`] applies it.
 #[derive(Debug)]
 #[must_use]
 pub(super) enum Next {
-    /// The role goes on.
+    /// Keep the current role.
     Stay,
-    /// A follower without a leader, until the wait is over.
+    /// Become a follower without a leader, and campaign when the wait ends.
     Wait(Wait),
-    /// A pre-candidate: would a quorum elect this node? (dissertation §9.6)
+    /// Become a pre-candidate (dissertation §9.6).
     PreVote(Campaign),
-    /// A candidate in a new term (paper §5.2).
+    /// Become a candidate in a new term (paper §5.2).
     Vote(Campaign),
-    /// The leader: a quorum has voted for this node.
+    /// Become the leader.
     Lead(Victory),
-    /// A follower: the leader has ended its leadership, and says so.
+    /// Turn from leader into follower, and resign once no work runs.
     StepDown,
-    /// A follower in that term, which somebody else has reached (paper §5.1).
+    /// Become a follower in a later term that another node has reached (paper §5.1).
     EnterTerm(Term),
 }
 
@@ -28,6 +28,6 @@ pub(super) enum Next {
 #[derive(Debug)]
 pub(super) struct Victory {
     pub(super) campaign: Campaign,
-    /// Until then a quorum of the voters may be bound by promises to a former leader.
+    /// Until this time, voters may be bound by lease grants to a former leader.
     pub(super) barrier: Time,
 }

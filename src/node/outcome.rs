@@ -1,5 +1,4 @@
-//! Why an election was not won, as the answers of the voters show it. This is only told: nothing
-//! that a node does follows from it.
+//! Explains a lost election from the voters' answers, for events only. No decision depends on it.
 
 use super::campaign::{Answer, Campaign};
 use super::common::Common;
@@ -9,7 +8,7 @@ use crate::quorum::Tally;
 use crate::types::NodeId;
 
 impl Campaign {
-    /// What the outcome follows from.
+    /// Collects the answers and the lost leader for `ElectionEnded`.
     pub(super) fn evidence(&self, common: &Common, lost_to: Option<NodeId>) -> ElectionEvidence {
         let others = self.round.answers().filter(|(voter, _)| **voter != common.config.node);
         let vote = |(voter, answer): (&NodeId, &Answer)| Vote {
@@ -32,14 +31,13 @@ impl Campaign {
         }
     }
 
-    /// Whether the voter can be reached, as its answer to the pre-vote showed, and its vote is
-    /// missing all the same: its disk is slow, as a rule.
+    /// Whether the voter answered the pre-vote but not the vote, usually because its disk is slow.
     fn is_late(&self, voter: &NodeId, answer: &Answer) -> bool {
         let waits = matches!(answer, Answer::Awaited | Answer::Failed(CallError::Timeout));
         waits && self.round.ballot == Ballot::Vote && self.has_reached(voter)
     }
 
-    /// Why the votes were too few, and who has the quorum instead, if that is known.
+    /// Returns the outcome of a lost vote, and the winner if known.
     pub(super) fn why_lost(&self, common: &Common) -> (Outcome, Option<NodeId>) {
         let round = &self.round;
         let late = round.answers().filter(|(voter, answer)| self.is_late(voter, answer)).count();
@@ -62,8 +60,8 @@ impl Campaign {
         (outcome, None)
     }
 
-    /// The other candidate with the most votes, as far as voters have said for whom they voted. Who
-    /// has got a vote has voted for itself (paper §5.2).
+    /// The other candidate with the most reported votes, and their number. A candidate that
+    /// received a vote has also voted for itself (paper §5.2).
     fn strongest_rival(&self, me: &NodeId) -> (Option<NodeId>, usize) {
         let votes: Vec<(&NodeId, &NodeId)> = self.round.answers().filter_map(vote_given).collect();
         let others =
@@ -74,18 +72,18 @@ impl Campaign {
         strongest.map_or((None, 0), |(rival, votes)| (Some(rival.clone()), votes))
     }
 
-    /// How many voters may have voted for any other candidate.
+    /// The number of voters that may have voted for an unknown candidate.
     fn unknown_votes(&self) -> usize {
         let may_have = |(voter, answer): &(&NodeId, &Answer)| match answer {
             Answer::Refused { reason: Reason::AlreadyVoted, voted_for, .. } => voted_for.is_none(),
-            // A transfer skips the pre-vote: nobody knows which voters can be reached.
+            // A transfer skips the pre-vote, so reachability is unknown.
             answer => answer.is_open() && (self.transfer.is_some() || self.has_reached(voter)),
         };
         self.round.answers().filter(may_have).count()
     }
 }
 
-/// Whom a voter has voted for, if it said so.
+/// The voter and the candidate that it voted for, if its refusal names one.
 fn vote_given<'a>((voter, answer): (&'a NodeId, &'a Answer)) -> Option<(&'a NodeId, &'a NodeId)> {
     match answer {
         Answer::Refused { voted_for: Some(to), .. } => Some((voter, to)),

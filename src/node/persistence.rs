@@ -1,11 +1,11 @@
-//! Durability: what waits for the disk, and what a finished write releases.
+//! Writes the hard state, and holds replies until the state that they depend on is durable.
 //!
-//! State changes in memory in the step that decides it; only answers wait (S12). One write is in
-//! flight at a time, and what changes meanwhile goes into the next one.
+//! State changes in memory in the step that decides it; only replies wait (S12). One write is in
+//! flight at a time, and later changes go into the next one.
 //!
-//! After a failed write nobody knows what the disk holds, and nothing that was in flight counts
-//! (E8). The node goes on in memory and asks its storage to start over with its present state
-//! ([`Persist::afresh`]). Until that is durable it neither votes nor promises.
+//! After a failed write the disk's content is unknown, and nothing that was in flight counts (E8).
+//! The node continues in memory and *resets* its storage by rewriting the whole state
+//! ([`Persist::afresh`]). Until that is durable it grants neither votes nor leases.
 
 use std::time::Duration;
 
@@ -16,15 +16,14 @@ use super::storage::{Durable, Failure, HeldAnswer, InFlight, ResetCause};
 use crate::event::{EventKind, PersistCause, WriteId};
 use crate::message::Reason;
 
-/// The pause before the first attempt to start over; each failed attempt doubles it.
+/// The delay before the first attempt to reset the storage. Each failed attempt doubles it.
 const RESET_BACKOFF_MIN: Duration = Duration::from_millis(50);
-/// The longest pause between two attempts.
 const RESET_BACKOFF_MAX: Duration = Duration::from_secs(5);
 
-/// What a finished write has ended beside itself.
+/// The storage problems that a finished write has ended.
 #[derive(Debug)]
 pub(super) struct WriteOutcome {
-    /// The storage had failed, and has started over.
+    /// The storage had failed, and is now reset.
     pub(super) recovered: bool,
     /// The write had been in flight for too long.
     pub(super) stalled: bool,
@@ -34,7 +33,7 @@ impl Common {
     /// Grants the request as soon as everything that was decided so far is durable (S3, S12).
     pub(super) fn grant_when_durable(&mut self, request: PendingRequest, promised: Duration) {
         let needs = self.storage.covering_write();
-        // A node has one request of a kind open at a time, and has given up an older one.
+        // A sender has one open request of each kind, so it has abandoned any older one.
         let older = self.storage.held.extract_if(.., |held| {
             held.request.kind == request.kind && held.request.from.node == request.from.node
         });
@@ -43,7 +42,7 @@ impl Common {
         self.release_answers();
     }
 
-    /// Sends every answer whose write is over.
+    /// Sends every held reply whose write has finished.
     pub(super) fn release_answers(&mut self) {
         if self.storage.held.is_empty() {
             return;
@@ -75,7 +74,7 @@ impl Common {
         self.out.persist = Some(Persist { write, state: self.hard.clone(), afresh });
     }
 
-    /// Takes note that a write is durable. `None` for one that is not in flight.
+    /// Records that a write is durable. Returns `None` if it was not in flight.
     pub(super) fn finish_write(&mut self, write: WriteId) -> Option<WriteOutcome> {
         let done = self.storage.in_flight.take_if(|in_flight| in_flight.write <= write)?;
         self.storage.durable = done.contents;
@@ -87,7 +86,7 @@ impl Common {
         Some(WriteOutcome { recovered, stalled: std::mem::take(&mut self.storage.stalled) })
     }
 
-    /// If the storage had to start over, it has. Returns whether it had failed.
+    /// Completes a pending reset, if any. Returns whether a failed write had caused it.
     fn finish_reset(&mut self) -> bool {
         let Some(Failure { since, attempts, cause, .. }) = self.storage.failure.take() else {
             return false;
@@ -101,8 +100,8 @@ impl Common {
         true
     }
 
-    /// E8: the write failed, and what the disk holds is unknown. Returns whether that is news; an
-    /// attempt to start over may fail as well.
+    /// E8: records a failed write, after which the disk's content is unknown. Returns false if a
+    /// reset was already pending.
     pub(super) fn fail_write(&mut self, write: WriteId, error: String) -> bool {
         if self.storage.has_failed() {
             self.postpone_reset(write, error);
@@ -115,7 +114,7 @@ impl Common {
         true
     }
 
-    /// An attempt to start over failed, or a write that was in flight beside the failure.
+    /// Backs off after a failed reset, or a failed write that was in flight when the reset began.
     fn postpone_reset(&mut self, write: WriteId, error: String) {
         let failed = self.storage.in_flight.take_if(|in_flight| in_flight.write == write);
         let Some(InFlight { since, .. }) = failed else { return };
@@ -126,12 +125,12 @@ impl Common {
         }
     }
 
-    /// The state has a new disk id: a file of its own takes the place of the old one.
+    /// Replaces the stored state after the disk id has changed.
     pub(super) fn reset_storage_for_new_disk(&mut self) {
         self.schedule_reset(ResetCause::NewDisk, Duration::ZERO);
     }
 
-    /// Until the whole state is durable anew this node neither votes nor promises.
+    /// Schedules a reset and refuses the held requests. No vote or lease is granted until it ends.
     fn schedule_reset(&mut self, cause: ResetCause, delay: Duration) {
         let next_attempt = self.now + delay;
         self.storage.failure = Some(Failure { since: self.now, attempts: 0, next_attempt, cause });
@@ -140,7 +139,6 @@ impl Common {
         }
     }
 
-    /// Asks the storage to start over, if it is time.
     pub(super) fn reset_storage_if_due(&mut self) {
         if self.now < self.storage.resets_at() {
             return;
@@ -148,12 +146,12 @@ impl Common {
         if let Some(failure) = &mut self.storage.failure {
             failure.attempts += 1;
         }
-        // Everything that was decided since is part of the state that is written.
+        // The reset writes the whole state, including all pending changes.
         self.storage.changes.clear();
         self.start_write(vec![PersistCause::StorageRestart], true);
     }
 
-    /// Takes note of a write that has been in flight for too long. Returns whether that is news.
+    /// Marks a write as stalled if it has taken too long. Returns true once per stall.
     pub(super) fn detect_stall(&mut self) -> bool {
         let Some(InFlight { write, since, .. }) = self.storage.in_flight else { return false };
         if self.now < self.storage.stalls_at(self.config.storage_stall) {

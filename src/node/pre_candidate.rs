@@ -1,4 +1,4 @@
-//! The pre-candidate: asks whether it would be elected, and learns what it lacks before it leads.
+//! The pre-candidate role: checks that it could win (dissertation §9.6), and adopts newer records.
 
 use std::sync::Arc;
 
@@ -14,22 +14,23 @@ use crate::record::Record;
 use crate::record::RecordId;
 use crate::types::{NodeId, Term, Time};
 
-/// What means something only to a pre-candidate.
+/// The state of a pre-candidate.
 #[derive(Debug)]
 pub(super) struct PreCandidate {
     campaign: Campaign,
     stage: Stage,
-    /// The refusals of this round by disks that the first record lists, and that have yet to store it.
+    /// The number of refusals in this round from disks that the first record lists, but that have
+    /// not stored it yet.
     bootstrapping: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// A round is open. It is given up then.
+    /// A round is open, and times out at `until`.
     Asking { until: Time },
     /// A learned record is being written. The next round begins when it is durable.
     Learning,
-    /// The round is over. The next one begins then.
+    /// The round is over, and the next begins at `until`.
     Pausing { until: Time },
 }
 
@@ -49,13 +50,13 @@ impl PreCandidate {
         matches!(self.stage, Stage::Asking { .. })
     }
 
-    /// Asks every voter for the term after this one. Nobody's state changes by that (S9).
+    /// Sends a pre-vote for the next term to every voter. This changes no node's state (S9).
     pub(super) fn start_round(&mut self, common: &mut Common) -> Next {
         let Some(term) = common.hard.term.next() else {
             common.alarm(Alarm::TermExhausted, None);
             return self.end(common, Outcome::Cancelled, None);
         };
-        // A1: a learned record is durable before anybody hears of it.
+        // A1: an adopted record must be durable before a request names it.
         if common.storage.durable.last != common.hard.last() {
             self.stage = Stage::Learning;
             return Next::Stay;
@@ -113,11 +114,11 @@ impl PreCandidate {
         Next::Stay
     }
 
-    /// A1 (learn before lead): takes over the newer record or term that a refusal brings, and asks
-    /// again in a new round. Without that, a node that could lead may be refused for ever.
+    /// A1 (learn before lead): adopts the newer record or term from a refusal, and starts a new
+    /// round. Otherwise a node that could lead might be refused forever.
     fn learn(&mut self, common: &mut Common, reply: &Reply) -> Option<Next> {
         let Verdict::Refused(reason) = reply.verdict else { return None };
-        // S9: a living leader or a quarantine raises nobody's term, and a stranger neither.
+        // S9: a refusal due to a live leader, a quarantine or an unknown node raises no term.
         if matches!(
             reason,
             Reason::LeaderAlive
@@ -158,7 +159,7 @@ impl PreCandidate {
         self.stage = Stage::Learning;
     }
 
-    /// A write is durable, that of a learned record perhaps.
+    /// Starts the next round if the finished write stored an adopted record.
     pub(super) fn receive_persisted(&mut self, common: &mut Common) -> Next {
         if self.stage != Stage::Learning || common.storage.durable.last != common.hard.last() {
             return Next::Stay;
@@ -179,7 +180,7 @@ impl PreCandidate {
         let own = self.campaign.round.answer_of(me).is_some_and(|answer| answer.is_granted());
         match self.campaign.round.tally() {
             Tally::Open => Next::Stay,
-            // E2 holds for the own vote, too: a promise forbids it, whatever the others say.
+            // E2: a lease grant also forbids this node's own vote, whatever the others answer.
             Tally::Won if own => {
                 self.campaign.end_round(common, RoundOutcome::Won);
                 Next::Vote(self.campaign.clone())
@@ -196,8 +197,8 @@ impl PreCandidate {
         }
         let unreachable = self.campaign.round.count(Answer::has_failed);
         let outcome = self.why_lost(common, unreachable);
-        // V3: so many hold a newer record without this node that it was removed while it was away.
-        // It campaigns no more, until a leader tells it otherwise, and the others elect without it.
+        // V3: so many voters hold a newer record without this node that it must have been removed.
+        // It stops campaigning until a leader contacts it, and the others elect without it.
         if common.voters() - self.excluded_by() < common.quorum() {
             let _ = self.end(common, outcome, None);
             return Next::Wait(Wait::for_leader(Trigger::Startup));
@@ -206,12 +207,12 @@ impl PreCandidate {
         self.end(common, outcome, Some(retry_at))
     }
 
-    /// How many voters hold a newer record in which this node is no member.
+    /// The number of voters whose newer record does not list this node.
     fn excluded_by(&self) -> usize {
         self.campaign.round.refused_for(Reason::NotAMember)
     }
 
-    /// A node that one voter no longer takes for a member asks less often.
+    /// The earliest retry: a node backs off if any voter no longer lists it as a member.
     fn may_be_removed_until(&self, common: &Common) -> Time {
         match self.excluded_by() {
             0 => Time::ZERO,
@@ -223,7 +224,7 @@ impl PreCandidate {
         let (voters, quorum) = (common.voters(), common.quorum());
         let amnesiac = self.campaign.round.refused_for(Reason::Amnesiac);
         if voters - amnesiac.saturating_sub(self.bootstrapping) < quorum {
-            // D2: too few disks are left that remember, and no rule can name a new one.
+            // D2: too few admitted disks remain for a quorum, so no leader can admit new ones.
             common.alarm(Alarm::DiskAdmissionImpossible, None);
         }
         if voters - unreachable < quorum {
@@ -233,7 +234,7 @@ impl PreCandidate {
         }
     }
 
-    /// The pause is over, or no more answers come in time: a new attempt costs nobody anything.
+    /// Starts the next round after a pause, or ends a round that timed out. A retry is free.
     pub(super) fn tick(&mut self, common: &mut Common) -> Next {
         match self.stage {
             Stage::Pausing { until } if common.now >= until => self.start_round(common),
@@ -260,7 +261,7 @@ impl PreCandidate {
     }
 }
 
-/// What this node answers to its own pre-vote.
+/// This node's answer to its own pre-vote.
 fn own_answer(common: &Common, term: Term) -> Answer {
     let me = common.instance();
     let last = common.hard.last();

@@ -1,4 +1,4 @@
-//! What comes from other nodes and from the disk, and concerns every role.
+//! Dispatches requests, replies and write results to the current role.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ impl Node {
             self.common.verify_newer_start(&request.from.node, newer_start);
         }
         match request.body {
-            // The asker would take the usual answer for consent to bootstrap.
+            // The prober would take the usual reply as consent to bootstrap.
             RequestBody::PreVote { last: None } if self.bootstrap.lacks_consent(&self.common) => {
                 self.common.refuse(&open, Reason::Unverified);
             }
@@ -71,7 +71,7 @@ impl Node {
         }
     }
 
-    /// A stopped node still answers, so that nobody waits for it.
+    /// Refuses requests after a stop, so that callers do not wait for a timeout.
     pub(super) fn refuse_when_stopped(&mut self, input: &Input) {
         if let Input::Request { call, request, peer, .. } = input {
             let mut open = PendingRequest::new(*call, request, self.common.now);
@@ -80,7 +80,7 @@ impl Node {
         }
     }
 
-    /// Paper §5.2: a leader of the current term or a later one is followed, whatever this node was.
+    /// Paper §5.2: in any role, follows a leader of the current term or a later one.
     fn receive_append_entries(&mut self, request: PendingRequest, append: &AppendEntries<'_>) {
         let leader = request.sender();
         if let Err(reason) = self.check_leader(&leader, request.term) {
@@ -102,22 +102,22 @@ impl Node {
         let held = self.common.hard.last();
         follower.receive_append_entries(&mut self.common, &leader, request, append);
         if self.common.hard.last() != held {
-            // The leader's record answers whatever was claimed of newer ones.
+            // The leader's record supersedes any pending claim.
             self.claims = Claims::default();
         }
     }
 
-    /// Whether the sender may be followed in that term.
+    /// Checks that the sender may be followed in `term`.
     fn check_leader(&mut self, leader: &Instance, term: Term) -> Result<(), Reason> {
         let common = &mut self.common;
         if term < common.hard.term {
             return Err(Reason::StaleTerm);
         }
-        // E4: a leader that resigned gets no more promises in its term.
+        // E4: a leader that resigned gets no more lease grants in its term.
         if common.promises.has_resigned(leader, term) {
             return Err(Reason::Resigned);
         }
-        // S1: two leaders of one term cannot be.
+        // S1: a term has at most one leader.
         let other = common.leader.as_ref().is_some_and(|known| *known != leader.node);
         if term == common.hard.term && other {
             common.alarm(Alarm::Equivocation, Some(leader.node.clone()));
@@ -141,7 +141,7 @@ impl Node {
         }
     }
 
-    /// A leader has resigned: the promise to it in that term is over (E4), and no other.
+    /// Releases the lease grant to the resigning leader in that term, and no other (E4).
     fn receive_resign(&mut self, request: &PendingRequest) {
         let (common, leader, term) = (&mut self.common, request.sender(), request.term);
         common.promises.release(&leader, term);
@@ -168,8 +168,7 @@ impl Node {
             return;
         }
         let common = &mut self.common;
-        // S3: a reply to an earlier start of this node, or to no request at all, counts for
-        // nothing.
+        // S3: ignore a reply to an earlier start of this node, or to a request never sent.
         if !reply.to.is(&common.instance()) || reply.id >= common.next_request {
             return;
         }
@@ -201,7 +200,7 @@ impl Node {
         self.enter(next);
     }
 
-    /// Pre-votes are also questions: of a node without a record, and of one that verifies a claim.
+    /// Handles a pre-vote reply, which may also answer a probe from `bootstrap` or `claims`.
     fn receive_pre_vote_reply(&mut self, reply: &Reply) {
         let common = &mut self.common;
         common.remember_leader_hint(reply);
@@ -226,13 +225,12 @@ impl Node {
         self.enter(next);
     }
 
-    /// A member vouches for a newer record than this node's.
+    /// Handles a member's reply to a probe for a claimed record.
     fn receive_verification(&mut self, reply: &Reply) {
         let common = &mut self.common;
         let Some(record) = self.claims.receive_reply(common, reply) else { return };
         match &mut self.role {
-            // A1: only a node without a leader learns from others. A leader sends its record
-            // itself.
+            // A1: only a leaderless node adopts a record from a peer. A leader sends its own.
             Role::Follower(follower) if follower.leader().is_none() => {
                 self.claims = Claims::default();
                 self.bootstrap.learn_record(common, &record, reply.term, &reply.from);
@@ -242,7 +240,7 @@ impl Node {
             {
                 self.claims.trust(record);
             }
-            // The leader was asked, too, and its answer counts.
+            // The leader was probed too, and only its reply counts.
             Role::Follower(_) => {}
             Role::PreCandidate(pre_candidate) => {
                 self.claims = Claims::default();
@@ -280,7 +278,7 @@ impl Node {
         self.enter(next);
     }
 
-    /// D1: a member says that it knows a newer start of this node's disk.
+    /// D1: handles a member's report of a newer start of this node's disk.
     fn receive_newer_start(&mut self, reply: &Reply) {
         match self.common.learn_newer_start(reply) {
             NewerStartAction::Continue => {}
@@ -294,9 +292,9 @@ impl Node {
     }
 }
 
-/// The disk.
+/// Write results.
 impl Node {
-    /// A write is durable, and releases what waited for it (S3).
+    /// Handles a finished write, and releases the replies that waited for it (S3).
     pub(super) fn receive_persisted(&mut self, write: WriteId) {
         let Some(finished) = self.common.finish_write(write) else { return };
         if finished.recovered && self.common.is_leaderless() {
@@ -315,7 +313,7 @@ impl Node {
         }
     }
 
-    /// A write failed: this node can neither vote nor lead until its storage has started over (E8).
+    /// Handles a failed write: this node can neither vote nor lead until its storage is reset (E8).
     pub(super) fn receive_persist_failed(&mut self, write: WriteId, error: String) {
         if self.common.fail_write(write, error) {
             let next = self.role.give_up(&mut self.common, LeadershipEnd::StorageStalled);

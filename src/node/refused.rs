@@ -1,13 +1,13 @@
-//! Why a leader refuses what its user asks. Nothing was changed.
+//! The errors for refused handovers and membership changes.
 
-/// Why a transfer cannot begin. Nothing was changed.
+/// The reason why a leadership transfer cannot begin. Nothing was changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransferRefused {
     /// This node does not lead, or is not established.
     #[error("this node does not lead")]
     NotLeader,
-    /// It is giving up leadership already.
+    /// The leader is already handing over or resigning.
     #[error("a handover is already in progress")]
     InProgress,
     /// The successor is not a voter, or is this node.
@@ -16,30 +16,30 @@ pub enum TransferRefused {
     /// No successor is in contact.
     #[error("no successor is in contact")]
     NoSuccessor,
-    /// The work of a former term has not ended at the successor: it could begin no other.
+    /// The successor still runs work from a former term, so it could not start new work.
     #[error("the successor still runs work from an earlier term")]
     WorkRunning,
 }
 
-/// Why the members cannot be changed. Nothing was changed.
+/// The reason why a membership change cannot begin. Nothing was changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum MembershipRefused {
     /// This node does not lead, or is not established: ask the leader.
     #[error("this node does not lead")]
     NotLeader,
-    /// It leads, and a promise to a former leader is not over yet: ask again in a moment.
+    /// A former leader's lease has not expired yet: retry shortly.
     #[error("the leader is still waiting for the former leader's lease to expire")]
     NotExclusive,
     /// Another change is under way, or leadership is being given up.
     #[error("another membership change or a handover is in progress")]
     InProgress,
-    /// The stores forget at a restart, and each forms the members anew from its configured list.
+    /// The cluster is volatile: members rebuild the membership from their configuration.
     #[error(
         "members of a volatile cluster cannot be changed: change the peer list of every member instead"
     )]
     Volatile,
-    /// The node votes already.
+    /// The node is already a voter.
     #[error("the node is a member already")]
     AlreadyMember,
     /// The node is not a member.
@@ -58,7 +58,7 @@ pub enum MembershipRefused {
 }
 
 impl MembershipRefused {
-    /// A stable name for programs.
+    /// Returns a stable, machine-readable code, such as `not_leader`.
     #[must_use]
     pub fn code(self) -> &'static str {
         match self {

@@ -1,5 +1,4 @@
-//! How requests are answered. Answers that must wait for the disk are held in
-//! [`super::persistence`].
+//! Builds and sends replies. Those that must wait for the disk are held in [`super::persistence`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +10,11 @@ use crate::message::{Identity, Reason, Reply, ReplyBody, RequestKind, Verdict};
 use crate::types::{ClusterHash, Term, TraceContext};
 
 impl Common {
-    /// Grants what was asked. `promised` is how long this node follows the sender; only
-    /// AppendEntries asks for that.
+    /// Grants a request. `promised` is the length of the lease grant, used only for AppendEntries.
     pub(super) fn grant(&mut self, request: &PendingRequest, promised: Duration) {
         let body = match request.kind {
             RequestKind::PreVote | RequestKind::RequestVote => {
-                // E2: what this voter still owes to others delays the new leader's lease.
+                // E2: this voter's remaining lease grants to others delay the new leader's lease.
                 let remainder = self.promises.others_until(&request.sender()).since(self.now);
                 ReplyBody::Vote { remainder, record: None, leader_hint: None, voted_for: None }
             }
@@ -38,7 +36,7 @@ impl Common {
         ReplyBody::Append { promised, durable, willingness, clock: None, status: None }
     }
 
-    /// Every answer leaves here.
+    /// Sends a reply. All replies pass through here.
     pub(super) fn answer(&mut self, request: &PendingRequest, verdict: Verdict, body: ReplyBody) {
         // A granted pre-vote echoes the requested term: the voter's own has not changed (S9).
         let echoes = request.kind == RequestKind::PreVote && verdict.is_granted();
@@ -65,7 +63,7 @@ impl Common {
             to: request.sender(),
             id: request.id,
             kind: request.kind,
-            // S13: a stranger learns no term.
+            // S13: the term is hidden from non-members.
             term: if request.from_member { term } else { Term(0) },
             newer_start,
             verdict,
@@ -75,14 +73,14 @@ impl Common {
         self.out.replies.push((request.call, reply));
     }
 
-    /// Heartbeats are too many for an event each; a refused one is worth one.
+    /// Whether the reply gets an event. Heartbeats are too frequent for one, unless refused.
     fn announces_answer(&self, request: &PendingRequest, verdict: &Verdict) -> bool {
         let refused_heartbeat = request.kind == RequestKind::AppendEntries && !verdict.is_granted();
         request.announced || (refused_heartbeat && self.role != Role::Stopped)
     }
 
-    /// S13: a stranger learns nothing that it did not say itself. With the cluster's hash and
-    /// timing it could speak as if it were a member.
+    /// The identity to reply with. S13: a non-member gets the cluster hash and timing only if it
+    /// sent them itself, because it could use them to pose as a member.
     fn identity_for(&self, request: &PendingRequest) -> Arc<Identity> {
         let own = &self.identity;
         // A node without a record has no hash to hide, and must not look like another cluster.
@@ -99,7 +97,7 @@ impl Common {
         })
     }
 
-    /// Tells of a reply that came. A late one no longer counts for anything.
+    /// Emits `ReplyReceived`. `counted` is `No` for a reply that came too late to count.
     pub(super) fn announce_reply(&mut self, reply: &Reply, counted: Counted) {
         self.emit(EventKind::ReplyReceived {
             id: reply.id,
@@ -114,7 +112,7 @@ impl Common {
     }
 }
 
-/// How long the sender of a vote's answer is still bound by promises to others.
+/// The time for which the voter is still bound by lease grants to other nodes.
 pub(super) fn remainder_of(body: &ReplyBody) -> Duration {
     match body {
         ReplyBody::Vote { remainder, .. } => *remainder,

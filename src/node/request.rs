@@ -1,4 +1,4 @@
-//! A request on its way to an answer.
+//! The details of a received request that its reply needs.
 
 use std::sync::Arc;
 
@@ -15,9 +15,9 @@ pub(super) struct PendingRequest {
     pub(super) kind: RequestKind,
     pub(super) term: Term,
     pub(super) received: Time,
-    /// An event has told of the request, so that one tells of the answer.
+    /// The request had an event, so the reply gets one too.
     pub(super) announced: bool,
-    /// The sender is a member, and may be told who this node is and in which term.
+    /// The sender is a member, so the reply may reveal this node's full identity and term (S13).
     pub(super) from_member: bool,
 }
 

@@ -9,7 +9,7 @@ use super::pre_candidate::PreCandidate;
 use crate::event::{self, LeadershipEnd, LossOfLeader, Outcome, StopCause, Trigger};
 use crate::types::Time;
 
-/// A role with what means nothing in another one.
+/// The current role, with the state that only this role has.
 #[derive(Debug)]
 pub(super) enum Role {
     Follower(Follower),
@@ -20,7 +20,7 @@ pub(super) enum Role {
 }
 
 impl Role {
-    /// Its name in events.
+    /// The role as reported in events.
     pub(super) fn name(&self) -> event::Role {
         match self {
             Role::Follower(_) => event::Role::Follower,
@@ -51,7 +51,7 @@ impl Role {
         }
     }
 
-    /// What a role does once it has been entered.
+    /// Takes the first action of a role that was just entered.
     pub(super) fn begin(&mut self, common: &mut Common) -> Next {
         match self {
             Role::PreCandidate(pre_candidate) => pre_candidate.start_round(common),
@@ -61,7 +61,7 @@ impl Role {
         }
     }
 
-    /// A write is durable: that of a learned record, of a vote for itself, or of a new record.
+    /// Handles a finished write: of an adopted record, this node's own vote, or a new record.
     pub(super) fn receive_persisted(&mut self, common: &mut Common) -> Next {
         match self {
             Role::Follower(_) => {
@@ -75,15 +75,15 @@ impl Role {
         }
     }
 
-    /// This node has voted for another.
+    /// Updates the role after this node has voted for another candidate.
     pub(super) fn grant_vote(&mut self, common: &mut Common) -> Next {
         match self {
-            // §5.2: a granted vote starts the election timeout anew.
+            // §5.2: granting a vote resets the election timeout.
             Role::Follower(follower) => {
                 follower.forget_leader(common, LossOfLeader::HigherTerm);
                 Next::Wait(common.election_timeout(Trigger::ElectionTimeout))
             }
-            // Its own pre-vote would only disturb the candidate that it has just helped.
+            // Continuing the pre-vote would only disrupt the candidate that got the vote.
             Role::PreCandidate(pre_candidate) => {
                 pre_candidate.end(common, Outcome::Superseded, None)
             }
@@ -91,7 +91,7 @@ impl Role {
         }
     }
 
-    /// Until when this node refuses everybody because it leads.
+    /// The time until which this node, as leader, refuses all votes.
     pub(super) fn leads_until(&self, now: Time) -> Time {
         match self {
             Role::Leader(leader) if !leader.has_handed_over() => leader.leads_until(now),
@@ -99,8 +99,7 @@ impl Role {
         }
     }
 
-    /// §5.1: another node has reached a later term. Whatever this one was, it follows nobody in
-    /// that term yet.
+    /// §5.1: ends the role, because another node has reached a later term with no known leader yet.
     pub(super) fn leave_term(&mut self, common: &mut Common) -> Next {
         match self {
             Role::Follower(follower) => {
@@ -119,13 +118,13 @@ impl Role {
         }
     }
 
-    /// This node can neither lead nor campaign for now: a leader steps down for that reason, a
-    /// candidate gives up, a follower waits.
+    /// Stops leading or campaigning for now: a leader steps down with `cause`, a candidate gives
+    /// up, and a follower waits.
     pub(super) fn give_up(&mut self, common: &mut Common, cause: LeadershipEnd) -> Next {
         match self {
             Role::Follower(follower) => {
-                // The silence of a leader counts all the same: it is forgotten then (V6), and the
-                // end of the trouble finds a node without one, which campaigns.
+                // With a leader, keep the deadline, so that a silent leader is still forgotten
+                // (V6). The node is then leaderless when it recovers, and campaigns.
                 if follower.leader().is_none() {
                     follower.cancel_campaign();
                 }

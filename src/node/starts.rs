@@ -1,38 +1,39 @@
-//! Which start of a disk is the newest (D1). A message of an earlier start is refused, and the
-//! refusal says what became of its disk.
+//! Detects outdated copies of a disk (D1). A *start* is one run of a process on a disk. A message
+//! from a start earlier than the newest known one is refused, and the refusal names the newer one.
 //!
-//! Either an older image of the disk was restored: the node has forgotten what the newer start did,
-//! and goes on under a new disk id, like a member that lost its disk (D2). Or two processes run on
-//! copies of one disk: the earlier start stops. Only a node that hears both can tell which it is:
-//! if the newer start speaks *after* the earlier one did, both are alive.
+//! There are two causes. If an older image of the disk was restored, the node has lost the newer
+//! start's state, and continues under a new disk id like a member that lost its disk (D2). If two
+//! processes run on copies of one disk, the earlier start stops. Only a node that receives from
+//! both can tell which: if the newer start sends a message *after* the earlier one, both are
+//! running.
 //!
-//! A request proves nothing to its addressee, for anybody may have sent it. It only makes the node
-//! ask back, and the answer is addressed to this very start.
+//! A request that reports a newer start is not trusted, since anyone can send one. The receiver
+//! probes the sender, and acts only on the reply, which is addressed to this exact start.
 
 use super::common::{Common, EarlierStart, Peer};
 use crate::event::{Alarm, Role};
 use crate::message::{Identity, NewerStart, Reply, RequestBody};
 use crate::types::{DiskId, Incarnation, NodeId};
 
-/// What a node has to do that learned of a newer start of its disk.
+/// A node's reaction to a newer start of its disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NewerStartAction {
-    /// Nothing: it knew, or its store has no disk to lose.
+    /// No action: the report is known or does not apply, or the node is volatile.
     Continue,
-    /// Neither vote nor lead, until it has a new disk id.
+    /// Neither vote nor lead until the node has a new disk id.
     Suspend,
     /// Stop: the newer start is alive.
     Stop,
 }
 
 impl Common {
-    /// Whether the sender speaks for an earlier start of its disk. It is remembered, so that it is
-    /// told.
+    /// Whether the sender is an earlier start of its disk. If so, records it for later
+    /// notification.
     pub(super) fn is_superseded(&mut self, from: &Identity) -> bool {
         let Some(peer) = self.peers.iter_mut().find(|peer| peer.newest.node == from.node) else {
             return false;
         };
-        // Nearly every message comes from the newest start: that is found out without a copy.
+        // Fast path without a clone: nearly every message comes from the newest start.
         let newest = &peer.newest;
         let same = from.incarnation == newest.incarnation && from.start_id == newest.start_id;
         if same || from.incarnation > newest.incarnation || from.disk != newest.disk {
@@ -49,15 +50,15 @@ impl Common {
             other => other.insert(fresh),
         };
         earlier.last_seen = now;
-        // A single message may have been on its way since before the restart.
+        // A single message may just have been delayed since before the restart.
         if now.since(earlier.first_seen) >= self.timing.heartbeat / 2 {
             self.alarm(Alarm::Outlived, Some(from.node.clone()));
         }
         true
     }
 
-    /// Remembers the newest start of a peer. A disk that the record names gives way to no other.
-    /// Nothing is remembered of strangers, so that they cost no memory.
+    /// Records the newest start of a peer. A voter's disk in the record is never displaced by
+    /// another disk. Non-members are not recorded, so they cost no memory.
     pub(super) fn remember_start(&mut self, from: &Identity) {
         if !self.is_known_member(&from.node) {
             return;
@@ -82,10 +83,10 @@ impl Common {
         }
     }
 
-    /// What that node must be told of its disk, as long as an earlier start of it is heard.
+    /// The notice to send to `node`, if an earlier start of its disk was recently active.
     pub(super) fn newer_start_of(&self, node: &NodeId) -> Option<Box<NewerStart>> {
         let (newest, earlier) = self.peers.iter().find_map(|peer| {
-            // Hardly ever is there an earlier start: names are compared only if there is one.
+            // Earlier starts are rare, so test for one before comparing names.
             let earlier = peer.earlier.as_ref()?;
             (peer.newest.node == *node).then_some((&peer.newest, earlier))
         })?;
@@ -94,8 +95,7 @@ impl Common {
         (earlier.last_seen >= cutoff).then(|| Box::new(newer_start))
     }
 
-    /// A request says that a newer start of this disk is known: its sender is asked, at most once
-    /// an interval.
+    /// Probes the sender of a request that reports a newer start, at most once per probe interval.
     pub(super) fn verify_newer_start(&mut self, from: &NodeId, newer_start: &NewerStart) {
         let due = self.now >= self.newer_start.next_probe;
         if self.role != Role::Follower || !due || !newer_start.by.outlives(&self.instance()) {
@@ -107,15 +107,15 @@ impl Common {
         }
     }
 
-    /// A member answers that it knows a newer start of this disk.
+    /// Handles a member's reply that reports a newer start of this disk.
     pub(super) fn learn_newer_start(&mut self, reply: &Reply) -> NewerStartAction {
         let newer = match &reply.newer_start {
             Some(start) if !start.by.outlives(&self.instance()) => {
                 return NewerStartAction::Continue;
             }
             Some(start) if !start.twin => start.by.incarnation,
-            // Both are alive, and this is the earlier one. A member of an earlier release says no
-            // more than that it refuses.
+            // Both are running, and this is the earlier start. Or the member runs an older release,
+            // whose refusal has no details.
             _ => {
                 self.alarm(Alarm::DuplicateNode, Some(self.config.node.clone()));
                 return NewerStartAction::Stop;
@@ -126,7 +126,7 @@ impl Common {
         }
         self.alarm(Alarm::Outlived, Some(self.config.node.clone()));
         if self.config.volatile {
-            // Without a disk, starts are counted by a clock, and that was set back.
+            // A volatile node takes its incarnation from a clock, which must have been set back.
             self.hard.incarnation = Incarnation(newer.0.saturating_add(1));
             self.refresh_identity();
             return NewerStartAction::Continue;
@@ -135,8 +135,8 @@ impl Common {
         NewerStartAction::Suspend
     }
 
-    /// Goes on under a new disk id. That needs a leader that can name it, and the newer start must
-    /// have been silent for a while: otherwise the node would only lose its disk for good.
+    /// Switches to a new disk id. This needs a leader that can admit it, and the newer start must
+    /// have been silent for a while. Otherwise the node would only lose its disk permanently.
     pub(super) fn renew_disk(&mut self) {
         let silent = |since| self.now.since(since) >= self.timing.election_timeout_max * 2;
         if !self.newer_start.known_since.is_some_and(silent) || self.storage.has_failed() {
@@ -144,7 +144,7 @@ impl Common {
         }
         self.hard.disk = DiskId(self.draw_id());
         self.hard.votes_above = None;
-        // The newer start of the old disk may have promised as much, and until just now.
+        // The newer start of the old disk may have given a lease grant this long until just now.
         let permitted = self.timing.promise_max.max(self.config.timing.promise_max);
         let longest = permitted.max(self.hard.promise_max);
         self.hard.promise_max = longest;

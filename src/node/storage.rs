@@ -1,4 +1,4 @@
-//! The disk as the node sees it: what it holds, what is on its way there, and what waits for that.
+//! The node's view of its storage. [`super::persistence`] starts and finishes the writes.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use crate::event::{CallId, PersistCause, WriteId};
 use crate::record::{HardState, RecordId};
 use crate::types::{DiskId, NodeId, Term, Time};
 
-/// What the disk is known to hold.
+/// The state that is known to be on disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Durable {
     pub(super) disk: DiskId,
@@ -18,18 +18,18 @@ pub(super) struct Durable {
     pub(super) promise_max: Duration,
 }
 
-/// The disk as the node sees it: what it holds, what is on its way there, and what waits for that.
+/// The durable state, the pending writes, and the replies that wait for them.
 #[derive(Debug)]
 pub(super) struct Storage {
     pub(super) durable: Durable,
-    /// The number of the newest write.
+    /// The id of the newest write that was started.
     pub(super) started: WriteId,
     pub(super) in_flight: Option<InFlight>,
-    /// How long the newest finished write took.
+    /// The duration of the newest finished write.
     pub(super) last_write_time: Duration,
     /// The write in flight takes too long.
     pub(super) stalled: bool,
-    /// What has changed since the newest write was started.
+    /// The changes since the newest write was started.
     pub(super) changes: Vec<PersistCause>,
     pub(super) held: Vec<HeldAnswer>,
     pub(super) failure: Option<Failure>,
@@ -42,7 +42,7 @@ pub(super) struct InFlight {
     pub(super) since: Time,
 }
 
-/// A granted vote or an accepted record. It may not be acknowledged before it is durable (S3, L5).
+/// A reply to a granted vote or an accepted record, held until that is durable (S3, L5).
 #[derive(Debug)]
 pub(super) struct HeldAnswer {
     pub(super) request: PendingRequest,
@@ -50,7 +50,7 @@ pub(super) struct HeldAnswer {
     pub(super) needs: WriteId,
 }
 
-/// The storage has to start over, and has not done so yet.
+/// A pending reset of the storage, which rewrites the whole state.
 #[derive(Debug)]
 pub(super) struct Failure {
     pub(super) since: Time,
@@ -62,7 +62,7 @@ pub(super) struct Failure {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ResetCause {
     WriteFailed,
-    /// The state goes on under a new disk id (D1).
+    /// The node has switched to a new disk id (D1).
     NewDisk,
 }
 
@@ -80,7 +80,7 @@ impl Durable {
 }
 
 impl Storage {
-    /// A disk that holds this state.
+    /// Creates the view of a disk that holds `hard`.
     pub(super) fn holding(hard: &HardState) -> Storage {
         Storage {
             durable: Durable::of(hard),
@@ -94,15 +94,14 @@ impl Storage {
         }
     }
 
-    /// The hard state has changed: it is written at the end of this step, or after the write that
-    /// is in flight.
+    /// Schedules a write of the hard state: at the end of this step, or after the write in flight.
     pub(super) fn changed(&mut self, cause: PersistCause) {
         if !self.changes.contains(&cause) {
             self.changes.push(cause);
         }
     }
 
-    /// Whether a write failed, and nothing has been durable since.
+    /// Whether a reset is pending, after a failed write or a new disk id.
     pub(super) fn has_failed(&self) -> bool {
         self.failure.is_some()
     }
@@ -111,22 +110,21 @@ impl Storage {
         self.stalled
     }
 
-    /// Whether nothing is being written and no answer waits. A failed storage has nothing to wait
-    /// for.
+    /// Whether no write or held reply is pending. Also true for a failed storage.
     pub(super) fn is_settled(&self) -> bool {
         let idle = self.in_flight.is_none() && self.changes.is_empty() && self.held.is_empty();
         idle || self.has_failed()
     }
 
-    /// The longest promise that the disk remembers for certain: a write that shortens it may be over
-    /// already.
+    /// The longest lease grant that is certainly on disk. A write in flight that lowers it may
+    /// already have landed.
     #[inline]
     pub(super) fn promise_max(&self) -> Duration {
         let in_flight = self.in_flight.as_ref().map(|in_flight| in_flight.contents.promise_max);
         in_flight.unwrap_or(Duration::MAX).min(self.durable.promise_max)
     }
 
-    /// When the storage is asked next to start over.
+    /// The time of the next attempt to reset the storage.
     pub(super) fn resets_at(&self) -> Time {
         match &self.failure {
             Some(failure) if self.in_flight.is_none() => failure.next_attempt,
@@ -142,17 +140,17 @@ impl Storage {
         }
     }
 
-    /// The write that will contain every change so far, or has contained it.
+    /// The id of the write, started or not, that covers all changes so far.
     pub(super) fn covering_write(&self) -> WriteId {
         WriteId(self.started.0 + u64::from(!self.changes.is_empty()))
     }
 
-    /// The newest write that is over; writes are one at a time.
+    /// The newest finished write. At most one is in flight.
     pub(super) fn newest_finished(&self) -> WriteId {
         WriteId(self.started.0 - u64::from(self.in_flight.is_some()))
     }
 
-    /// Nobody is answered any more: the calls that waited.
+    /// Discards the held replies, and returns their calls.
     pub(super) fn drop_held(&mut self) -> impl Iterator<Item = CallId> {
         self.held.drain(..).map(|held| held.request.call)
     }

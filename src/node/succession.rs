@@ -1,8 +1,8 @@
-//! Who campaigns, and when.
+//! Decides whether and when a node campaigns.
 //!
-//! Each heartbeat gives every member a rank. When the leader is gone, the first campaigns at once
-//! and each next one a slot later, so that votes seldom split. Without a rank the slot is random.
-//! Rank, priority and unwillingness delay a campaign and never forbid one.
+//! Each heartbeat gives every member a rank. When the leader is gone, rank 0 campaigns at once and
+//! each further rank one slot later, so that votes seldom split. Without a rank the slot is random.
+//! Rank, priority and unwillingness delay a campaign but never forbid one.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::event::{Role, Trigger};
 use crate::message::{Reason, Willingness};
 use crate::types::{Term, Time};
 
-/// A follower without a leader campaigns at this time, for this reason.
+/// The time and trigger of a leaderless follower's next campaign.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Wait {
     pub(super) trigger: Trigger,
@@ -23,16 +23,16 @@ impl Wait {
         Wait { trigger, until }
     }
 
-    /// No campaign, until a leader has been heard again.
+    /// Waits without a deadline, until a leader makes contact.
     pub(super) fn for_leader(trigger: Trigger) -> Wait {
         Wait { trigger, until: Time::NEVER }
     }
 }
 
-/// Who campaigns.
+/// Eligibility.
 impl Common {
-    /// Whether this node may campaign at all (etcd's word). A quarantine only delays it, and an
-    /// obstacle passes.
+    /// Whether this node is eligible to campaign (etcd: `promotable`). Temporary delays, such as a
+    /// quarantine or an [`obstacle`](Common::obstacle), are not considered.
     pub(super) fn is_promotable(&self) -> bool {
         let record = self.hard.record.as_ref();
         let is_voter =
@@ -59,8 +59,8 @@ impl Common {
         }
     }
 
-    /// What keeps this node from campaigning for now: it could begin no work as a leader, or not
-    /// make its own vote durable.
+    /// A temporary reason not to campaign: earlier work still runs, so that a leader could start
+    /// none, or the disk is stalled, so that the node could not persist its own vote.
     pub(super) fn obstacle(&self) -> Option<Reason> {
         match self.willingness() {
             Willingness::WorkRunning => Some(Reason::WorkRunning),
@@ -69,7 +69,7 @@ impl Common {
         }
     }
 
-    /// Whether it is a follower that has no leader.
+    /// Whether this node is a follower without a leader.
     pub(super) fn is_leaderless(&self) -> bool {
         self.role == Role::Follower && self.leader.is_none()
     }
@@ -80,7 +80,7 @@ impl Common {
     }
 }
 
-/// When.
+/// Campaign times.
 impl Common {
     /// Paper §5.2: a fresh random election timeout for each wait. After a restart the quarantine
     /// must be over, too (E3).
@@ -94,8 +94,8 @@ impl Common {
         self.draw(self.timing.election_timeout_min, self.timing.election_timeout_max)
     }
 
-    /// This disk may vote from now on. Nobody has ranked the members of a new cluster yet: they
-    /// campaign in the order of their names, a slot apart.
+    /// Schedules the first campaign of a newly admitted disk. A new cluster has no ranks yet, so
+    /// its members campaign in the order of their names, a slot apart.
     pub(super) fn first_campaign(&mut self) -> Wait {
         let is_new_cluster = self.storage.durable.votes_above == Some(Term(0));
         if !is_new_cluster || self.config.volatile {
@@ -106,8 +106,8 @@ impl Common {
         Wait::until(Trigger::Startup, self.now + self.timing.succession_slot * slots)
     }
 
-    /// When the leader is gone for a known reason, nobody waits for an election timeout: each node
-    /// campaigns at its rank, and without a rank `within` this time.
+    /// When to campaign if the leader is known to be gone, without an election timeout: in the slot
+    /// of this node's rank, or without a rank after a random delay of at most `within`.
     pub(super) fn next_campaign_time(&mut self, within: Duration) -> Time {
         let delay = match self.rank() {
             Some(rank) => self.timing.succession_slot * u32::from(rank),
@@ -116,8 +116,7 @@ impl Common {
         (self.now + delay).max(self.after_quarantine())
     }
 
-    /// A random slot behind the quarantine, so that the nodes of a cluster that restarts as a whole
-    /// do not collide.
+    /// A random slot after the quarantine, so that nodes that restart together do not collide.
     fn after_quarantine(&mut self) -> Time {
         let until = self.promises.quarantine_until();
         if until <= self.now {
@@ -126,7 +125,7 @@ impl Common {
         until + self.random_slot()
     }
 
-    /// How long this node lets those of a better rank go first.
+    /// The delay that lets nodes of a better rank campaign first.
     pub(super) fn succession_delay(&mut self) -> Duration {
         match self.rank() {
             Some(rank) => self.timing.succession_slot * u32::from(rank),
@@ -134,13 +133,13 @@ impl Common {
         }
     }
 
-    /// A random place in a queue as long as the cluster.
+    /// A random delay of up to one slot per voter.
     pub(super) fn random_slot(&mut self) -> Duration {
         self.draw(Duration::ZERO, self.all_slots())
     }
 
-    /// How long an unwilling node lets the willing ones go first: a round timeout,
-    /// and in later attempts of the same election a turn for each member.
+    /// The extra delay of an unwilling node, which lets willing ones campaign first: a round
+    /// timeout for the first attempt, and one slot per voter for later ones.
     pub(super) fn unwilling_delay(&self) -> Duration {
         match self.history.attempts {
             _ if self.wants_to_lead.is_willing() => Duration::ZERO,
@@ -153,7 +152,7 @@ impl Common {
         self.timing.succession_slot * u32::try_from(self.voters()).unwrap_or(u32::MAX)
     }
 
-    /// The rank counts only in the term of the leader that gave it: a later one may rank otherwise.
+    /// This node's rank. It is valid only in the term of the leader that assigned it.
     fn rank(&self) -> Option<u8> {
         let lost = self.history.lost.as_ref();
         let of_this_term = lost.is_some_and(|lost| lost.term == self.hard.term);

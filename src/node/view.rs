@@ -1,4 +1,4 @@
-//! What a node can be asked about itself. Nothing here changes anything.
+//! Read-only accessors of a node.
 
 use std::sync::Arc;
 
@@ -70,7 +70,7 @@ impl Node {
         self.common.storage.durable.last
     }
 
-    /// How long the newest write took: after a slow one a node has patience with the disks of others.
+    /// The duration of the newest write. A slow one extends the timeouts that include writes.
     #[cfg(feature = "sim")]
     pub(crate) fn newest_write_took(&self) -> std::time::Duration {
         self.common.storage.last_write_time
@@ -95,7 +95,7 @@ impl Node {
         self.common.working
     }
 
-    /// Whether it wants to lead, or the strongest reason why it does not.
+    /// Returns whether this node wants to lead, or the strongest reason why it does not.
     #[must_use]
     pub fn willingness(&self) -> Willingness {
         self.common.willingness()
@@ -124,7 +124,7 @@ impl Node {
     }
 }
 
-/// As leader.
+/// Leader state.
 impl Node {
     fn leading(&self) -> Option<&Leader> {
         match &self.role {
@@ -192,7 +192,7 @@ impl Node {
         self.leading().is_some_and(|leader| leader.reaches(voter, self.common.now))
     }
 
-    /// Whether a hand-over has left whose outcome is not known yet.
+    /// Whether `TimeoutNow` was sent, and the outcome is not known yet.
     #[must_use]
     pub(crate) fn is_handing_over(&self) -> bool {
         self.common.handover.is_some()

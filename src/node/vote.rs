@@ -1,5 +1,5 @@
-//! Whom this node votes for. One check serves pre-vote and vote, so that a pre-vote is refused
-//! exactly where the vote would be.
+//! Decides votes. One check serves both pre-votes and votes, so that a pre-vote is refused exactly
+//! when the vote would be.
 
 use std::time::Duration;
 
@@ -11,21 +11,21 @@ use crate::message::{Instance, Reason, ReplyBody, Verdict};
 use crate::record::RecordId;
 use crate::types::{Term, Time};
 
-/// What a candidate brings.
+/// A candidate's request for a vote or pre-vote.
 pub(super) struct Candidacy<'a> {
     pub(super) candidate: &'a Instance,
     pub(super) amnesiac: bool,
     pub(super) term: Term,
-    /// Its newest record: the paper's `lastLogTerm` and `lastLogIndex`.
+    /// The candidate's newest record: the paper's `lastLogTerm` and `lastLogIndex`.
     pub(super) last: Option<RecordId>,
-    /// The leader that has handed over to it, and that leader's term.
+    /// The leader that has handed over to the candidate, and that leader's term.
     pub(super) transfer: Option<&'a (Instance, Term)>,
 }
 
-/// Why a vote is refused.
+/// A refused vote.
 pub(super) struct Refusal {
     pub(super) reason: Reason,
-    /// For how long, if time alone ends the reason.
+    /// The time until the reason expires, if it does.
     pub(super) remaining: Option<Duration>,
 }
 
@@ -36,21 +36,21 @@ impl From<Reason> for Refusal {
 }
 
 impl Common {
-    /// Whether this node would vote for the candidate. Changes nothing: no timer, no vote, no
-    /// contact (S9). If several reasons forbid the vote, the first one here is told.
+    /// Checks whether this node would vote for the candidate. Changes no timer, vote or contact
+    /// (S9). If several reasons forbid the vote, the first is returned.
     ///
-    /// A leader refuses everybody until `leads_until`.
+    /// A leader refuses all votes until `leads_until`.
     pub(super) fn check_vote(
         &self,
         candidacy: &Candidacy<'_>,
         leads_until: Time,
     ) -> Result<(), Refusal> {
-        // E8: nobody knows what the disk holds, an earlier vote perhaps.
+        // E8: the disk's content is unknown, and may include an earlier vote.
         if self.storage.has_failed() {
             return Err(Reason::StorageError.into());
         }
         let Some(record) = &self.hard.record else { return Err(Reason::Amnesiac.into()) };
-        // A request without a record only asks for ours, which the refusal brings (S13).
+        // A probe only asks for this node's record, which the refusal carries (S13).
         if candidacy.last.is_none() {
             return Err(Reason::RecordBehind.into());
         }
@@ -94,19 +94,19 @@ impl Common {
         Ok(())
     }
 
-    /// How long leaders may count on this node, as E2, E3 and E7 say.
+    /// Refuses the vote while a leader's lease may depend on this node (E2, E3, E7).
     fn check_promises(&self, candidacy: &Candidacy<'_>, leads_until: Time) -> Result<(), Refusal> {
         let for_now = |reason, remaining| Err(Refusal { reason, remaining: Some(remaining) });
         // E7: this node leads, and would depose itself.
         if leads_until > self.now {
             return for_now(Reason::LeaderAlive, leads_until.since(self.now));
         }
-        // E3: what this node promised before its restart is forgotten, and owed all the same.
+        // E3: lease grants from before the restart are forgotten, but still binding.
         let quarantine = self.promises.quarantine(self.now);
         if quarantine > Duration::ZERO {
             return for_now(Reason::RestartQuarantine, quarantine);
         }
-        // E2: the promise to the leader that this node follows.
+        // E2: the lease grant to the current leader.
         let remaining = self.promises.forbids(self.now, candidacy.candidate);
         if remaining > Duration::ZERO && !self.is_exempt(candidacy) {
             return for_now(Reason::LeaderAlive, remaining);
@@ -114,8 +114,8 @@ impl Common {
         Ok(())
     }
 
-    /// Whether the promise to the leader does not forbid this vote: that leader handed over to the
-    /// candidate (E4), or this node itself has found the leader gone (E2).
+    /// Whether this vote is exempt from the lease grant: the leader handed over to the candidate
+    /// (E4), or this node has its own evidence of the leader's crash (E2).
     fn is_exempt(&self, candidacy: &Candidacy<'_>) -> bool {
         let Some(promise) = self.promises.current() else { return true };
         let handed_over = candidacy
@@ -128,15 +128,13 @@ impl Common {
         handed_over || lost
     }
 
-    /// When this node's own promises to others are over: before that it may lead, and not be
-    /// exclusive.
+    /// When this node's lease grants to others end. It may lead before that, but not exclusively.
     pub(super) fn own_barrier(&self) -> Time {
         self.promises.others_until(&self.instance())
     }
 
-    /// S2: the vote is for one start of the candidate. Its twin on a copy of its disk is another
-    /// candidate. The disk remembers only the node: after a restart the vote is for no start at
-    /// all.
+    /// S2: a vote is for one start of the candidate, so a process on a copy of its disk is another
+    /// candidate. Only the node's name is stored, so after a restart the vote matches no start.
     fn has_voted_for_another(&self, candidate: &Instance) -> bool {
         let same = self.voted_instance.as_ref().is_some_and(|voted| voted.is(candidate));
         self.hard.voted_for.is_some() && !same
@@ -144,7 +142,7 @@ impl Common {
 }
 
 impl Node {
-    /// Dissertation §9.6: answers what the vote would be.
+    /// Dissertation §9.6: replies with the verdict that a vote would get.
     pub(super) fn receive_pre_vote(&mut self, request: &PendingRequest, last: Option<RecordId>) {
         let candidacy = Candidacy {
             candidate: &request.sender(),
@@ -178,7 +176,7 @@ impl Node {
         };
         let checked = self.common.check_vote(&candidacy, self.role.leads_until(self.common.now));
         // §5.1: a later term is entered even if its candidate is refused for an old record. Any
-        // other refusal changes nothing (S11), nor does one of a node that has no record at all.
+        // other refusal changes nothing (S11), and neither does a candidate without a record.
         let enters_term = match &checked {
             Ok(()) => true,
             Err(refusal) => refusal.reason == Reason::RecordBehind && last.is_some(),
@@ -208,7 +206,8 @@ impl Node {
             common.voted_instance = Some(candidate);
             common.storage.changed(PersistCause::Vote { call: request.call });
         }
-        // V1: once the vote has left, who asks on and on keeps nobody else from leading.
+        // V1: once the vote is durable, repeated requests do not reset the election timeout.
+        // Otherwise one candidate could keep all others from leading.
         let durable = &common.storage.durable;
         if (durable.term, &durable.voted_for) != (common.hard.term, &common.hard.voted_for) {
             let next = self.role.grant_vote(common);
@@ -218,8 +217,8 @@ impl Node {
         self.common.grant_when_durable(request, Duration::ZERO);
     }
 
-    /// Refuses, and says what the candidate can use: how long the reason lasts, a newer record, or
-    /// the leader that this node knows.
+    /// Refuses the vote, with details for the candidate: how long the reason lasts, a newer record,
+    /// or the known leader.
     fn refuse_vote(&mut self, request: &PendingRequest, refusal: &Refusal) {
         let record = match refusal.reason {
             // A1: the candidate learns the record before it leads.

@@ -1,4 +1,4 @@
-//! How a leader appends and commits records, and what the first commit of its term permits.
+//! Appending and committing records, establishing the leader, and admitting new disks.
 
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ use crate::record::{PROCLAIMED_LEN_MAX, Record, RecordId};
 use crate::types::{NodeId, Time};
 
 impl Leader {
-    /// The new record replaces the old one in memory, and goes to everybody at once. Its members
-    /// are in force from here on (dissertation §4.1).
+    /// Replaces the record in memory, and sends it to all followers. Its membership takes effect
+    /// immediately (dissertation §4.1).
     pub(super) fn append(&mut self, common: &mut Common, record: Record, cause: RecordCause) {
         let (id, parent) = (record.id, record.parent);
         let record = Arc::new(record);
@@ -80,7 +80,7 @@ impl Leader {
         self.announce_exclusive(common);
     }
 
-    /// Says so once no other node can lead, or run work of a former leadership (E1).
+    /// Emits `BecameExclusive` once no other node can lead or run a former leader's work (E1).
     pub(super) fn announce_exclusive(&mut self, common: &mut Common) {
         if self.exclusive_announced || !self.lease.is_exclusive(common.now) {
             return;
@@ -106,11 +106,10 @@ impl Leader {
     }
 }
 
-/// Disks (D2).
+/// Disk admission (D2).
 impl Leader {
-    /// A member answers from a new disk: its old one is lost. The leader puts the new disk into the
-    /// record, one at a time and only while it is exclusive. Until the new disk is admitted its
-    /// answers count for nothing.
+    /// Appends a record with the new disk of a member that lost its old one: one member at a time,
+    /// and only while exclusive. The member's replies do not count until the new disk is admitted.
     pub(super) fn replace_lost_disk(&mut self, common: &mut Common) {
         let Some(record) = &common.hard.record else { return };
         let is_lost = |f: &&Progress| f.new_disk.is_some() && record.member(&f.node).is_some();
@@ -129,8 +128,8 @@ impl Leader {
         if being_admitted {
             return;
         }
-        // What the lost disk promised is forgotten, and the new one may vote before it would have
-        // ended: from here on the lease does without it.
+        // The lost disk's lease grant is forgotten, and the new disk may vote before that grant
+        // would have ended. So the lease must hold without it.
         let lease_end = self.followers.promised_by_quorum_without(&lost);
         if lease_end <= common.now + common.timing.heartbeat {
             return;
@@ -146,7 +145,7 @@ impl Leader {
         self.append(common, successor, RecordCause::DiskAdmission);
     }
 
-    /// A disk that may not vote yet holds the record.
+    /// Records which record an unadmitted disk has stored, if the newest record names that disk.
     pub(super) fn record_amnesiac(&mut self, common: &Common, reply: &Reply, durable: RecordId) {
         let from = &reply.from;
         let record = common.hard.record.as_ref();
@@ -156,9 +155,9 @@ impl Leader {
         }
     }
 
-    /// A new disk hears at once that the record which names it is committed, and votes from then
-    /// on. If the leader died before its next heartbeat, nobody else could tell the disk, and a
-    /// quorum might be missing for good.
+    /// Tells each new disk at once that the record naming it is committed, which lets it vote. If
+    /// the leader crashed before its next heartbeat, no other node could tell it, and the cluster
+    /// might permanently lack a quorum.
     pub(super) fn notify_admitted_disks(&mut self, common: &mut Common) {
         let last = common.hard.last();
         if last.is_none() || self.committed != last || self.has_handed_over() {

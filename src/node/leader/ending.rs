@@ -1,7 +1,7 @@
-//! How leadership ends: by transfer, by resignation, by shutdown, or by the loss of the quorum.
+//! Ending a leadership: by transfer, resignation, shutdown or loss of the quorum.
 //!
-//! Always in this order: the guard is revoked, the user's work ends, and only then the followers
-//! are released from their promises (E5).
+//! The order is fixed: the guard is revoked, the user's work ends, and only then are the followers'
+//! lease grants released (E5).
 
 use super::Leader;
 use super::state::{AfterDrain, Phase};
@@ -39,8 +39,7 @@ impl Leader {
         if to.is_some() && wanted().any(|follower| follower.willingness == works) {
             return Err(TransferRefused::WorkRunning);
         }
-        // A node that wants to lead comes first, even if it has to be brought up to date; then one
-        // that is up to date; then any.
+        // Prefer a willing node, even if it must catch up first; then an up-to-date one; then any.
         let (last, now) = (common.hard.last(), common.now);
         let mut reachable = wanted().filter(|follower| follower.is_reachable(now));
         let first = reachable.clone().next();
@@ -83,7 +82,7 @@ impl Leader {
         self.drain(common, AfterDrain::Transfer(to))
     }
 
-    /// A successor that does not get ready in time costs the leader nothing.
+    /// Cancels a transfer whose successor is not ready in time. The leader keeps leading.
     pub(super) fn check_transfer_deadline(&mut self, common: &mut Common) {
         if matches!(self.phase, Phase::Preparing { deadline, .. } if common.now >= deadline) {
             self.call_off_transfer(common);
@@ -98,7 +97,7 @@ impl Leader {
         }
     }
 
-    /// Whether a transfer has begun and has not left yet.
+    /// Whether a transfer has begun, and `TimeoutNow` has not been sent yet.
     pub(crate) fn is_transferring(&self) -> bool {
         matches!(self.phase, Phase::Preparing { .. } | Phase::Draining(AfterDrain::Transfer(_)))
     }
@@ -108,9 +107,9 @@ impl Leader {
     }
 }
 
-/// Giving up.
+/// Resignation and shutdown.
 impl Leader {
-    /// Gives up leadership for that reason, unless it is being given up already.
+    /// Revokes the guard and begins to resign, unless the leadership is already ending.
     pub(crate) fn revoke(&mut self, common: &mut Common, cause: Revocation) -> Next {
         match self.phase {
             Phase::Leading | Phase::Preparing { .. } => {
@@ -121,7 +120,7 @@ impl Leader {
         }
     }
 
-    /// The node leaves. A transfer that has revoked the guard ends its leadership just as well.
+    /// Ends the leadership for a shutdown. A transfer that has revoked the guard simply continues.
     pub(crate) fn shut_down(&mut self, common: &mut Common) -> Next {
         match self.phase {
             Phase::Draining(AfterDrain::Transfer(_)) | Phase::HandedOver => Next::Stay,
@@ -144,11 +143,11 @@ impl Leader {
         if !was_revoked {
             common.emit(EventKind::GuardRevoked { cause, work_running });
         }
-        // E5: promises are released only after the work has ended.
+        // E5: lease grants are released only after the work has ended.
         if work_running { Next::Stay } else { self.finish_drain(common) }
     }
 
-    /// The user's work has ended.
+    /// Hands over or steps down, now that the user's work has ended.
     pub(crate) fn finish_drain(&mut self, common: &mut Common) -> Next {
         let Phase::Draining(then) = &self.phase else { return Next::Stay };
         let end = then.end();
@@ -181,8 +180,8 @@ impl Leader {
         Next::Stay
     }
 
-    /// E5: work that cannot be ended may act until the lease ends. So nobody is released from a
-    /// promise, and nobody takes over.
+    /// Steps down after the drain limit. E5: the work may act until the lease ends, so no lease
+    /// grant is released and no successor is chosen.
     pub(crate) fn expire_drain(&mut self, common: &mut Common) -> Next {
         match &self.phase {
             Phase::Draining(then) if common.working.is_some() => {
@@ -193,7 +192,7 @@ impl Leader {
         }
     }
 
-    /// Ends the leadership. If work still runs, its lease is owed like a promise to another (E5).
+    /// Ends the leadership. If work still runs, the lease binds this node like a lease grant (E5).
     pub(crate) fn step_down(&mut self, common: &mut Common, cause: LeadershipEnd) -> Next {
         if let Phase::Preparing { to, .. } | Phase::Draining(AfterDrain::Transfer(to)) = &self.phase
         {
@@ -215,7 +214,7 @@ impl Leader {
         Next::StepDown
     }
 
-    /// Whose acknowledgements would have kept this leader: of its heartbeats, or of its no-op.
+    /// The voters whose missing acknowledgement of heartbeats or of the no-op ended the leadership.
     fn missing_acknowledgements(&self, common: &Common, end: LeadershipEnd) -> Vec<LastContact> {
         match end {
             LeadershipEnd::LeaseLapsed if self.missing.is_empty() => self.followers.silent(),

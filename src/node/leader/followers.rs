@@ -1,4 +1,4 @@
-//! What a leader knows of the other members: their promises, their disks, and who would succeed it.
+//! The leader's view of each follower: its lease grant, replication progress and succession rank.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -16,37 +16,36 @@ use crate::types::{DiskId, NodeId, Time};
 pub(crate) struct Progress {
     pub(super) node: NodeId,
     pub(super) voter: bool,
-    /// Its place among the followers, by the time at which the leader first knew of them.
+    /// The follower's position, in the order in which the leader added them.
     place: usize,
-    /// When its longest promise ends, on the leader's clock.
+    /// When the follower's longest lease grant ends, on the leader's clock.
     pub(super) promised_until: Time,
-    /// When the newest heartbeat was sent that it answered.
+    /// The send time of the newest heartbeat that the follower answered.
     contact: Time,
-    /// When it last answered anything at all.
+    /// When the follower's last reply arrived, even one that does not count.
     pub(super) replied_at: Time,
-    /// The newest heartbeat is to be repeated: its answer is missing, and it was there lately.
+    /// The newest heartbeat is unanswered and will be resent, since the follower replied recently.
     pub(super) awaited: bool,
     newest_reply: RequestId,
-    /// The newest record that its disk holds, if that disk counts.
+    /// The newest record on the follower's disk, if that disk is admitted.
     pub(super) durable: Option<RecordId>,
-    /// The request with a record that it has not answered yet, and when that was sent.
+    /// The unanswered request that carries a record, and when it was sent.
     pub(super) append: Option<(RequestId, Time)>,
-    /// It has answered, and its timing is the leader's.
+    /// The follower has replied, and is configured with the leader's timing.
     pub(super) has_same_timing: bool,
-    /// Its disk may not vote yet (D2).
+    /// The follower's disk is not admitted yet (D2).
     pub(super) amnesiac: bool,
-    /// What that disk holds, and has not heard to be committed.
+    /// The record on that disk whose commit the follower has yet to learn.
     pub(super) holds_uncommitted: Option<RecordId>,
-    /// The disk from which it answers, if the record names another one or none.
+    /// The disk that the follower replies from, if the record names another one or none.
     pub(super) new_disk: Option<DiskId>,
-    /// Whether it wants to lead.
     pub(super) willingness: Willingness,
-    /// Since when it has wanted to, without a break.
+    /// Since when the follower has been continuously willing to lead.
     pub(super) willing_since: Time,
     priority: u8,
 }
 
-/// How a reply's sender stands in the newest record.
+/// The status of a reply's sender in the newest record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SenderStatus {
     /// The record names the node.
@@ -82,8 +81,8 @@ impl Progress {
         self.willingness.is_willing()
     }
 
-    /// Takes note of who answers, and how willingly. Returns whether its acknowledgement counts:
-    /// only from the disk that the record names, and only once that disk may vote (D2).
+    /// Records the sender's disk, priority and willingness. Returns whether the acknowledgement
+    /// counts: only from the disk that the record names, and only once that disk may vote (D2).
     pub(super) fn record_reply(
         &mut self,
         reply: &Reply,
@@ -119,8 +118,7 @@ impl Progress {
         LastContact { voter: self.node.clone(), at }
     }
 
-    /// Counts an acknowledgement of a heartbeat that was sent at `sent`, unless that is too long
-    /// ago to be known.
+    /// Counts an acknowledgement. `sent` is the request's send time; `None` if no longer known.
     pub(super) fn acknowledge(
         &mut self,
         sent: Option<Time>,
@@ -132,8 +130,7 @@ impl Progress {
         let Some(sent) = sent else { return };
         self.contact = self.contact.max(sent);
         if promised > Duration::ZERO {
-            // The follower's promise began after the heartbeat was sent, so that it ends no
-            // earlier.
+            // The grant began after `sent`, so counting from `sent` cannot overstate it.
             self.promised_until = self.promised_until.max(lease_end(timing, sent, promised));
         }
     }
@@ -188,7 +185,7 @@ impl Followers {
         self.0.retain(|progress| progress.node != *node);
     }
 
-    /// Follows the members of a new record; `guest` is a node that is about to become one.
+    /// Updates the list for a new record. `joining`, a node being added, is kept even if unlisted.
     pub(super) fn follow_members(
         &mut self,
         record: &Record,
@@ -209,12 +206,12 @@ impl Followers {
         }
     }
 
-    /// When the promises of a quorum end, the leader's own included: the end of its lease.
+    /// The end of the lease: until then a quorum, including the leader, is bound by lease grants.
     pub(super) fn promised_by_quorum(&self) -> Time {
         self.reached_by_quorum(Time::NEVER, |progress| progress.promised_until)
     }
 
-    /// The same if that member had promised nothing.
+    /// The end of the lease without the grant of `node`.
     pub(super) fn promised_by_quorum_without(&self, node: &NodeId) -> Time {
         self.reached_by_quorum(Time::NEVER, |progress| match progress.node == *node {
             true => Time::ZERO,
@@ -222,15 +219,15 @@ impl Followers {
         })
     }
 
-    /// The same if that record were in force: only its voters count.
+    /// The end of the lease if only the voters of `record` count.
     ///
-    /// Never the larger end of two memberships, for those of two successive changes need not have a
-    /// voter in common.
+    /// The lease must never be the later end of two memberships: across two successive changes,
+    /// their quorums need not share a voter.
     pub(super) fn promised_by_quorum_of(&self, record: &Record, me: &NodeId) -> Time {
         self.reached_by_quorum_of(record, me, |progress| progress.promised_until)
     }
 
-    /// When the newest heartbeats were sent that a quorum of that record's voters answered.
+    /// The send time of the newest heartbeats that a quorum of the voters of `record` answered.
     pub(super) fn contact_with_quorum_of(&self, record: &Record, me: &NodeId) -> Time {
         self.reached_by_quorum_of(record, me, |progress| progress.contact)
     }
@@ -251,13 +248,13 @@ impl Followers {
         reached(&mut times).unwrap_or(Time::ZERO)
     }
 
-    /// When the newest heartbeats were sent that a quorum answered, the leader included. A leader
-    /// without such contact steps down (dissertation §6.2); there is no window, the time slides.
+    /// The send time of the newest heartbeats that a quorum, including the leader, answered.
+    /// Check-quorum (dissertation §6.2) uses this sliding time instead of fixed windows.
     pub(super) fn quorum_contact(&self, now: Time) -> Time {
         self.reached_by_quorum(now, |progress| progress.contact)
     }
 
-    /// The voters whose silence holds the contact with a quorum back, or would without others.
+    /// The voters whose last contact is no later than the quorum contact.
     pub(super) fn silent(&self) -> Vec<LastContact> {
         let quorum_contact = self.quorum_contact(Time::NEVER);
         let voters = self.0.iter().filter(|progress| progress.voter);
@@ -281,7 +278,7 @@ impl Followers {
         reached(&mut times[..voters]).unwrap_or(Time::ZERO)
     }
 
-    /// How many voters' disks hold the record, the leader's left out.
+    /// The number of voters, excluding the leader, that have stored the record.
     pub(super) fn holding(&self, id: RecordId) -> usize {
         let holds = |progress: &&Progress| {
             progress.voter && !progress.amnesiac && progress.durable >= Some(id)
@@ -289,7 +286,7 @@ impl Followers {
         self.0.iter().filter(holds).count()
     }
 
-    /// How many others would campaign before this one; nobody ranks a node without a vote.
+    /// The follower's rank: how many others campaign before it. `None` for a non-voter.
     pub(super) fn rank_of(
         &self,
         progress: &Progress,
@@ -312,18 +309,17 @@ impl Followers {
 }
 
 impl Progress {
-    /// Whether leadership can be handed to it at once.
+    /// Whether the follower can take over at once.
     pub(super) fn is_ready(&self, last: Option<RecordId>, now: Time) -> bool {
         let would_refuse = self.amnesiac || self.willingness == Willingness::Quarantined;
         self.is_reachable(now) && !would_refuse && self.durable >= last
     }
 
-    /// Whether it wants to lead, and its disk counts.
     pub(super) fn is_willing_and_admitted(&self) -> bool {
         self.is_willing() && !self.amnesiac
     }
 
-    /// Whether it could lead, once it is up to date.
+    /// Whether the follower is a voter that is in contact, and could lead once up to date.
     pub(super) fn is_reachable(&self, now: Time) -> bool {
         self.voter && self.willingness.can_campaign() && self.promised_until > now
     }

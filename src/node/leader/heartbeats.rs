@@ -1,5 +1,4 @@
-//! The leader's heartbeats: to everybody once an interval, and again to followers that do not
-//! answer.
+//! Sends heartbeats: to all followers once per interval, and again to those that do not reply.
 
 use std::sync::Arc;
 
@@ -10,12 +9,12 @@ use crate::node::common::Common;
 use crate::record::Record;
 use crate::types::{NodeId, Time, TraceContext};
 
-/// How often within an interval a heartbeat goes to a follower that does not answer.
+/// The number of heartbeats per interval to a follower that does not reply.
 const REPEATS: u32 = 4;
 
 impl Leader {
-    /// A heartbeat to everybody. It carries no record: a follower that lacks one says so in its
-    /// answer, and a dead one costs no more than this.
+    /// Starts a round of heartbeats. They carry no record, so a dead follower costs little. A
+    /// follower that lacks the record shows that in its reply.
     pub(crate) fn send_heartbeats(&mut self, common: &mut Common) {
         if self.has_handed_over() {
             return;
@@ -23,7 +22,7 @@ impl Leader {
         let interval = common.timing.heartbeat;
         self.next_heartbeat = common.now + interval;
         if common.config.volatile && self.lease.barrier > common.now {
-            // The first heartbeat that volatile followers answer with a promise.
+            // Volatile followers can grant a lease from the barrier on.
             self.next_heartbeat = self.next_heartbeat.min(self.lease.barrier);
         }
         self.repeat_at = common.now + interval / REPEATS;
@@ -65,7 +64,7 @@ impl Leader {
         common.send(to.node.clone(), common.hard.term, body);
     }
 
-    /// Sends the newest record: an operation of its own, with an event, as no heartbeat is.
+    /// Sends the newest record in a separate request, which unlike a heartbeat has an event.
     pub(super) fn send_record(&mut self, common: &mut Common, to: &NodeId) {
         let Some(follower) = self.followers.get(to) else { return };
         let body = self.append_entries(common, follower, common.hard.record.clone());

@@ -1,6 +1,6 @@
-//! A leader that is of no use makes way (E12): one without work, or whose application is unfit,
-//! hands over to a member that wants to lead; one whose disk is stalled resigns. If nobody else
-//! wants to lead it stays, so that members can still be changed and new disks admitted.
+//! Yielding leadership (E12). A leader that has no work or is unfit hands over to a willing member,
+//! and one whose disk is stalled resigns. If no other member is willing, the leader stays, so that
+//! members can still be changed and new disks admitted.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ impl Leader {
         self.idleness.change_willingness(now, before, after, work_running, idle_delay);
     }
 
-    /// User work begins, if this leader is established and has not revoked its guard.
+    /// Records the start of work, if the leader is established and its guard is not revoked.
     pub(crate) fn start_work(&mut self, common: &mut Common) {
         if common.working.is_none() && self.is_established() && !self.lease.revoked {
             common.working = Some(common.hard.term);
@@ -34,15 +34,16 @@ impl Leader {
         }
     }
 
-    /// Since when it has led without work, and without a member in contact that wants to lead.
+    /// Since when this leader has had neither work nor a willing member in contact.
     pub(crate) fn idle_since(&self) -> Option<Time> {
         self.idleness.announced.then_some(self.idleness.since)
     }
 
-    /// Makes way, if this leader is of no use and a member is there that would be.
+    /// Hands over if this leader is idle or unfit and another member is willing. Resigns if its
+    /// disk is stalled and another voter could lead.
     ///
-    /// Both must have been so for a while, so that two nodes never hand leadership to
-    /// and fro.
+    /// A handover needs both conditions to last for [`idle_delay`], so that two nodes never pass
+    /// leadership back and forth.
     pub(crate) fn yield_if_needed(&mut self, common: &mut Common) -> Next {
         if !self.is_established() || self.phase != Phase::Leading {
             return Next::Stay;
@@ -95,7 +96,7 @@ impl Leader {
     }
 }
 
-/// How long a change of willingness must last until it counts. Members report theirs with heartbeats.
+/// The time that a change of willingness must last to count. Heartbeat replies report it.
 fn idle_delay(timing: &Timing) -> Duration {
     timing.round_timeout().max(timing.heartbeat * 3).min(timing.election_timeout_min)
 }

@@ -1,10 +1,10 @@
-//! Changes of the members, one at a time (dissertation §4.1).
+//! Membership changes, one member at a time (dissertation §4.1).
 //!
-//! Two memberships that can be in force together have quorums with a voter in common, for votes,
-//! records and leases alike. A leader appends a change only to a record that is committed in its
-//! own term: every later leader holds that record, and its members differ from the new ones by one
-//! voter. And the leader does so only while it is exclusive: promises to earlier leaders were given
-//! under members that may differ by more, and by then those promises are over (L6).
+//! Any two memberships that can be in force together must have intersecting quorums, for votes,
+//! records and leases alike. So a leader appends a change only to a record committed in its own
+//! term: every later leader holds that record, which differs from the new one by one voter. The
+//! leader must also be exclusive: lease grants to earlier leaders were given under memberships that
+//! may differ by more, and by then those grants have ended (L6).
 
 use super::Leader;
 use super::followers::Progress;
@@ -18,7 +18,7 @@ use crate::types::{NodeId, TraceContext};
 
 use std::time::Duration;
 
-/// How many election timeouts a newcomer may take until it votes.
+/// The number of election timeouts that a new member may take to become a voter.
 const ADD_TIMEOUT_FACTOR: u32 = 10;
 
 impl Leader {
@@ -62,7 +62,7 @@ impl Leader {
         self.change.as_ref().map(|change| &change.node)
     }
 
-    /// Begins to talk to the newcomer, or asks who is there to remain.
+    /// Starts a change: contacts the node to add, or checks that the remaining voters respond.
     pub(crate) fn begin_change(&mut self, common: &mut Common, change: Change, node: &NodeId) {
         if self.can_change(common, change, node).is_err() {
             return;
@@ -99,8 +99,7 @@ impl Leader {
         if done && committed {
             return self.complete_change(common);
         }
-        // L6: nothing else is in flight, this term has committed, and nothing is owed to a former
-        // leader.
+        // L6: the newest record is committed in this term, and no former leader's lease remains.
         let may_append = committed && self.lease.is_exclusive(common.now);
         if done || !may_append || self.phase != Phase::Leading {
             return;
@@ -124,8 +123,8 @@ impl Leader {
             }
         };
         let Some((successor, cause)) = next else { return };
-        // A promise outlives its voter: one that died just before the order still seems to be there.
-        // A newcomer gets its vote after a commit, which shows who is.
+        // A lease grant outlives its voter, so one that crashed just before the request still seems
+        // alive: a removal needs newer replies. A promotion follows a commit, which provides them.
         let contact = self.followers.contact_with_quorum_of(&successor, &common.config.node);
         let is_fresh = *change == Change::Add || contact >= *since;
         if is_fresh && self.keeps_quorum(common, &successor) {
@@ -141,8 +140,7 @@ impl Leader {
         self.followers.promised_by_quorum_of(record, &common.config.node) > common.now
     }
 
-    /// A record of this leader's own is in force: its members are heard from now on, and their
-    /// promises make the lease.
+    /// Applies the membership of a record that this leader appended to the followers and the lease.
     pub(super) fn follow_members(&mut self, common: &Common, record: &Record) {
         let me = &common.config.node;
         let change = self.change.as_ref().filter(|pending| pending.change == Change::Add);
@@ -155,8 +153,8 @@ impl Leader {
         let removed = removed.map(|pending| pending.node.clone());
         self.end_change(common, ChangeOutcome::Completed);
         if let Some(node) = removed {
-            // A removed member is told once, so that it campaigns no more. If the message is lost,
-            // it learns that from the others when it campaigns (V3).
+            // A removed member is notified once, so that it stops campaigning. If the message is
+            // lost, it learns of its removal from the others when it campaigns (V3).
             let body = RequestBody::AppendEntries {
                 promise: Duration::ZERO,
                 record: common.hard.record.clone(),
@@ -170,7 +168,7 @@ impl Leader {
         }
     }
 
-    /// The change is over, if there is one. The leader talks no longer to a node that is no member.
+    /// Ends the pending change, if any, and stops contacting its node unless that is a member.
     pub(super) fn end_change(&mut self, common: &mut Common, outcome: ChangeOutcome) {
         let Some(PendingChange { change, node, .. }) = self.change.take() else { return };
         if !common.is_member(&node) {
@@ -187,7 +185,7 @@ impl Leader {
             return;
         };
         if in_flight {
-            // A record that is out cannot be called back.
+            // A record that has been sent cannot be withdrawn.
             change.deadline = common.now + common.config.timing.election_timeout_max;
         } else {
             self.end_change(common, ChangeOutcome::TimedOut);

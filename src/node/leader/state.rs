@@ -1,5 +1,5 @@
-//! What a leader keeps beside its followers: how far it is from its end, a change of members, its
-//! idleness, and when its heartbeats left.
+//! Parts of the leader's state: its phase, a pending membership change, its idle time, and the send
+//! times of its heartbeats.
 
 use std::time::Duration;
 
@@ -7,22 +7,22 @@ use crate::event::{Change, LeadershipEnd, Revocation};
 use crate::message::{RequestId, Willingness};
 use crate::types::{NodeId, Time};
 
-/// How far a leader is from its end.
+/// The phases of a leadership, from normal operation to handover.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Phase {
     Leading,
-    /// It brings its successor up to date. This can still be called off.
+    /// The leader brings its successor up to date. The transfer can still be cancelled.
     Preparing {
         to: NodeId,
         deadline: Time,
     },
-    /// The guard is revoked, and the user's work ends while heartbeats go on. There is no way back.
+    /// The guard is revoked, irreversibly. Heartbeats continue while the user's work ends.
     Draining(AfterDrain),
-    /// `TimeoutNow` is out: the lease is given up for the rest of the term.
+    /// `TimeoutNow` was sent: the lease is given up for the rest of the term.
     HandedOver,
 }
 
-/// What follows once the user's work has ended.
+/// The action to take once the user's work has ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum AfterDrain {
     Resign(Revocation),
@@ -39,7 +39,7 @@ impl AfterDrain {
         }
     }
 
-    /// How leadership ends if nobody takes over.
+    /// The cause to report if no successor takes over.
     pub(super) fn end(&self) -> LeadershipEnd {
         match self {
             AfterDrain::Resign(Revocation::LeaseLapsed) => LeadershipEnd::LeaseLapsed,
@@ -50,22 +50,22 @@ impl AfterDrain {
     }
 }
 
-/// A change that is under way.
+/// A membership change in progress.
 #[derive(Debug, Clone)]
 pub(super) struct PendingChange {
     pub(super) change: Change,
     pub(super) node: NodeId,
-    /// When it was ordered: only answers to heartbeats sent since then show who is there.
+    /// When the change was requested. Only replies to later heartbeats show which voters are alive.
     pub(super) since: Time,
     /// When the leader stops waiting for the newcomer, or for the remaining voters.
     pub(super) deadline: Time,
 }
 
-/// Since when a leader has been of no use.
+/// Tracks how long a leader has been idle.
 #[derive(Debug)]
 pub(super) struct Idleness {
     pub(super) since: Time,
-    /// An event has told of it.
+    /// `LeaderIdled` was emitted.
     pub(super) announced: bool,
     /// When the user last began to want this node to lead.
     pub(super) wanted_since: Time,
@@ -76,9 +76,8 @@ impl Idleness {
         Idleness { since: election, announced: false, wanted_since: election }
     }
 
-    /// The user wants to lead from now on, or no longer. Leadership was of use only if somebody
-    /// worked, or waited for as long as others have to: a call that is given up at once does not
-    /// put the hand-over off.
+    /// Records a change of willingness. The idle time restarts only if work is running or the user
+    /// was willing for `idle_delay`, so that a briefly willing user does not postpone the handover.
     pub(super) fn change_willingness(
         &mut self,
         now: Time,
@@ -98,11 +97,11 @@ impl Idleness {
     }
 }
 
-/// A reply to a round that is older than this many extends no lease.
+/// The number of rounds whose send time is kept. A reply to an older round extends no lease.
 const ROUNDS_KEPT: usize = 16;
 
-/// When the last rounds of heartbeats were sent. A request between two rounds counts as sent with
-/// the earlier one, which can only shorten the lease.
+/// The send times of recent heartbeat rounds. A request between two rounds counts as sent with the
+/// earlier one, which can only shorten the lease.
 #[derive(Debug)]
 pub(crate) struct Rounds {
     /// The first request of each round.
@@ -127,7 +126,7 @@ impl Rounds {
         self.sent[self.newest]
     }
 
-    /// When the round of that request was sent, unless that is forgotten.
+    /// The send time of the request's round; `None` if it is no longer kept.
     pub(super) fn sent_at(&self, id: RequestId) -> Option<Time> {
         // Each part of the ring is in order, and nearly every reply is to the newest round.
         let (newer, older) = self.sent.split_at(self.newest + 1);
