@@ -1,13 +1,13 @@
-//! No record is believed on its sender's word (S13).
+//! Verifies claims of a newer membership record before this node accepts them (S13).
 //!
-//! A member that was away knows neither who was added meanwhile nor whether what it is told of them
-//! is true: anybody can claim to hold a newer record, and anybody can write one. So it refuses what
-//! it cannot judge, and asks the members that its own record lists what they hold. Those went by
-//! the same rule, so that what they hold was created by a leader of this cluster.
+//! A member that was offline does not know which members were added meanwhile, and any sender can
+//! forge a newer record. So it refuses a request that its own record cannot validate, and probes
+//! the members of that record for theirs. They follow the same rule, so any record that they hold
+//! was created by a leader of this cluster.
 //!
-//! The price is a round trip. And a member whose record lists nobody who is left takes no part any
-//! more, for it cannot tell its cluster from another one. It says so ([`Alarm::ForeignRecord`]),
-//! and a person must give it a new disk and the present list.
+//! This costs a round trip. Also, a member whose record lists no remaining member cannot tell its
+//! cluster from another, and stops taking part. It raises [`Alarm::ForeignRecord`], and an operator
+//! must give it a new disk and the current member list.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -20,42 +20,41 @@ use crate::quorum::quorum;
 use crate::record::{Record, RecordId};
 use crate::types::{NodeId, Time};
 
-/// A record that somebody spoke of, and that nobody here vouches for.
+/// A sender's claim to hold a record that no known member has confirmed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Claim {
     by: NodeId,
     id: RecordId,
 }
 
-/// Why a request is not admitted.
+/// The reason why a request's sender is not trusted.
 #[derive(Debug)]
-pub(super) enum Doubt {
-    /// Its sender is a stranger.
-    Stranger,
-    /// What it claims has to be verified first.
+pub(super) enum SenderError {
+    /// The sender is not a member, and claims no newer record.
+    Unknown,
+    /// The sender's claim must be verified first.
     Unverified(Claim),
 }
 
-/// The newest claim, and what the members know of it.
+/// The verification state of the newest claim.
 #[derive(Debug, Default)]
 pub(super) struct Claims {
     newest: Option<Claim>,
-    /// The requests of the newest round of questions.
-    asked: Range<u64>,
+    /// The request ids of the newest round of probes.
+    probes: Range<u64>,
     next_round: Time,
-    /// The pause doubles, so that a stranger who goes on claiming causes ever fewer messages.
-    pause: Duration,
+    /// Doubles with each round, so that repeated false claims cause ever fewer messages.
+    backoff: Duration,
     /// The members that hold nothing newer than this node.
     denied_by: Vec<NodeId>,
-    /// A record that the leader has vouched for; its next message brings it.
-    vouched: Option<Arc<Record>>,
+    /// A record that the leader has confirmed, and will send with its next message.
+    confirmed: Option<Arc<Record>>,
 }
 
 impl Claims {
-    /// Whether the sender is a member by the record that this node holds, and what it sends can be
-    /// judged by that record.
+    /// Checks that the local record lists the sender, and that any attached record is credible.
     #[inline]
-    pub(super) fn check(&self, common: &Common, request: &Request) -> Result<(), Doubt> {
+    pub(super) fn check(&self, common: &Common, request: &Request) -> Result<(), SenderError> {
         let by = &request.from.node;
         let (claimed, record) = match &request.body {
             RequestBody::PreVote { last } | RequestBody::RequestVote { last, .. } => (*last, None),
@@ -65,12 +64,12 @@ impl Claims {
             }
             RequestBody::TimeoutNow | RequestBody::Resign => (None, None),
         };
-        let unverified = |id| Doubt::Unverified(Claim { by: by.clone(), id });
-        if !common.expects(by) {
+        let unverified = |id| SenderError::Unverified(Claim { by: by.clone(), id });
+        if !common.is_known_member(by) {
             // A node without a record has nothing to compare a claim with.
             let last = common.hard.last();
             let newer = claimed.filter(|claimed| last.is_some_and(|last| *claimed > last));
-            return Err(newer.map_or(Doubt::Stranger, unverified));
+            return Err(newer.map_or(SenderError::Unknown, unverified));
         }
         match record {
             Some(record) if !self.is_credible(common, record) => Err(unverified(record.id)),
@@ -78,21 +77,21 @@ impl Claims {
         }
     }
 
-    /// Whether a record may be taken from a message alone: somebody whom this node knows must have
-    /// had a say in it.
+    /// Whether a record may be accepted without probing: it is not newer, the leader has confirmed
+    /// it, or each of its quorums includes a voter that this node knows.
     fn is_credible(&self, common: &Common, record: &Arc<Record>) -> bool {
         let is_old = common.hard.last() >= Some(record.id);
-        is_old || common.must_meet(record) || self.vouched.as_ref() == Some(record)
+        is_old || common.quorums_intersect(record) || self.confirmed.as_ref() == Some(record)
     }
 
-    /// Asks every member what it holds, with growing pauses. It does so in any role, since the
-    /// answers may show that the claim is a stranger's.
+    /// Probes every member for its record, with backoff. This happens in any role, since the
+    /// replies may show that the claim is false.
     pub(super) fn verify(&mut self, common: &mut Common, claim: Claim) {
         if common.now < self.next_round {
             return;
         }
         if self.newest.as_ref() == Some(&claim) {
-            // The members were asked before, and none knew of it.
+            // An earlier round of probes did not confirm this claim.
             common.alarm(Alarm::ForeignRecord, Some(claim.by.clone()));
         }
         let Some(term) = common.hard.term.next() else { return };
@@ -102,21 +101,23 @@ impl Claims {
             common.send(node, term, RequestBody::PreVote { last: None });
         }
         self.newest = Some(claim);
-        self.asked = first..common.next_request.0;
-        self.pause = (self.pause * 2).clamp(common.probe_interval(), longest);
-        self.next_round = common.now + self.pause;
+        self.probes = first..common.next_request.0;
+        self.backoff = (self.backoff * 2).clamp(common.probe_interval(), longest);
+        self.next_round = common.now + self.backoff;
         self.denied_by.clear();
         self.alarm_if_denied(common);
     }
 
-    /// Whether a reply answers a question of the newest round.
+    /// Whether the reply is a member's answer to the newest round of probes.
     pub(super) fn is_answer(&self, common: &Common, reply: &Reply) -> bool {
         let brings_record = matches!(reply.body, ReplyBody::Vote { record: Some(_), .. });
-        let tells = common.hard.record.is_some() || brings_record;
-        self.asked.contains(&reply.id.0) && common.expects(&reply.from.node) && tells
+        let is_informative = common.hard.record.is_some() || brings_record;
+        self.probes.contains(&reply.id.0)
+            && common.is_known_member(&reply.from.node)
+            && is_informative
     }
 
-    /// Reads a member's answer. Returns the newer record that it vouches for.
+    /// Handles a member's reply to a probe. Returns its record if that is newer and acceptable.
     pub(super) fn receive_reply(
         &mut self,
         common: &mut Common,
@@ -131,20 +132,23 @@ impl Claims {
             self.alarm_if_denied(common);
             return None;
         }
-        let known = |node: &NodeId| *node != common.config.node && common.expects(node);
-        if !common.must_meet(record) && !record.members.iter().any(|member| known(&member.node)) {
+        let known = |node: &NodeId| *node != common.config.node && common.is_known_member(node);
+        if !common.quorums_intersect(record)
+            && !record.members.iter().any(|member| known(&member.node))
+        {
             common.alarm(Alarm::ForeignRecord, Some(from.clone()));
             return None;
         }
         Some(record.clone())
     }
 
-    /// The leader that this node follows holds that record, and sends it with its next message.
-    pub(super) fn expect(&mut self, record: Arc<Record>) {
-        *self = Claims { vouched: Some(record), ..Claims::default() };
+    /// Accepts this record from now on: the current leader has confirmed it, and sends it next.
+    pub(super) fn trust(&mut self, record: Arc<Record>) {
+        *self = Claims { confirmed: Some(record), ..Claims::default() };
     }
 
-    /// What a quorum does not know is of no leader of this cluster, unless it is in flight.
+    /// Raises an alarm once a quorum lacks the claimed record. Unless the record is still being
+    /// replicated, no leader of this cluster created it.
     fn alarm_if_denied(&self, common: &mut Common) {
         if self.denied_by.len() + 1 < common.quorum() {
             return;
@@ -156,9 +160,8 @@ impl Claims {
 }
 
 impl Common {
-    /// Whether this node takes that one for a member: by its record, or by the configured list
-    /// before it has one.
-    pub(super) fn expects(&self, node: &NodeId) -> bool {
+    /// Whether the record lists `node` or, before there is a record, the configuration does.
+    pub(super) fn is_known_member(&self, node: &NodeId) -> bool {
         match &self.hard.record {
             Some(record) => record.member(node).is_some(),
             None => self.config.members.contains(node) || self.unlisted.contains(node),
@@ -167,7 +170,7 @@ impl Common {
 
     /// Whether every quorum of that record's voters shares a node with every quorum of the voters
     /// that this node knows.
-    fn must_meet(&self, record: &Record) -> bool {
+    fn quorums_intersect(&self, record: &Record) -> bool {
         let votes_here = |node: &NodeId| match &self.hard.record {
             Some(own) => own.member(node).is_some_and(|member| member.voter),
             None => self.config.members.contains(node),

@@ -1,6 +1,6 @@
-//! A leader that is of no use makes way (E12): one without work, or whose application is unfit,
-//! hands over to a member that wants to lead; one whose disk is stalled resigns. If nobody else
-//! wants to lead it stays, so that members can still be changed and new disks admitted.
+//! Yielding leadership (E12). A leader that has no work or is unfit hands over to a willing member,
+//! and one whose disk is stalled resigns. If no other member is willing, the leader stays, so that
+//! members can still be changed and new disks admitted.
 
 use std::time::Duration;
 
@@ -20,12 +20,12 @@ impl Leader {
         before: Willingness,
         after: Willingness,
     ) {
-        let (now, works) = (common.now, common.working.is_some());
-        let patience = patience(&common.timing);
-        self.idleness.change_willingness(now, (before, after), works, patience);
+        let (now, work_running) = (common.now, common.working.is_some());
+        let idle_delay = idle_delay(&common.timing);
+        self.idleness.change_willingness(now, before, after, work_running, idle_delay);
     }
 
-    /// User work begins, if this leader is established and has not revoked its guard.
+    /// Records the start of work, if the leader is established and its guard is not revoked.
     pub(crate) fn start_work(&mut self, common: &mut Common) {
         if common.working.is_none() && self.is_established() && !self.lease.revoked {
             common.working = Some(common.hard.term);
@@ -34,16 +34,17 @@ impl Leader {
         }
     }
 
-    /// Since when it has led without work, and without a member in contact that wants to lead.
+    /// Since when this leader has had neither work nor a willing member in contact.
     pub(crate) fn idle_since(&self) -> Option<Time> {
         self.idleness.announced.then_some(self.idleness.since)
     }
 
-    /// Makes way, if this leader is of no use and a member is there that would be.
+    /// Hands over if this leader is idle or unfit and another member is willing. Resigns if its
+    /// disk is stalled and another voter could lead.
     ///
-    /// Both must have been so for a while, so that two nodes never hand leadership to
-    /// and fro.
-    pub(crate) fn make_way(&mut self, common: &mut Common) -> Next {
+    /// A handover needs both conditions to last for [`idle_delay`], so that two nodes never pass
+    /// leadership back and forth.
+    pub(crate) fn yield_if_needed(&mut self, common: &mut Common) -> Next {
         if !self.is_established() || self.phase != Phase::Leading {
             return Next::Stay;
         }
@@ -51,8 +52,9 @@ impl Leader {
         let is_useful = match willingness {
             Willingness::Willing | Willingness::WorkFailed => true,
             Willingness::StorageStalled => {
-                let sound = self.followers.iter().any(|f| f.is_reachable(now) && !f.amnesiac);
-                if sound {
+                let has_successor =
+                    self.followers.iter().any(|f| f.is_reachable(now) && !f.amnesiac);
+                if has_successor {
                     return self.revoke(common, Revocation::StorageStalled);
                 }
                 true
@@ -64,9 +66,9 @@ impl Leader {
             | Willingness::Drained
             | Willingness::Witness => common.working == Some(common.hard.term),
         };
-        let patience = patience(&common.timing);
-        let useless_since = self.idleness.since.max(self.lease.committed_at);
-        if is_useful || now.since(useless_since) < patience {
+        let idle_delay = idle_delay(&common.timing);
+        let idle_since = self.idleness.since.max(self.lease.committed_at);
+        if is_useful || now.since(idle_since) < idle_delay {
             return Next::Stay;
         }
         let successor = self.can_transfer(common, None).ok();
@@ -75,8 +77,8 @@ impl Leader {
             .and_then(|to| self.followers.get(to))
             .map_or(Time::NEVER, |follower| follower.willing_since);
         if willing_since == Time::NEVER {
-            self.announce_idle(common, willingness, useless_since);
-        } else if willing_since + patience <= now {
+            self.announce_idle(common, willingness, idle_since);
+        } else if willing_since + idle_delay <= now {
             let cause = match willingness {
                 Willingness::Unfit => TransferCause::Unfit,
                 _ => TransferCause::Idle,
@@ -94,7 +96,7 @@ impl Leader {
     }
 }
 
-/// How long a change of willingness must last until it counts. Members report theirs with heartbeats.
-fn patience(timing: &Timing) -> Duration {
+/// The time that a change of willingness must last to count. Heartbeat replies report it.
+fn idle_delay(timing: &Timing) -> Duration {
     timing.round_timeout().max(timing.heartbeat * 3).min(timing.election_timeout_min)
 }
