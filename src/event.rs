@@ -24,7 +24,7 @@ use crate::types::{ClusterHash, DiskId, NodeId, Term, Time, TraceContext};
 pub use evidence::{ElectionEvidence, LastContact, LostLeader, Vote, VoterAnswer};
 pub(crate) use table::event_kinds;
 #[cfg(feature = "telemetry")]
-pub(crate) use table::{FACTS, Facts, Value, election_id};
+pub(crate) use table::{EVENT_INFO, EventInfo, Value, election_id};
 pub use vocabulary::{
     Alarm, Ballot, Change, ChangeOutcome, Counted, LeadershipEnd, LossOfLeader, Outcome,
     PersistCause, RecordCause, Revocation, Role, RoundOutcome, StopCause, TransferCause,

@@ -69,7 +69,7 @@ impl Timing {
     /// Returns this timing with another heartbeat interval. The election timeouts, the promise and
     /// the round trip scale with it; `promise_max` and `succession_slot` do not.
     #[must_use]
-    pub(crate) fn paced(&self, heartbeat: Duration) -> Timing {
+    pub(crate) fn with_heartbeat(&self, heartbeat: Duration) -> Timing {
         let (to, from) = (nanos(heartbeat), nanos(self.heartbeat));
         Timing {
             heartbeat,
@@ -86,7 +86,8 @@ impl Timing {
     /// no faster, or its timing is invalid.
     pub(crate) fn default_fastest(&self) -> Option<Duration> {
         let fastest = (self.heartbeat / 5).max(LATENESS_MAX * 2);
-        (fastest < self.heartbeat && self.paced(fastest).validate().is_ok()).then_some(fastest)
+        (fastest < self.heartbeat && self.with_heartbeat(fastest).validate().is_ok())
+            .then_some(fastest)
     }
 
     /// Returns the lease that a promise (lease grant) gives the leader, on the leader's clock.
@@ -165,7 +166,7 @@ impl Timing {
                 suggestion: Millis(fastest),
             });
         }
-        self.paced(fastest).validate()
+        self.with_heartbeat(fastest).validate()
     }
 
     pub(crate) fn validate(&self) -> Result<(), ConfigError> {

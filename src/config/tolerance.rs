@@ -90,7 +90,8 @@ impl Timing {
         }
         match fastest_heartbeat {
             Some(fastest)
-                if fastest > self.heartbeat || self.paced(fastest).tolerated_pause() < pause =>
+                if fastest > self.heartbeat
+                    || self.with_heartbeat(fastest).tolerated_pause() < pause =>
             {
                 let (fastest, heartbeat) = (Millis(fastest), Millis(self.heartbeat));
                 Err(ConfigError::ToleranceAndFastestHeartbeat { tolerance, fastest, heartbeat })

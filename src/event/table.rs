@@ -11,7 +11,7 @@ use crate::types::{ClusterId, GroupId, NodeId, Term};
 
 /// The metadata of one kind of event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Facts {
+pub(crate) struct EventInfo {
     /// The name in logs and traces.
     pub(crate) name: &'static str,
     /// The description for the telemetry registry.
@@ -310,7 +310,7 @@ macro_rules! event_kinds {
 }
 pub(crate) use event_kinds;
 
-/// Generates `FACTS`, `EventKind::name`, `EventKind::is_routine` and `Event::attributes`.
+/// Generates `EVENT_INFO`, `EventKind::name`, `EventKind::is_routine` and `Event::attributes`.
 macro_rules! define_from_table {
     ($event:ident $(
         $kind:ident { $($field:ident),* } $name:literal,
@@ -319,7 +319,7 @@ macro_rules! define_from_table {
         $place:ident, $when:literal [$($key:literal = $value:expr,)*]
     )*) => {
         /// The metadata of every kind of event, in the table's order.
-        pub(crate) const FACTS: &[Facts] = &[$(Facts {
+        pub(crate) const EVENT_INFO: &[EventInfo] = &[$(EventInfo {
             name: $name,
             when: $when,
             in_spans: in_spans!($place),

@@ -353,7 +353,7 @@ impl Leader {
     /// expects fast heartbeats would soon campaign.
     pub(super) fn change_pace(&mut self, common: &mut Common, heartbeat: Duration) {
         let configured = common.own_timing();
-        let timing = configured.paced(heartbeat.min(configured.heartbeat));
+        let timing = configured.with_heartbeat(heartbeat.min(configured.heartbeat));
         if timing == *common.timing || timing.validate().is_err() {
             return;
         }

@@ -26,7 +26,7 @@ mod starts;
 
 use claims::Claims;
 use elections::Elections;
-use promises::Debts;
+use promises::Grants;
 use records::Records;
 use starts::Starts;
 
@@ -48,7 +48,7 @@ impl fmt::Display for Violation {
 }
 
 /// The result of a check. An error holds the id of the violated rule and a description.
-pub(crate) type Held = Result<(), (&'static str, String)>;
+pub(crate) type CheckResult = Result<(), (&'static str, String)>;
 
 /// Returns a violation from the enclosing function unless the condition holds.
 macro_rules! hold {
@@ -126,7 +126,7 @@ pub(crate) struct Checker {
     members: Vec<NodeId>,
     elections: Elections,
     records: Records,
-    debts: Vec<Debts>,
+    grants: Vec<Grants>,
     claims: Claims,
     starts: Starts,
     /// Whether only the checks between steps are reported: E1 and F1 in true time.
@@ -143,7 +143,7 @@ impl Checker {
         Checker {
             elections: Elections::new(members.len()),
             records: Records::default(),
-            debts: members.iter().map(|_| Debts::new(timing.clone())).collect(),
+            grants: members.iter().map(|_| Grants::new(timing.clone())).collect(),
             claims: Claims::new(members.clone(), timing),
             starts: Starts::new(members.len()),
             members,
@@ -174,7 +174,7 @@ impl Checker {
         self.overlaps_only = true;
     }
 
-    pub(crate) fn report_err(&mut self, time: Time, result: Held) {
+    pub(crate) fn report_err(&mut self, time: Time, result: CheckResult) {
         if let Err((property, text)) = result
             && !self.overlaps_only
         {
@@ -182,7 +182,7 @@ impl Checker {
         }
     }
 
-    fn report_errs<const N: usize>(&mut self, time: Time, at: usize, all: [Held; N]) {
+    fn report_errs<const N: usize>(&mut self, time: Time, at: usize, all: [CheckResult; N]) {
         if self.overlaps_only {
             return;
         }
@@ -211,7 +211,7 @@ impl Checker {
         least: Duration,
     ) {
         let name = self.members[at].clone();
-        self.debts[at].started(local, state, least);
+        self.grants[at].started(local, state, least);
         self.claims.ended(at);
         self.records.written(&name, state).ok();
         let result = self.elections.started(at, &name, state);
@@ -245,9 +245,9 @@ impl Checker {
     pub(crate) fn step(&mut self, step: &Step<'_>, disk: &Disk) {
         // Run all checkers even after a violation: it may be exempt, and each tracks state.
         let result = [
-            self.elections.step(step, disk, &self.debts[step.host]),
+            self.elections.step(step, disk, &self.grants[step.host]),
             self.records.step(step, disk),
-            self.debts[step.host].step(step),
+            self.grants[step.host].step(step),
             self.claims.step(step),
             self.starts.step(step),
         ];
@@ -267,7 +267,7 @@ impl Checker {
         }
     }
 
-    pub(crate) fn request_leaves(
+    pub(crate) fn on_request_sent(
         &mut self,
         true_time: Time,
         at: usize,
@@ -276,31 +276,31 @@ impl Checker {
     ) {
         let result = self
             .elections
-            .request_leaves(at, request)
-            .and_then(|()| self.records.request_leaves(at, request, host.disk.durable()))
-            .and_then(|()| self.claims.request_leaves(at, request, host));
+            .on_request_sent(at, request)
+            .and_then(|()| self.records.on_request_sent(at, request, host.disk.durable()))
+            .and_then(|()| self.claims.on_request_sent(at, request, host));
         self.report_err(true_time, result);
     }
 
     /// The term of the request that an unanswered call carried.
     pub(crate) fn asked(&self, at: usize, call: CallId) -> Term {
-        self.debts[at].asked(call)
+        self.grants[at].asked(call)
     }
 
-    pub(crate) fn reply_leaves(&mut self, at: usize, leaving: &Leaving<'_>) {
+    pub(crate) fn on_reply_sent(&mut self, at: usize, outgoing: &OutgoingReply<'_>) {
         let result = [
-            self.elections.reply_leaves(leaving),
-            self.records.reply_leaves(leaving),
-            self.debts[at].reply_leaves(leaving),
-            self.starts.reply_leaves(at, leaving),
+            self.elections.on_reply_sent(outgoing),
+            self.records.on_reply_sent(outgoing),
+            self.grants[at].on_reply_sent(outgoing),
+            self.starts.on_reply_sent(at, outgoing),
         ];
-        self.report_errs(leaving.true_time, at, result);
+        self.report_errs(outgoing.true_time, at, result);
     }
 }
 
 /// A reply that is being sent, with the state of its sender.
 #[derive(Debug)]
-pub(crate) struct Leaving<'a> {
+pub(crate) struct OutgoingReply<'a> {
     pub(crate) true_time: Time,
     /// The time on the node's clock.
     pub(crate) now: Time,

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::arithmetic::{lease_end, reached_by_majority};
-use super::{Held, Step, hold};
+use super::{CheckResult, Step, hold};
 use crate::config::Timing;
 use crate::event::Role;
 use crate::message::{ReplyBody, Request, RequestBody, RequestId};
@@ -92,7 +92,7 @@ impl Claims {
     }
 
     /// Replaces the host's claims with those of its current lease and work.
-    pub(crate) fn published(&mut self, true_time: Time, at: usize, host: &Host) -> Held {
+    pub(crate) fn published(&mut self, true_time: Time, at: usize, host: &Host) -> CheckResult {
         self.claims[at].clear();
         let Some(process) = &host.process else { return Ok(()) };
         if let Some(lease) = process.node.lease().filter(|lease| !lease.revoked) {
@@ -193,7 +193,7 @@ impl Claims {
         Ok(())
     }
 
-    pub(crate) fn step(&mut self, step: &Step<'_>) -> Held {
+    pub(crate) fn step(&mut self, step: &Step<'_>) -> CheckResult {
         let leadership = &mut self.leaderships[step.host];
         if step.entered(Role::Leader) {
             *leadership = Leadership {
@@ -223,7 +223,7 @@ impl Claims {
     }
 
     /// E4 and E5: a leader releases its lease only after its guard is revoked and its work ended.
-    pub(crate) fn request_leaves(&self, at: usize, request: &Request, host: &Host) -> Held {
+    pub(crate) fn on_request_sent(&self, at: usize, request: &Request, host: &Host) -> CheckResult {
         if !matches!(request.body, RequestBody::Resign | RequestBody::TimeoutNow) {
             return Ok(());
         }
@@ -256,7 +256,7 @@ impl Claims {
 }
 
 /// E4 and E6: an invalid guard stays invalid, and a lapsed lease ends the leadership.
-fn check_guard_stays_invalid(step: &Step<'_>, leadership: &mut Leadership) -> Held {
+fn check_guard_stays_invalid(step: &Step<'_>, leadership: &mut Leadership) -> CheckResult {
     let (term, now) = (step.node.term(), step.now);
     if leadership.term != term {
         return Ok(());
@@ -279,7 +279,7 @@ fn check_guard_stays_invalid(step: &Step<'_>, leadership: &mut Leadership) -> He
 }
 
 /// E1: the lease ends no later than the grants of a quorum, each counted from its heartbeat.
-fn check_lease_is_granted(step: &Step<'_>, leadership: &Leadership) -> Held {
+fn check_lease_is_granted(step: &Step<'_>, leadership: &Leadership) -> CheckResult {
     let Some(lease) = step.node.lease().filter(|_| leadership.term == step.node.term()) else {
         return Ok(());
     };
@@ -304,7 +304,7 @@ fn check_lease_is_granted(step: &Step<'_>, leadership: &Leadership) -> Held {
 const ESTABLISH_TIMEOUTS_MAX: u32 = 16;
 
 /// E8: a leader whose no-op is not committed in time resigns.
-fn check_established(step: &Step<'_>, leadership: &Leadership) -> Held {
+fn check_established(step: &Step<'_>, leadership: &Leadership) -> CheckResult {
     if step.node.role() != Role::Leader || leadership.term != step.node.term() {
         return Ok(());
     }

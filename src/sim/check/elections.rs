@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::arithmetic::majority;
-use super::promises::Debts;
-use super::{Held, Leaving, Snapshot, Step, hold};
+use super::promises::Grants;
+use super::{CheckResult, OutgoingReply, Snapshot, Step, hold};
 use crate::event::{Ballot, EventKind, Role};
 use crate::message::{
     Instance, Reason, Reply, ReplyBody, Request, RequestBody, RequestId, RequestKind, Verdict,
@@ -61,7 +61,7 @@ impl Elections {
         self.led.len()
     }
 
-    pub(crate) fn started(&mut self, at: usize, name: &NodeId, state: &HardState) -> Held {
+    pub(crate) fn started(&mut self, at: usize, name: &NodeId, state: &HardState) -> CheckResult {
         self.campaigns[at] = Campaign::default();
         let floor = self.floors.get(&(name.clone(), state.disk)).copied().unwrap_or_default();
         hold!(
@@ -73,7 +73,7 @@ impl Elections {
         Ok(())
     }
 
-    pub(crate) fn step(&mut self, step: &Step<'_>, disk: &Disk, debts: &Debts) -> Held {
+    pub(crate) fn step(&mut self, step: &Step<'_>, disk: &Disk, grants: &Grants) -> CheckResult {
         check_terms_and_votes(step)?;
         check_rejected_requests(step)?;
         check_pre_vote_is_pure(step)?;
@@ -86,7 +86,7 @@ impl Elections {
             self.check_new_candidate(step)?;
         }
         if step.entered(Role::Leader) {
-            self.check_new_leader(step, disk, debts)?;
+            self.check_new_leader(step, disk, grants)?;
         }
         self.record_requests(step);
         Ok(())
@@ -114,7 +114,7 @@ impl Elections {
     }
 
     /// S10: a candidacy follows a successful pre-vote or `TimeoutNow`.
-    fn check_new_candidate(&mut self, step: &Step<'_>) -> Held {
+    fn check_new_candidate(&mut self, step: &Step<'_>) -> CheckResult {
         let term = step.node.term();
         let is_transfer = matches!(step.input, Input::Request { request, .. } if request.body == RequestBody::TimeoutNow);
         let campaign = &mut self.campaigns[step.host];
@@ -143,7 +143,7 @@ impl Elections {
     }
 
     /// S1, S3 and S7. E1: the new leader's barrier covers the lease grants that voters reported.
-    fn check_new_leader(&mut self, step: &Step<'_>, disk: &Disk, debts: &Debts) -> Held {
+    fn check_new_leader(&mut self, step: &Step<'_>, disk: &Disk, grants: &Grants) -> CheckResult {
         let (term, own) = (step.node.term(), step.instance());
         if let Some(other) = self.led.insert(term, own.clone()) {
             hold!(other == own, "S1", "{own} leads in {term}, which {other} also led");
@@ -176,7 +176,7 @@ impl Elections {
             .get(others.saturating_sub(1))
             .copied()
             .unwrap_or_default()
-            .max(debts.owed_until(step.now, &own));
+            .max(grants.granted_until(step.now, &own));
         let barrier = step.node.lease().map(|lease| lease.barrier).unwrap_or(Time::NEVER);
         hold!(
             barrier >= grants_end || grants_end <= step.now,
@@ -214,7 +214,13 @@ impl Elections {
     }
 
     /// S2: a disk votes at most once in a term.
-    fn record_vote(&mut self, node: &NodeId, disk: DiskId, term: Term, candidate: &NodeId) -> Held {
+    fn record_vote(
+        &mut self,
+        node: &NodeId,
+        disk: DiskId,
+        term: Term,
+        candidate: &NodeId,
+    ) -> CheckResult {
         let floor = self.floors.entry((node.clone(), disk)).or_default();
         *floor = (*floor).max(term);
         let first =
@@ -227,7 +233,7 @@ impl Elections {
         Ok(())
     }
 
-    pub(crate) fn request_leaves(&mut self, at: usize, request: &Request) -> Held {
+    pub(crate) fn on_request_sent(&mut self, at: usize, request: &Request) -> CheckResult {
         let last = &mut self.campaigns[at].last_request;
         let name = &request.from.node;
         hold!(request.id > *last, "S3", "{name} sends request id {} after {last}", request.id);
@@ -236,13 +242,13 @@ impl Elections {
     }
 
     /// S2 and S3: a vote is durable before it is sent.
-    pub(crate) fn reply_leaves(&mut self, leaving: &Leaving<'_>) -> Held {
-        let reply = leaving.reply;
+    pub(crate) fn on_reply_sent(&mut self, outgoing: &OutgoingReply<'_>) -> CheckResult {
+        let reply = outgoing.reply;
         if reply.kind != RequestKind::RequestVote || !reply.verdict.is_granted() {
             return Ok(());
         }
-        let term = leaving.asked;
-        let Some(disk) = leaving.durable else {
+        let term = outgoing.asked;
+        let Some(disk) = outgoing.durable else {
             return Err(("S3", format!("a vote in {term} is sent from an empty disk")));
         };
         let kept = disk.term == term && disk.voted_for.as_ref() == Some(&reply.to.node);
@@ -260,12 +266,12 @@ impl Elections {
             "D2",
             "votes in {term}, but may vote only above {floor:?}"
         );
-        self.record_vote(leaving.name, leaving.state.disk, term, &reply.to.node)
+        self.record_vote(outgoing.name, outgoing.state.disk, term, &reply.to.node)
     }
 }
 
 /// S4, S5, S6 and S8.
-fn check_terms_and_votes(step: &Step<'_>) -> Held {
+fn check_terms_and_votes(step: &Step<'_>) -> CheckResult {
     let (before, after) = (&step.before.state, step.node.hard_state());
     hold!(after.term >= before.term, "S4", "the term falls from {} to {}", before.term, after.term);
     hold!(
@@ -316,7 +322,7 @@ fn check_terms_and_votes(step: &Step<'_>) -> Held {
 }
 
 /// S11: a request from another cluster, an unknown node or an implausible term changes no state.
-fn check_rejected_requests(step: &Step<'_>) -> Held {
+fn check_rejected_requests(step: &Step<'_>) -> CheckResult {
     let Input::Request { request, .. } = step.input else { return Ok(()) };
     let config = step.node.config();
     let wrong_cluster =
@@ -340,7 +346,7 @@ fn is_known(step: &Step<'_>, request: &Request) -> bool {
 }
 
 /// S9: answering a pre-vote changes no state, and a temporary refusal does not raise the term.
-fn check_pre_vote_is_pure(step: &Step<'_>) -> Held {
+fn check_pre_vote_is_pure(step: &Step<'_>) -> CheckResult {
     match step.input {
         Input::Request { request, .. }
             if request.body.kind() == RequestKind::PreVote
@@ -368,7 +374,7 @@ fn check_pre_vote_is_pure(step: &Step<'_>) -> Held {
     Ok(())
 }
 
-fn check_unchanged(step: &Step<'_>, property: &'static str) -> Held {
+fn check_unchanged(step: &Step<'_>, property: &'static str) -> CheckResult {
     let (before, node) = (&step.before, step.node);
     let Snapshot { role, leader, deadline, state, .. } = before;
     let same =

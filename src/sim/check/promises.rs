@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::arithmetic::owed;
-use super::{Held, Leaving, Step, hold};
+use super::{CheckResult, OutgoingReply, Step, hold};
 use crate::config::Timing;
 use crate::event::{CallId, Role};
 use crate::message::{Instance, ReplyBody, Request, RequestBody, RequestKind};
@@ -14,7 +14,7 @@ use crate::types::{NodeId, Term, Time};
 
 /// A promise as it left the node.
 #[derive(Debug, Clone)]
-struct Given {
+struct Grant {
     to: Instance,
     term: Term,
     until: Time,
@@ -22,14 +22,14 @@ struct Given {
 
 /// What one process has promised, derived from its messages.
 #[derive(Debug)]
-pub(crate) struct Debts {
+pub(crate) struct Grants {
     timing: Timing,
     quarantine_until: Time,
     /// A first start owes nothing once the first record is formed.
-    blank: bool,
-    current: Option<Given>,
+    is_first_start: bool,
+    current: Option<Grant>,
     /// What was promised to leaders before that one.
-    owed: Vec<Given>,
+    earlier: Vec<Grant>,
     released: Vec<(Instance, Term)>,
     closed: Vec<NodeId>,
     lost: Vec<NodeId>,
@@ -48,14 +48,14 @@ struct Call {
     promise: Duration,
 }
 
-impl Debts {
-    pub(crate) fn new(timing: Timing) -> Debts {
-        Debts {
+impl Grants {
+    pub(crate) fn new(timing: Timing) -> Grants {
+        Grants {
             timing,
             quarantine_until: Time::ZERO,
-            blank: true,
+            is_first_start: true,
             current: None,
-            owed: Vec::new(),
+            earlier: Vec::new(),
             released: Vec::new(),
             closed: Vec::new(),
             lost: Vec::new(),
@@ -67,19 +67,19 @@ impl Debts {
 
     /// `least` is the longest promise that the node's configuration permits.
     pub(crate) fn started(&mut self, now: Time, state: &HardState, least: Duration) {
-        *self = Debts::new(self.timing.clone());
-        self.blank = state.record.is_none();
+        *self = Grants::new(self.timing.clone());
+        self.is_first_start = state.record.is_none();
         // D2: what an empty disk has forgotten may have been the longest promise, whatever its file
         // says.
-        let longest = if self.blank { least } else { Duration::ZERO };
+        let longest = if self.is_first_start { least } else { Duration::ZERO };
         self.quarantine_until = now + state.promise_max.max(longest);
     }
 
     /// When everything that is owed to others than `candidate` is over, on this node's clock.
-    pub(crate) fn owed_until(&self, now: Time, candidate: &Instance) -> Time {
-        let all = self.current.iter().chain(&self.owed);
-        let promises = all.filter(|given| given.to != *candidate && !self.is_released(given));
-        let last = promises.map(|given| given.until).max().unwrap_or_default();
+    pub(crate) fn granted_until(&self, now: Time, candidate: &Instance) -> Time {
+        let all = self.current.iter().chain(&self.earlier);
+        let promises = all.filter(|grant| grant.to != *candidate && !self.is_released(grant));
+        let last = promises.map(|grant| grant.until).max().unwrap_or_default();
         last.max(self.quarantine_until).max(now)
     }
 
@@ -88,12 +88,12 @@ impl Debts {
         self.calls.get(&call).map(|call| call.term).unwrap_or_default()
     }
 
-    pub(crate) fn step(&mut self, step: &Step<'_>) -> Held {
+    pub(crate) fn step(&mut self, step: &Step<'_>) -> CheckResult {
         let (before, after) = (&step.before.state, step.node.hard_state());
-        let founded = after.record.as_ref().is_some_and(|record| record.id.term == Term(0))
+        let is_bootstrapped = after.record.as_ref().is_some_and(|record| record.id.term == Term(0))
             && after.votes_above.is_some();
-        if self.blank && founded {
-            self.blank = false;
+        if self.is_first_start && is_bootstrapped {
+            self.is_first_start = false;
             self.quarantine_until = Time::ZERO;
         }
         match step.input {
@@ -102,7 +102,7 @@ impl Debts {
             Input::PeerConnected(peer) => self.closed.retain(|closed| closed != peer),
             Input::PeerLost { peer, refused } => {
                 let proves_death = *refused && step.node.config().trust_connection_refused;
-                self.lose(step.now, peer, proves_death);
+                self.record_peer_lost(step.now, peer, proves_death);
             }
             Input::PersistFailed(..) => self.storage_failed = true,
             // After a failure only the write that starts over is under way.
@@ -127,7 +127,7 @@ impl Debts {
         Ok(())
     }
 
-    fn receive(&mut self, step: &Step<'_>, call: CallId, request: &Request) -> Held {
+    fn receive(&mut self, step: &Step<'_>, call: CallId, request: &Request) -> CheckResult {
         let from = request.from.instance();
         let promise = match &request.body {
             RequestBody::AppendEntries { promise, .. } => *promise,
@@ -156,76 +156,86 @@ impl Debts {
             && after.voted_for.as_ref() == Some(&from.node)
             && after.term != step.before.state.term
         {
-            self.may_grant(step.now, &from, after.term)?;
+            self.check_vote(step.now, &from, after.term)?;
         }
-        leadership_is_kept(step, request)
+        check_leadership_is_kept(step, request)
     }
 
     /// E2.
-    fn may_grant(&self, now: Time, candidate: &Instance, term: Term) -> Held {
-        let Some(given) = &self.current else { return Ok(()) };
-        let free = given.to == *candidate || given.until <= now || self.is_released(given);
+    fn check_vote(&self, now: Time, candidate: &Instance, term: Term) -> CheckResult {
+        let Some(grant) = &self.current else { return Ok(()) };
+        let free = grant.to == *candidate || grant.until <= now || self.is_released(grant);
         hold!(
-            free || self.lost.contains(&given.to.node),
+            free || self.lost.contains(&grant.to.node),
             "E2",
             "grants {candidate} {term} at {now}, but its lease grant to {} in {} lasts until {}, with no evidence of a release",
-            given.to,
-            given.term,
-            given.until
+            grant.to,
+            grant.term,
+            grant.until
         );
         Ok(())
     }
 
-    pub(crate) fn reply_leaves(&mut self, leaving: &Leaving<'_>) -> Held {
-        let reply = leaving.reply;
-        let Some(call) = self.calls.remove(&leaving.call) else {
-            return Err(("S3", format!("answers {:?}, which is not open", leaving.call)));
+    pub(crate) fn on_reply_sent(&mut self, outgoing: &OutgoingReply<'_>) -> CheckResult {
+        let reply = outgoing.reply;
+        let Some(call) = self.calls.remove(&outgoing.call) else {
+            return Err(("S3", format!("answers {:?}, which is not open", outgoing.call)));
         };
         let granted = reply.verdict.is_granted();
         match (&reply.body, reply.kind) {
             (ReplyBody::Vote { remainder, .. }, RequestKind::RequestVote) if granted => {
-                self.remainder_is_told(leaving, &call, *remainder)
+                self.check_remainder(outgoing, &call, *remainder)
             }
             (_, RequestKind::PreVote) if granted => {
                 hold!(
-                    leaving.state.votes_above.is_some(),
+                    outgoing.state.votes_above.is_some(),
                     "D2",
                     "grants a pre-vote although it has lost its stored votes"
                 );
                 hold!(
-                    leaving.now >= self.quarantine_until,
+                    outgoing.now >= self.quarantine_until,
                     "E3",
                     "grants a pre-vote within its quarantine"
                 );
-                self.may_grant(leaving.now, &call.from, call.term)
+                self.check_vote(outgoing.now, &call.from, call.term)
             }
             (ReplyBody::Append { promised, .. }, _) if !promised.is_zero() => {
-                self.promise(leaving, &call, *promised)
+                self.promise(outgoing, &call, *promised)
             }
             _ => Ok(()),
         }
     }
 
     /// E2, E3 and E5: whoever grants says how much it owes to others.
-    fn remainder_is_told(&self, leaving: &Leaving<'_>, call: &Call, remainder: Duration) -> Held {
+    fn check_remainder(
+        &self,
+        outgoing: &OutgoingReply<'_>,
+        call: &Call,
+        remainder: Duration,
+    ) -> CheckResult {
         let own =
-            leaving.work.filter(|work| work.exclusive).map(|work| work.until.since(leaving.now));
-        let own = leaving.now + owed(&self.timing, own.unwrap_or_default());
-        let end = self.owed_until(leaving.now, &call.from).max(own);
+            outgoing.work.filter(|work| work.exclusive).map(|work| work.until.since(outgoing.now));
+        let own = outgoing.now + owed(&self.timing, own.unwrap_or_default());
+        let end = self.granted_until(outgoing.now, &call.from).max(own);
         hold!(
-            leaving.now + remainder >= end,
+            outgoing.now + remainder >= end,
             "E2",
             "grants {} at {} with {remainder:?}, but its lease grant lasts until {end}",
             call.from,
-            leaving.now
+            outgoing.now
         );
         Ok(())
     }
 
-    fn promise(&mut self, leaving: &Leaving<'_>, call: &Call, promised: Duration) -> Held {
-        let max = leaving.durable.map(|state| state.promise_max).unwrap_or_default();
+    fn promise(
+        &mut self,
+        outgoing: &OutgoingReply<'_>,
+        call: &Call,
+        promised: Duration,
+    ) -> CheckResult {
+        let max = outgoing.durable.map(|state| state.promise_max).unwrap_or_default();
         // An answer may have waited for a disk, and the promise began when the request came.
-        let rest = (call.received + promised).since(leaving.now);
+        let rest = (call.received + promised).since(outgoing.now);
         hold!(
             promised <= call.promise && rest <= max,
             "E3",
@@ -233,7 +243,7 @@ impl Debts {
             call.promise
         );
         hold!(
-            leaving.state.votes_above.is_some(),
+            outgoing.state.votes_above.is_some(),
             "D2",
             "grants a lease of {promised:?} although it has lost its stored votes"
         );
@@ -241,15 +251,15 @@ impl Debts {
         if self.dead.iter().any(|(peer, at)| *peer == call.from.node && *at >= call.received) {
             return Ok(());
         }
-        let given =
-            Given { to: call.from.clone(), term: call.term, until: call.received + promised };
-        let released = self.is_released(&given);
+        let grant =
+            Grant { to: call.from.clone(), term: call.term, until: call.received + promised };
+        let released = self.is_released(&grant);
         match &mut self.current {
-            Some(current) if current.to == given.to && current.term == given.term => {
-                current.until = current.until.max(given.until);
+            Some(current) if current.to == grant.to && current.term == grant.term => {
+                current.until = current.until.max(grant.until);
             }
             _ if released => {}
-            _ => self.owe(leaving.now, given),
+            _ => self.keep_earlier(outgoing.now, grant),
         }
         Ok(())
     }
@@ -260,20 +270,20 @@ impl Debts {
         if self.current.as_ref().is_some_and(|current| current.to == *to && current.term == term) {
             return;
         }
-        let followed = Given { to: to.clone(), term, until: Time::ZERO };
+        let followed = Grant { to: to.clone(), term, until: Time::ZERO };
         if let Some(old) = self.current.replace(followed) {
-            self.owe(now, old);
+            self.keep_earlier(now, old);
         }
         self.lost.retain(|lost| *lost == to.node);
     }
 
-    fn owe(&mut self, now: Time, given: Given) {
-        self.owed.retain(|given| given.until > now);
-        self.owed.push(given);
+    fn keep_earlier(&mut self, now: Time, grant: Grant) {
+        self.earlier.retain(|grant| grant.until > now);
+        self.earlier.push(grant);
     }
 
-    fn is_released(&self, given: &Given) -> bool {
-        self.released.iter().any(|(to, term)| *to == given.to && *term == given.term)
+    fn is_released(&self, grant: &Grant) -> bool {
+        self.released.iter().any(|(to, term)| *to == grant.to && *term == grant.term)
     }
 
     fn release(&mut self, to: Instance, term: Term) {
@@ -283,7 +293,7 @@ impl Debts {
     }
 
     /// Evidence: the connection closed, and the reconnect failed.
-    fn lose(&mut self, now: Time, peer: &NodeId, proves_death: bool) {
+    fn record_peer_lost(&mut self, now: Time, peer: &NodeId, proves_death: bool) {
         if self.closed.contains(peer) {
             self.lost.push(peer.clone());
         }
@@ -291,14 +301,14 @@ impl Debts {
             return;
         }
         self.dead.push((peer.clone(), now));
-        if self.current.as_ref().is_some_and(|given| given.to.node == *peer) {
+        if self.current.as_ref().is_some_and(|grant| grant.to.node == *peer) {
             self.current = None;
         }
     }
 }
 
 /// E7: a leader that has not resigned refuses every candidate.
-fn leadership_is_kept(step: &Step<'_>, request: &Request) -> Held {
+fn check_leadership_is_kept(step: &Step<'_>, request: &Request) -> CheckResult {
     let asks =
         matches!(request.body, RequestBody::PreVote { .. } | RequestBody::RequestVote { .. });
     let Some(lease) =
@@ -333,9 +343,9 @@ mod tests {
             start_id: StartId::default(),
         });
         let (now, until) = (Time::ZERO, Time::ZERO + Duration::from_secs(1));
-        let mut debts = Debts::new(Timing::default());
-        debts.current = Some(Given { to: a.clone(), term: Term(1), until });
-        debts.follow(now, &b, Term(2));
-        assert_eq!([&a, &b].map(|candidate| debts.owed_until(now, candidate)), [now, until]);
+        let mut grants = Grants::new(Timing::default());
+        grants.current = Some(Grant { to: a.clone(), term: Term(1), until });
+        grants.follow(now, &b, Term(2));
+        assert_eq!([&a, &b].map(|candidate| grants.granted_until(now, candidate)), [now, until]);
     }
 }

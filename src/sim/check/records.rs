@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::arithmetic::majority;
-use super::{Held, Leaving, Step, hold, term_of};
+use super::{CheckResult, OutgoingReply, Step, hold, term_of};
 use crate::event::{EventKind, RecordCause, Role};
 use crate::message::{Reply, ReplyBody, Request, RequestBody};
 use crate::node::Input;
@@ -43,7 +43,7 @@ impl Records {
     }
 
     /// Records a durable state. L2: the record on a disk never decreases.
-    pub(crate) fn written(&mut self, name: &NodeId, state: &HardState) -> Held {
+    pub(crate) fn written(&mut self, name: &NodeId, state: &HardState) -> CheckResult {
         let Some(id) = state.last() else { return Ok(()) };
         let disk = (name.clone(), state.disk);
         self.held.entry(disk.clone()).or_default().insert((id, state.votes_above.is_some()));
@@ -53,7 +53,7 @@ impl Records {
         Ok(())
     }
 
-    pub(crate) fn step(&mut self, step: &Step<'_>, disk: &Disk) -> Held {
+    pub(crate) fn step(&mut self, step: &Step<'_>, disk: &Disk) -> CheckResult {
         let (before, after) = (&step.before, step.node.hard_state());
         self.check_origin(step)?;
         if let Some(record) = &after.record {
@@ -92,7 +92,7 @@ impl Records {
     }
 
     /// S13: a node holds only the first record, or one that a leader of this cluster created.
-    fn check_origin(&mut self, step: &Step<'_>) -> Held {
+    fn check_origin(&mut self, step: &Step<'_>) -> CheckResult {
         for event in &step.out.events {
             if let EventKind::RecordAppended { id, .. } = &event.kind {
                 self.created.insert(*id);
@@ -108,7 +108,7 @@ impl Records {
     }
 
     /// L1: records with the same id have the same content.
-    fn check_content(&mut self, record: &Arc<Record>) -> Held {
+    fn check_content(&mut self, record: &Arc<Record>) -> CheckResult {
         let known = self.contents.entry(record.id).or_insert_with(|| record.clone());
         if Arc::ptr_eq(known, record) {
             return Ok(());
@@ -130,7 +130,7 @@ impl Records {
     }
 
     /// L3: a leader's record contains everything that was committed before its term.
-    fn check_leader_completeness(&mut self, step: &Step<'_>) -> Held {
+    fn check_leader_completeness(&mut self, step: &Step<'_>) -> CheckResult {
         let term = step.node.term();
         let Some(with) = step.before.state.last() else { return Ok(()) };
         self.elected_with.insert(term, with);
@@ -143,7 +143,7 @@ impl Records {
         Ok(())
     }
 
-    fn commit(&mut self, step: &Step<'_>, id: RecordId) -> Held {
+    fn commit(&mut self, step: &Step<'_>, id: RecordId) -> CheckResult {
         let newest = self.committed.last().copied();
         if step.node.role() != Role::Leader {
             let known = id == FIRST || self.committed.contains(&id);
@@ -175,7 +175,7 @@ impl Records {
     }
 
     /// L5 and D2: a committed record is durable on a quorum, counting only admitted disks.
-    fn check_durable_on_quorum(&self, id: RecordId) -> Held {
+    fn check_durable_on_quorum(&self, id: RecordId) -> CheckResult {
         let Some(record) = self.contents.get(&id) else {
             return Err(("L1", format!("commits the unknown record {id}")));
         };
@@ -203,7 +203,7 @@ impl Records {
         id: RecordId,
         parent: RecordId,
         cause: RecordCause,
-    ) -> Held {
+    ) -> CheckResult {
         let Some(record) = self.contents.get(&id) else { return Ok(()) };
         hold!(
             record.parent == parent && id.index == parent.index + 1,
@@ -245,7 +245,13 @@ impl Records {
 
     /// L6: a new voter has acknowledged this leader's heartbeats as a non-voter, its disk is
     /// admitted, and it holds the parent record.
-    fn check_voter(&self, step: &Step<'_>, id: RecordId, old: &[Member], new: &[Member]) -> Held {
+    fn check_voter(
+        &self,
+        step: &Step<'_>,
+        id: RecordId,
+        old: &[Member],
+        new: &[Member],
+    ) -> CheckResult {
         let Some(voter) = new.iter().find(|member| !old.contains(member)) else { return Ok(()) };
         let key = (step.host, step.node.term(), voter.node.clone(), voter.disk);
         hold!(
@@ -282,7 +288,7 @@ impl Records {
     }
 
     /// A1: only a node without a leader adopts a record, and only a newer one.
-    fn adopt(&mut self, step: &Step<'_>, id: RecordId) -> Held {
+    fn adopt(&mut self, step: &Step<'_>, id: RecordId) -> CheckResult {
         let before = &step.before;
         hold!(before.role != Role::Leader, "A1", "a leader adopts {id}");
         hold!(before.leader.is_none(), "A1", "adopts {id} while it follows {:?}", before.leader);
@@ -312,12 +318,12 @@ impl Records {
     }
 
     /// A1: an adopted record is durable before a request names it.
-    pub(crate) fn request_leaves(
+    pub(crate) fn on_request_sent(
         &mut self,
         at: usize,
         request: &Request,
         durable: Option<&HardState>,
-    ) -> Held {
+    ) -> CheckResult {
         let (RequestBody::PreVote { last, .. } | RequestBody::RequestVote { last, .. }) =
             &request.body
         else {
@@ -337,9 +343,9 @@ impl Records {
     }
 
     /// S3 and L5: a record that a reply reports as durable is on the disk.
-    pub(crate) fn reply_leaves(&self, leaving: &Leaving<'_>) -> Held {
-        let ReplyBody::Append { durable, .. } = &leaving.reply.body else { return Ok(()) };
-        let held = leaving.durable.and_then(HardState::last);
+    pub(crate) fn on_reply_sent(&self, outgoing: &OutgoingReply<'_>) -> CheckResult {
+        let ReplyBody::Append { durable, .. } = &outgoing.reply.body else { return Ok(()) };
+        let held = outgoing.durable.and_then(HardState::last);
         hold!(
             *durable <= held,
             "S3",
@@ -349,7 +355,7 @@ impl Records {
     }
 
     /// D2: a disk that is not admitted does not campaign, and only a committed record admits it.
-    fn check_admission(&self, step: &Step<'_>, disk: &Disk) -> Held {
+    fn check_admission(&self, step: &Step<'_>, disk: &Disk) -> CheckResult {
         let (before, after) = (&step.before.state, step.node.hard_state());
         let Some(floor) = after.votes_above else {
             let active = matches!(step.node.role(), Role::Candidate | Role::Leader);

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Held, Leaving, Step, hold};
+use super::{CheckResult, OutgoingReply, Step, hold};
 use crate::event::Role;
 use crate::message::{ReplyBody, RequestBody};
 use crate::node::Input;
@@ -39,7 +39,7 @@ impl Starts {
         name: &NodeId,
         state: &HardState,
         least: Duration,
-    ) -> Held {
+    ) -> CheckResult {
         self.contacts[at].clear();
         let started = self.incarnations.insert((name.clone(), state.disk), state.incarnation);
         hold!(
@@ -57,7 +57,7 @@ impl Starts {
         Ok(())
     }
 
-    pub(crate) fn step(&mut self, step: &Step<'_>) -> Held {
+    pub(crate) fn step(&mut self, step: &Step<'_>) -> CheckResult {
         if step.entered(Role::Leader) {
             let term = step.node.term();
             hold!(self.tokens.insert(term), "F1", "two leaderships share the fence {term}");
@@ -92,16 +92,16 @@ impl Starts {
     }
 
     /// V6: the age of a leader hint counts from the last direct contact, even if it is relayed.
-    pub(crate) fn reply_leaves(&self, at: usize, leaving: &Leaving<'_>) -> Held {
-        let ReplyBody::Vote { leader_hint: Some(hint), .. } = &leaving.reply.body else {
+    pub(crate) fn on_reply_sent(&self, at: usize, outgoing: &OutgoingReply<'_>) -> CheckResult {
+        let ReplyBody::Vote { leader_hint: Some(hint), .. } = &outgoing.reply.body else {
             return Ok(());
         };
-        if hint.leader == *leaving.name {
+        if hint.leader == *outgoing.name {
             return Ok(());
         }
         let known =
             self.contacts[at].get(&(hint.leader.clone(), hint.term)).copied().unwrap_or_default();
-        let claimed = leaving.now.before(hint.age);
+        let claimed = outgoing.now.before(hint.age);
         hold!(
             claimed <= known,
             "V6",

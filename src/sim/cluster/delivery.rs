@@ -9,14 +9,14 @@ use super::schedule::{Frame, SimEvent};
 use crate::event::CallId;
 use crate::message::{CallError, Identity, Reply, Request};
 use crate::node::Input;
-use crate::sim::check::Leaving;
+use crate::sim::check::OutgoingReply;
 use crate::types::{NodeId, TraceContext};
 use crate::wire::{self, decode_reply, decode_request};
 
 // ---- requests and replies ----
 impl Cluster {
     pub(super) fn send_request(&mut self, at: usize, mut request: Request) {
-        self.checker.request_leaves(self.now, at, &request, &self.hosts[at]);
+        self.checker.on_request_sent(self.now, at, &request, &self.hosts[at]);
         let Some(to) = self.hosts.iter().position(|host| host.name == request.to) else { return };
         let deadline = self.timing.election_timeout_min;
         let host = &mut self.hosts[at];
@@ -79,7 +79,7 @@ impl Cluster {
         let now = host.local(self.now);
         let Some(process) = &mut host.process else { return };
         let Some(to) = process.calls.remove(&call) else { return };
-        let leaving = Leaving {
+        let outgoing = OutgoingReply {
             true_time: self.now,
             now,
             call,
@@ -90,7 +90,7 @@ impl Cluster {
             durable: host.disk.durable(),
             work: host.user.work.as_ref(),
         };
-        self.checker.reply_leaves(at, &leaving);
+        self.checker.on_reply_sent(at, &outgoing);
         claim_version(&mut reply.from, host.version);
         if let Some(telemetry) = &mut self.telemetry {
             telemetry.answer(at, &host.config.group, &mut reply);

@@ -1,7 +1,7 @@
 //! The tables of span events and log lines, derived from the table of core events.
 
 use super::{LogLine, SpanEvent};
-use crate::event::FACTS;
+use crate::event::EVENT_INFO;
 
 /// The attributes of every event.
 pub const EVENT_ATTRIBUTES: &[&str] = &["raft.event.sequence"];
@@ -47,9 +47,9 @@ const MORE: &[SpanEvent] = &[
 
 /// Returns the definitions of all span events.
 pub fn events() -> impl Iterator<Item = SpanEvent> {
-    let in_spans = FACTS.iter().filter(|facts| facts.in_spans);
+    let in_spans = EVENT_INFO.iter().filter(|facts| facts.in_spans);
     let in_spans = in_spans.map(|facts| {
-        let &crate::event::Facts { name, when, attributes, .. } = facts;
+        let &crate::event::EventInfo { name, when, attributes, .. } = facts;
         SpanEvent { name, when, attributes }
     });
     MORE.iter().copied().chain(in_spans)
@@ -57,5 +57,9 @@ pub fn events() -> impl Iterator<Item = SpanEvent> {
 
 /// Returns the definitions of all events' log lines.
 pub fn log_lines() -> impl Iterator<Item = LogLine> {
-    FACTS.iter().map(|facts| LogLine { name: facts.name, level: facts.level, when: facts.when })
+    EVENT_INFO.iter().map(|facts| LogLine {
+        name: facts.name,
+        level: facts.level,
+        when: facts.when,
+    })
 }
