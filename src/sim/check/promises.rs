@@ -1,4 +1,4 @@
-//! What voters have promised, and to whom: E2, E3, E5, E7.
+//! Checks the lease grants of voters: E2, E3, E5 and E7.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::node::Input;
 use crate::record::HardState;
 use crate::types::{NodeId, Term, Time};
 
-/// A promise as it left the node.
+/// A lease grant, as the node reported it in a reply.
 #[derive(Debug, Clone)]
 struct Grant {
     to: Instance,
@@ -20,21 +20,20 @@ struct Grant {
     until: Time,
 }
 
-/// What one process has promised, derived from its messages.
+/// The lease grants of one process, derived from its messages.
 #[derive(Debug)]
 pub(crate) struct Grants {
     timing: Timing,
     quarantine_until: Time,
-    /// A first start owes nothing once the first record is formed.
+    /// The node started without a record. Its quarantine ends if it bootstraps the cluster.
     is_first_start: bool,
     current: Option<Grant>,
-    /// What was promised to leaders before that one.
+    /// The grants to leaders before the current one.
     earlier: Vec<Grant>,
     released: Vec<(Instance, Term)>,
     closed: Vec<NodeId>,
     lost: Vec<NodeId>,
-    /// Whose death was proven, and when: nothing is owed to it, also where the answer leaves only
-    /// later.
+    /// The peers proven dead, and when. No grant to them binds, even if its reply is sent later.
     dead: Vec<(NodeId, Time)>,
     calls: BTreeMap<CallId, Call>,
     storage_failed: bool,
@@ -65,17 +64,16 @@ impl Grants {
         }
     }
 
-    /// `least` is the longest promise that the node's configuration permits.
+    /// `least` is the longest grant that the node's configuration permits.
     pub(crate) fn started(&mut self, now: Time, state: &HardState, least: Duration) {
         *self = Grants::new(self.timing.clone());
         self.is_first_start = state.record.is_none();
-        // D2: what an empty disk has forgotten may have been the longest promise, whatever its file
-        // says.
+        // D2: an empty disk may replace one that gave the longest grant.
         let longest = if self.is_first_start { least } else { Duration::ZERO };
         self.quarantine_until = now + state.promise_max.max(longest);
     }
 
-    /// When everything that is owed to others than `candidate` is over, on this node's clock.
+    /// Returns when all grants to nodes other than `candidate` end, on this node's clock.
     pub(crate) fn granted_until(&self, now: Time, candidate: &Instance) -> Time {
         let all = self.current.iter().chain(&self.earlier);
         let promises = all.filter(|grant| grant.to != *candidate && !self.is_released(grant));
@@ -83,7 +81,7 @@ impl Grants {
         last.max(self.quarantine_until).max(now)
     }
 
-    /// The term that an open call named.
+    /// Returns the term of an unanswered request.
     pub(crate) fn asked(&self, call: CallId) -> Term {
         self.calls.get(&call).map(|call| call.term).unwrap_or_default()
     }
@@ -105,7 +103,7 @@ impl Grants {
                 self.record_peer_lost(step.now, peer, proves_death);
             }
             Input::PersistFailed(..) => self.storage_failed = true,
-            // After a failure only the write that starts over is under way.
+            // After a failure, the only write is the one that resets the storage.
             Input::Persisted(..) => self.storage_failed = false,
             _ => {}
         }
@@ -161,7 +159,7 @@ impl Grants {
         check_leadership_is_kept(step, request)
     }
 
-    /// E2.
+    /// E2: a vote needs the current grant to be expired, released or void after a crash.
     fn check_vote(&self, now: Time, candidate: &Instance, term: Term) -> CheckResult {
         let Some(grant) = &self.current else { return Ok(()) };
         let free = grant.to == *candidate || grant.until <= now || self.is_released(grant);
@@ -206,7 +204,7 @@ impl Grants {
         }
     }
 
-    /// E2, E3 and E5: whoever grants says how much it owes to others.
+    /// E2, E3 and E5: a granted vote reports how long the grants to other nodes still last.
     fn check_remainder(
         &self,
         outgoing: &OutgoingReply<'_>,
@@ -234,7 +232,7 @@ impl Grants {
         promised: Duration,
     ) -> CheckResult {
         let max = outgoing.durable.map(|state| state.promise_max).unwrap_or_default();
-        // An answer may have waited for a disk, and the promise began when the request came.
+        // The grant began when the request arrived, and the reply may have waited for the disk.
         let rest = (call.received + promised).since(outgoing.now);
         hold!(
             promised <= call.promise && rest <= max,
@@ -264,8 +262,7 @@ impl Grants {
         Ok(())
     }
 
-    /// A heartbeat of another leader moves the promise into what is owed, whenever its answer
-    /// leaves.
+    /// Moves the current grant to `earlier` when another leader's heartbeat arrives.
     fn follow(&mut self, now: Time, to: &Instance, term: Term) {
         if self.current.as_ref().is_some_and(|current| current.to == *to && current.term == term) {
             return;
@@ -292,7 +289,7 @@ impl Grants {
         }
     }
 
-    /// Evidence: the connection closed, and the reconnect failed.
+    /// Records a failed reconnect, which after a closed connection is evidence of a crash.
     fn record_peer_lost(&mut self, now: Time, peer: &NodeId, proves_death: bool) {
         if self.closed.contains(peer) {
             self.lost.push(peer.clone());
