@@ -21,7 +21,7 @@ use super::survey::{ConnectionArgs, check_identity};
 /// Added to the call timeout, because the leader's work must stop first.
 const WORK_STOP_MAX: Duration = Duration::from_secs(55);
 
-/// An order, and where to begin.
+/// The admin commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Hand leadership over to another member, after the leader's work has ended.
@@ -66,7 +66,7 @@ pub(crate) enum Command {
     },
 }
 
-/// Whom to ask.
+/// The member and the group to which an admin command is sent.
 #[derive(Debug, Args)]
 pub(crate) struct Target {
     /// The HOST:PORT of a current member.

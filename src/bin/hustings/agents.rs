@@ -37,7 +37,7 @@ pub(crate) struct RequestArgs {
     input: Input,
 }
 
-/// How to add up.
+/// The arguments of `hustings costs`.
 #[derive(Debug, Args)]
 pub(crate) struct CostsArgs {
     /// What to group the rows by.
@@ -60,7 +60,7 @@ enum GroupBy {
     Leader,
 }
 
-/// How to draw.
+/// The arguments of `hustings graph`.
 #[derive(Debug, Args)]
 pub(crate) struct GraphArgs {
     /// Output format.

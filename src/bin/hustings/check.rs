@@ -10,7 +10,7 @@ use super::input::Input;
 use super::output::stderr;
 use super::{Verdict, reject_input};
 
-/// What to judge.
+/// The arguments of `hustings check`.
 #[derive(Debug, Args)]
 pub(crate) struct Check {
     #[command(flatten)]
@@ -23,7 +23,7 @@ pub(crate) struct Check {
     json: bool,
 }
 
-/// For whom the result is.
+/// The output format.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum OutputFormat {
     /// Plain text.
@@ -36,7 +36,7 @@ enum OutputFormat {
     Github,
 }
 
-/// Whose votes to count.
+/// The arguments of `hustings who`.
 #[derive(Debug, Args)]
 pub(crate) struct Who {
     #[command(flatten)]

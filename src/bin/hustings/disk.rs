@@ -27,7 +27,7 @@ const NEXT_STEPS_WITH_SKIPPED_GROUPS: &str = "\
 Done. Start this member, and add the others to the recovered groups. Keep their
 data directories: the skipped groups may need them. See docs/recovery.md.";
 
-/// What to do with a data directory.
+/// The subcommands of `hustings disk`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Show the term, vote and members stored in a data directory.
@@ -36,7 +36,7 @@ pub(crate) enum Command {
     Recover(Recover),
 }
 
-/// Which directory to show.
+/// The arguments of `hustings disk show`.
 #[derive(Debug, Args)]
 pub(crate) struct Show {
     /// The member's data directory.
@@ -47,7 +47,7 @@ pub(crate) struct Show {
     json: bool,
 }
 
-/// Which directory to recover, and how.
+/// The arguments of `hustings disk recover`.
 #[derive(Debug, Args)]
 pub(crate) struct Recover {
     /// The data directory of the surviving member.

@@ -35,7 +35,7 @@ pub(crate) enum Command {
     },
 }
 
-/// Which member.
+/// The arguments of `hustings drain` and `undrain`.
 #[derive(Debug, Args)]
 pub(crate) struct Target {
     /// The member's HOST:PORT, or that of any member if MEMBER is given.

@@ -34,7 +34,7 @@ pub(crate) enum Command {
     Stats(StatsArgs),
 }
 
-/// What to read, and for whom.
+/// The input and the output format of a report.
 #[derive(Debug, Args)]
 pub(crate) struct ReportArgs {
     #[command(flatten)]
@@ -44,7 +44,7 @@ pub(crate) struct ReportArgs {
     json: bool,
 }
 
-/// Which incident.
+/// The arguments that select an incident.
 #[derive(Debug, Args)]
 pub(crate) struct Explain {
     /// Explain the incident that led to this term.
@@ -57,7 +57,7 @@ pub(crate) struct Explain {
     asked: ReportArgs,
 }
 
-/// Which moment.
+/// The arguments of `hustings state`.
 #[derive(Debug, Args)]
 pub(crate) struct State {
     /// The time, in UTC: 2026-12-20T08:18:37Z, or 08:18:37. Default: the end of the evidence.
@@ -70,7 +70,7 @@ pub(crate) struct State {
     asked: ReportArgs,
 }
 
-/// What to judge.
+/// The arguments of `hustings stats`.
 #[derive(Debug, Args)]
 pub(crate) struct StatsArgs {
     /// Check the service level objectives in this TOML file.

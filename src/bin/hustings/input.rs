@@ -32,7 +32,7 @@ const SINCE_DEFAULT: Duration = Duration::from_secs(3600);
 /// The time before and after a trace that is searched for related traces.
 const TRACE_MARGIN: Duration = Duration::from_secs(600);
 
-/// Where the traces are.
+/// The arguments that select the input of a report.
 #[derive(Debug, Default, Args)]
 pub(crate) struct Input {
     /// Journals, OTLP files (JSON or protobuf), Jaeger or Tempo downloads, or container
@@ -76,7 +76,7 @@ pub(crate) struct WindowCache(OnceCell<Result<Window, String>>);
 #[derive(Debug, Default)]
 pub(crate) struct JournalCache(OnceCell<Result<RefCell<LiveJournals>, String>>);
 
-/// Backends that are asked over the network.
+/// The arguments that name a trace backend.
 #[derive(Debug, Default, Args)]
 pub(crate) struct StoreArgs {
     /// Query Jaeger at the URL of its UI, such as http://127.0.0.1:16686.

@@ -17,7 +17,7 @@ use hustings::transport::grpc::{Security, status};
 use hustings::types::{ClusterId, GroupId};
 use tokio::task::JoinSet;
 
-/// How members are reached.
+/// The arguments for connecting to members.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct ConnectionArgs {
     /// How long to wait for a member's answer, in milliseconds [default: 2000]

@@ -13,7 +13,7 @@ use super::Verdict;
 use super::status::{partial, several_leaders};
 use super::survey::{ConnectionArgs, Group, Survey, Surveyor};
 
-/// Whom to watch.
+/// The arguments of `hustings watch`.
 #[derive(Debug, Args)]
 pub(crate) struct Watch {
     /// The HOST:PORT of one or more members, as in the peer list.

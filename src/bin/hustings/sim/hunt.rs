@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::progress::{Progress, format_count, rate};
 use super::{Verdict, jobs_default, parse_jobs};
 
-/// Which seeds to run, and how.
+/// The arguments of `hustings sim hunt`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// One seed, or a range of seeds that excludes END.
@@ -34,7 +34,7 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-/// Which faults to draw.
+/// A set of faults to inject.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Profile {
     /// Any fault.

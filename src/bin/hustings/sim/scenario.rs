@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::Verdict;
 use crate::output::stderr;
 
-/// Which stories to run, and what to do with their output.
+/// The arguments of `hustings sim run`.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// The scenario files.
