@@ -82,7 +82,7 @@ pub mod election_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Would you vote for me?
+        /// Asks whether the receiver would vote for the sender.
         pub async fn pre_vote(
             &mut self,
             request: impl tonic::IntoRequest<crate::message::Request>,
@@ -104,7 +104,7 @@ pub mod election_client {
                 .insert(GrpcMethod::new("hustings.v1.Election", "PreVote"));
             self.inner.unary(req, path, codec).await
         }
-        /// Vote for me.
+        /// Requests a vote.
         pub async fn request_vote(
             &mut self,
             request: impl tonic::IntoRequest<crate::message::Request>,
@@ -126,7 +126,7 @@ pub mod election_client {
                 .insert(GrpcMethod::new("hustings.v1.Election", "RequestVote"));
             self.inner.unary(req, path, codec).await
         }
-        /// I lead: a heartbeat.
+        /// A heartbeat, possibly with a record.
         pub async fn append_entries(
             &mut self,
             request: impl tonic::IntoRequest<crate::message::Request>,
@@ -148,7 +148,7 @@ pub mod election_client {
                 .insert(GrpcMethod::new("hustings.v1.Election", "AppendEntries"));
             self.inner.unary(req, path, codec).await
         }
-        /// Campaign now.
+        /// Tells the successor of a transfer to campaign at once.
         pub async fn timeout_now(
             &mut self,
             request: impl tonic::IntoRequest<crate::message::Request>,
@@ -170,7 +170,7 @@ pub mod election_client {
                 .insert(GrpcMethod::new("hustings.v1.Election", "TimeoutNow"));
             self.inner.unary(req, path, codec).await
         }
-        /// I no longer lead.
+        /// Releases the lease grants to a leader that has resigned.
         pub async fn resign(
             &mut self,
             request: impl tonic::IntoRequest<crate::message::Request>,
@@ -207,27 +207,27 @@ pub mod election_server {
     /// Generated trait containing gRPC methods that should be implemented for use with ElectionServer.
     #[async_trait]
     pub trait Election: std::marker::Send + std::marker::Sync + 'static {
-        /// Would you vote for me?
+        /// Asks whether the receiver would vote for the sender.
         async fn pre_vote(
             &self,
             request: tonic::Request<crate::message::Request>,
         ) -> std::result::Result<tonic::Response<crate::message::Reply>, tonic::Status>;
-        /// Vote for me.
+        /// Requests a vote.
         async fn request_vote(
             &self,
             request: tonic::Request<crate::message::Request>,
         ) -> std::result::Result<tonic::Response<crate::message::Reply>, tonic::Status>;
-        /// I lead: a heartbeat.
+        /// A heartbeat, possibly with a record.
         async fn append_entries(
             &self,
             request: tonic::Request<crate::message::Request>,
         ) -> std::result::Result<tonic::Response<crate::message::Reply>, tonic::Status>;
-        /// Campaign now.
+        /// Tells the successor of a transfer to campaign at once.
         async fn timeout_now(
             &self,
             request: tonic::Request<crate::message::Request>,
         ) -> std::result::Result<tonic::Response<crate::message::Reply>, tonic::Status>;
-        /// I no longer lead.
+        /// Releases the lease grants to a leader that has resigned.
         async fn resign(
             &self,
             request: tonic::Request<crate::message::Request>,
