@@ -43,15 +43,16 @@ mod check;
 mod clocks;
 pub mod explain;
 mod fact;
-mod happening;
 mod input;
 mod journal;
 mod lives;
 mod name;
+mod place;
 pub mod render;
 mod report;
 mod span;
 mod telling;
+mod time;
 mod value;
 
 use std::fmt;
@@ -63,8 +64,11 @@ pub use check::{
 };
 pub use clocks::{Clocks, Offset, Offsets};
 pub use fact::{Ballot, Fact, LogId, Peer, Role, SignOfLife, Timeout};
-pub use input::{Each, Evidence, Reader};
+pub use input::{Evidence, Reader};
 pub use name::{Name, printable};
+
+/// Whoever takes what is read.
+pub type Each<'e> = &'e mut dyn FnMut(Result<Record, Flaw>);
 
 /// One thing that a trace tells of one node.
 #[derive(Debug, Clone, PartialEq)]

@@ -146,6 +146,11 @@ impl Act {
         Some(self.election.as_ref()?.rsplit_once('/')?.0)
     }
 
+    /// The term of its leader, as text.
+    pub(super) fn term(&self) -> Option<&str> {
+        self.election.as_ref()?.rsplit('/').next()
+    }
+
     fn key(&self) -> (u128, u64) {
         (self.trace, self.id)
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use super::render::nanos;
+use super::time::nanos;
 use super::{Ballot, Fact, LogId, Name, Record};
 
 /// How many exchanges of two nodes are kept: those of the newest terms.

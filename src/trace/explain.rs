@@ -29,6 +29,7 @@ mod cause;
 mod diagnose;
 mod dropped;
 mod eras;
+mod event;
 mod fate;
 mod health;
 mod history;
@@ -51,22 +52,24 @@ mod work;
 mod work_causes;
 mod workers;
 
+use super::name::plain;
 use super::{
     Ballot, Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, SignOfLife, Source,
 };
-pub use account::{Explanation, Wanted, explain};
+pub use account::{Explanation, Wanted};
 pub use agent_state::AgentState;
 pub(super) use campaign::{Answer, Campaign, Round, Vote, campaigns};
 pub use cause::{Cause, Diagnosis, Finding};
-pub use eras::{Era, eras};
+pub use eras::Era;
+pub use event::Event;
 pub use health::{Health, Status};
-pub use history::{Event, Histories, History};
+pub use history::{Histories, History, eras};
 pub use impasse::{Impasse, ImpasseKind, impasses};
 pub use incident::{Incident, IncidentKind, incidents};
 pub use intervals::{Interval, IntervalKind, Outage};
 pub use moment::{Moment, spoken};
 pub(super) use phases::phases;
-pub use review::{Review, review};
+pub use review::{Review, explain, review};
 pub use slo::{Judged, Objective, ObjectiveVerdict};
 pub use spread::Spread;
 pub use state::{MemberState, states};

@@ -13,10 +13,11 @@ use serde_json::Deserializer;
 use super::agents::{Act, Collector, Notes};
 use super::journal::Journal;
 use super::lives::Lives;
-use super::name::{Name, Names, printable};
+use super::name::Names;
+use super::place::Place;
 use super::span::{Found, Spans, Within};
 use super::telling::Teller;
-use super::{Flaw, Record, Source};
+use super::{Each, Flaw};
 
 /// How many bytes are read at once.
 const BLOCK: usize = 64 * 1024;
@@ -26,9 +27,6 @@ const LINE_KEPT_MAX: usize = 8 * 1024 * 1024;
 const SPAN_MAX: u64 = 16 * 1024 * 1024;
 /// How the flaw begins that sums up the foreign lines of a file.
 const FOREIGN: &str = "skipped a line that is neither a journal line nor spans";
-
-/// Whoever takes what is read.
-pub type Each<'e> = &'e mut dyn FnMut(Result<Record, Flaw>);
 
 /// What traces can be read from: the path of a file, `-` for the standard input, and with the feature
 /// `otel-sdk` the spans that an exporter in memory has collected.
@@ -218,8 +216,8 @@ impl Reader {
     }
 
     fn read_journal(&mut self, place: &Place, line: &[u8], each: Each<'_>) -> Result<(), Flaw> {
-        let known = (&mut self.names, &mut self.lives);
-        self.journal.read_line(known, place, line, each).map(|()| self.recognised += 1)
+        let (names, lives) = (&mut self.names, &mut self.lives);
+        self.journal.read_line(names, lives, place, line, each).map(|()| self.recognised += 1)
     }
 
     /// Reads one document, and those that follow it in its last line.
@@ -250,7 +248,7 @@ impl Reader {
             Found::Resource(resource) => return self.teller.enter(&mut self.names, resource),
             Found::Span(span) => {
                 self.recognised += 1;
-                return self.teller.tell((&mut self.names, &mut self.lives), place, span, each);
+                return self.teller.tell(&mut self.names, &mut self.lives, place, span, each);
             }
         };
         let text = |name: &str| serde_json::from_str::<String>(fields.get(name)?.get()).ok();
@@ -345,36 +343,6 @@ impl Flaw {
     #[must_use]
     pub fn is_foreign(&self) -> bool {
         self.reason.starts_with(FOREIGN)
-    }
-}
-
-/// Where the reader is.
-#[derive(Debug)]
-pub(super) struct Place {
-    file: Name,
-    line: u64,
-}
-
-impl Place {
-    pub(super) fn source(&self, span: Option<(u128, u64)>) -> Source {
-        Source { file: self.file.clone(), line: self.line, span }
-    }
-
-    pub(super) fn flaw(&self, reason: impl AsRef<str>) -> Flaw {
-        let reason = printable(reason.as_ref()).into_owned();
-        Flaw { file: self.file.clone(), line: self.line, reason, torn: false }
-    }
-
-    pub(super) fn no_json(&self, error: &serde_json::Error) -> Flaw {
-        if error.is_eof() {
-            let reason = "is truncated: its writer died while writing it, or the file was cut";
-            return Flaw { torn: true, ..self.flaw(reason) };
-        }
-        self.flaw(format!("is not usable JSON: {error}"))
-    }
-
-    pub(super) fn unknown(&self) -> Flaw {
-        self.flaw("is not a journal line, OTLP, or a Jaeger or Tempo response")
     }
 }
 

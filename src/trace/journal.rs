@@ -5,12 +5,12 @@ mod scan;
 
 use std::collections::HashMap;
 
-use super::fact::{Fact, LogId, Role};
-use super::input::{Each, Place};
+use super::fact::{Fact, Role};
 use super::lives::{KEPT_MAX, Lives};
 use super::name::Names;
+use super::place::Place;
 use super::value::{Fields, Value};
-use super::{Flaw, Record, State, Who, report};
+use super::{Each, Flaw, Record, State, Who, report};
 use kind::Kind;
 
 /// Versions of lines that are understood.
@@ -25,13 +25,6 @@ const UNKNOWN: &str = "is a journal line with a missing field, or of a kind that
 pub(super) struct Journal {
     /// The wall clock of each start minus its own. Without its random number: a `run` may name none.
     offsets: HashMap<Who, i128>,
-}
-
-#[derive(Debug, Clone)]
-pub(super) struct Asked {
-    call: u64,
-    incarnation: Option<u64>,
-    last: Option<LogId>,
 }
 
 /// An event, without who says it and without its kind.
@@ -58,7 +51,8 @@ impl Journal {
     /// Reads a line, and gives its record away.
     pub(super) fn read_line(
         &mut self,
-        (names, lives): (&mut Names, &mut Lives),
+        names: &mut Names,
+        lives: &mut Lives,
         place: &Place,
         text: &[u8],
         each: Each<'_>,

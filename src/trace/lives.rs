@@ -6,9 +6,7 @@
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
-use super::input::Each;
-use super::journal::Asked;
-use super::{Fact, Flaw, Name, Record, Source, Who};
+use super::{Each, Fact, Flaw, LogId, Name, Record, Source, Who};
 
 /// How many starts are remembered, and how many records wait. Hostile input must not fill the memory.
 pub(super) const KEPT_MAX: usize = 64 * 1024;
@@ -233,4 +231,11 @@ impl Life {
         };
         (later.filter(|(.., first, _)| first <= until).count() == 1).then_some(who)
     }
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Asked {
+    pub(super) call: u64,
+    pub(super) incarnation: Option<u64>,
+    pub(super) last: Option<LogId>,
 }

@@ -125,3 +125,8 @@ fn near(text: &str) -> usize {
     let end = |byte: Option<&u8>| byte.copied().map_or(0, usize::from);
     (bytes.len() * 37 + end(bytes.first()) * 5 + end(bytes.last()) * 11) % NEAR
 }
+
+/// A word of the trace for people: `already_voted` is *already voted*.
+pub(super) fn plain(code: &str) -> String {
+    printable(code).replace("pre_", "pre-").replace('_', " ")
+}

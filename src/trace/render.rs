@@ -26,7 +26,6 @@ mod election;
 mod lane;
 mod mermaid;
 mod message;
-mod moment;
 mod network;
 mod page;
 mod picture;
@@ -39,15 +38,12 @@ use std::fmt;
 
 use super::agents::Act;
 use super::explain::{Event, Histories, History, IntervalKind, Moment, campaigns};
+use super::time::{Band, length};
+pub use super::time::{NoTime, When};
 use super::{Fact, Name, Record};
 use election::Election;
 use lane::Lane;
-use moment::Band;
-pub use moment::{NoTime, When};
-pub(super) use moment::{clock, date, duration, length, nanos, signed};
-pub(super) use network::network;
 use tasks::Tasks;
-pub(super) use words::plain;
 
 /// For [`Part::At`], so many records of other times are kept. With more, none of them is.
 const FAR_MAX: usize = 50_000;

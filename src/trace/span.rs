@@ -13,7 +13,7 @@ use serde_json::value::RawValue;
 
 use super::LogId;
 use super::name::{Name, Names};
-use super::render::signed;
+use super::time::signed;
 use super::value::{Fields, Text, Value};
 
 /// Finds the spans in a document, and gives them away one by one.

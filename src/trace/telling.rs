@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::agents::Collector;
-use super::fact::{Ballot, Fact, Timeout};
-use super::input::{Each, Place};
+use super::fact::{Ballot, Fact, Role, Timeout};
 use super::lives::{Lives, Resource};
 use super::name::{Name, Names};
-use super::span::{Attributes, Span};
+use super::place::Place;
+use super::span::{Attributes, Span, SpanEvent};
 use super::value::Fields;
-use super::{Record, Who, happening, report};
+use super::{Each, Record, Who, report};
 
 /// What is remembered from one span to the next.
 #[derive(Debug, Default)]
@@ -34,7 +34,8 @@ impl Teller {
     /// Gives the records of a span away.
     pub(super) fn tell(
         &mut self,
-        (names, lives): (&mut Names, &mut Lives),
+        names: &mut Names,
+        lives: &mut Lives,
         place: &Place,
         fields: &Fields<'_>,
         each: Each<'_>,
@@ -69,7 +70,7 @@ impl Teller {
                 continue;
             }
             if let Some(fact) = Telling::of(&span, &event.attributes, names).event(event.name) {
-                let term = term.or_else(|| happening::leads_in(&span, event));
+                let term = term.or_else(|| leads_in(&span, event));
                 give(event.at, sequence, term, fact);
             }
         }
@@ -106,10 +107,10 @@ const SEQUENCE: &str = "raft.event.sequence";
 const TERM: &str = "raft.term";
 
 /// Reads the attributes of a span, or of one of its events.
-pub(super) struct Telling<'t> {
-    pub(super) span: &'t Span<'t>,
-    pub(super) attributes: &'t Attributes<'t>,
-    pub(super) names: &'t mut Names,
+struct Telling<'t> {
+    span: &'t Span<'t>,
+    attributes: &'t Attributes<'t>,
+    names: &'t mut Names,
 }
 
 /// The name of a span without the outcome that it ends with.
@@ -274,7 +275,7 @@ impl<'t> Telling<'t> {
     }
 
     /// An election, as its span tells it or an event of another one.
-    pub(super) fn election_ended(&mut self) -> Option<Fact> {
+    fn election_ended(&mut self) -> Option<Fact> {
         Some(Fact::ElectionEnded {
             outcome: self.name("raft.election.outcome")?,
             trigger: self.name("raft.election.trigger"),
@@ -285,13 +286,13 @@ impl<'t> Telling<'t> {
     }
 
     /// A hand-over, likewise.
-    pub(super) fn transfer_ended(&mut self) -> Option<Fact> {
+    fn transfer_ended(&mut self) -> Option<Fact> {
         let (to, outcome) = (self.name("raft.transfer.to")?, self.name("raft.transfer.outcome")?);
         Some(Fact::TransferEnded { to, outcome })
     }
 
     /// A round, likewise.
-    pub(super) fn round_started(&self) -> Option<Fact> {
+    fn round_started(&self) -> Option<Fact> {
         let is_pre_vote = self.attributes.number("raft.term.asked").is_some();
         Some(Fact::RoundStarted {
             ballot: if is_pre_vote { Ballot::PreVote } else { Ballot::Vote },
@@ -303,9 +304,119 @@ impl<'t> Telling<'t> {
         })
     }
 
-    pub(super) fn name(&mut self, key: &str) -> Option<Name> {
+    fn name(&mut self, key: &str) -> Option<Name> {
         Some(self.names.get(self.attributes.text(key)?))
     }
+
+    /// What an event tells. Its name is that of the registry.
+    fn event(&mut self, name: &str) -> Option<Fact> {
+        let fact = name.starts_with("raft.").then(|| self.named(name))?;
+        Some(fact.unwrap_or_else(|| Fact::Other { name: self.names.get(name) }))
+    }
+
+    // tidy: a table, one arm each
+    fn named(&mut self, name: &str) -> Option<Fact> {
+        let attributes = self.attributes;
+        let entry = || attributes.entry("raft.log");
+        Some(match name {
+            "raft.vote.received" => self.vote_received()?,
+            "raft.started" => Fact::Started {
+                amnesiac: attributes.flag("raft.amnesiac")?,
+                quarantine: attributes.seconds("raft.quarantine")?,
+                last: entry(),
+            },
+            "raft.stopped" => Fact::Stopped { cause: None },
+            "raft.role.changed" => Fact::RoleChanged {
+                from: Role::of(attributes.text("raft.role.previous")?)?,
+                to: Role::of(attributes.text("raft.role")?)?,
+            },
+            "raft.term.advanced" => {
+                Fact::TermAdvanced { from: attributes.number("raft.term.previous")? }
+            }
+            "raft.driver.paused" => Fact::Paused { lag: attributes.seconds("raft.driver.lag")? },
+            "raft.alarm.raised" => {
+                Fact::Alarm { alarm: self.name("raft.alarm")?, about: self.name("raft.peer.id") }
+            }
+            "raft.contention.changed" => Fact::WillingnessChanged {
+                willingness: self.name("raft.contention")?,
+                why: self.name("raft.contention.why"),
+            },
+            "raft.hard_state.stalled" => Fact::PersistStalled {
+                outstanding: attributes.seconds("raft.hard_state.outstanding")?,
+            },
+            "raft.collective_state" => Fact::CollectiveState {
+                status: self.name("raft.application.status"),
+                members: attributes.names("raft.members.states", self.names),
+            },
+            "raft.round.started" => self.round_started()?,
+            "raft.election.ended" => self.election_ended()?,
+            "raft.elected" => Fact::Elected { barrier: attributes.seconds("raft.barrier")? },
+            "raft.established" => Fact::Established {
+                time_to_election: None,
+                time_to_leadership: None,
+                leaderless: None,
+            },
+            "raft.exclusive" => {
+                Fact::Exclusive { after: attributes.seconds("raft.exclusive.after")? }
+            }
+            "raft.guard.revoked" => Fact::GuardRevoked {
+                cause: self.name("raft.revocation")?,
+                work_running: attributes.flag("raft.work.running")?,
+            },
+            "raft.resigned" => Fact::Resigned { term: attributes.number("raft.term.resigned")? },
+            "raft.leader.changed" => Fact::LeaderKnown { leader: self.name("raft.leader.id")? },
+            "raft.leader.lost" => Fact::LeaderLost {
+                leader: self.name("raft.leader.previous")?,
+                term: attributes.number("raft.term.previous")?,
+                contact_age: attributes.seconds("raft.leader.contact.age")?,
+                cause: self.name("raft.leader.loss")?,
+            },
+            "raft.work.started" => Fact::WorkStarted,
+            "raft.work.ended" => Fact::WorkEnded { term: attributes.number("raft.term.work")? },
+            "raft.transfer.ended" => self.transfer_ended()?,
+            "raft.record.appended" => Fact::Appended {
+                entry: entry()?,
+                parent: None,
+                cause: self.name("raft.record.cause")?,
+            },
+            "raft.record.accepted" => {
+                Fact::Accepted { entry: entry()?, parent: None, from: self.name("raft.peer.id")? }
+            }
+            "raft.record.adopted" => {
+                Fact::Adopted { entry: entry()?, from: self.name("raft.peer.id")? }
+            }
+            "raft.record.committed" => Fact::Committed { entry: entry()? },
+            "raft.members.changed" => Fact::MembersChanged {
+                voters: attributes.names("raft.members.voters", self.names),
+                non_voters: attributes.names("raft.members.non_voters", self.names),
+                entry: entry(),
+            },
+            _ => return None,
+        })
+    }
+
+    fn vote_received(&mut self) -> Option<Fact> {
+        let is_pre_vote = self.attributes.flag("raft.vote.pre")?;
+        Some(Fact::VoteCounted {
+            ballot: if is_pre_vote { Ballot::PreVote } else { Ballot::Vote },
+            voter: self.name("raft.peer.id")?,
+            // An election that came to a vote has the term of that.
+            term: self.span.attributes.number("raft.term").filter(|_| !is_pre_vote),
+            granted: self.attributes.flag("raft.vote.granted")?,
+            reason: self.name("raft.vote.reason")?,
+            counted: Some(true),
+            remaining: None,
+            peer_took: None,
+            request: None,
+        })
+    }
+}
+
+/// The term of events that belong to a leadership and do not name it.
+fn leads_in(span: &Span<'_>, event: &SpanEvent<'_>) -> Option<u64> {
+    const UNTOLD: [&str; 3] =
+        ["raft.guard.revoked", "raft.record.committed", "raft.record.appended"];
+    span.attributes.number("raft.term").filter(|_| UNTOLD.contains(&event.name))
 }
 
 /// The term that a request names: a pre-vote has an attribute of its own for it.

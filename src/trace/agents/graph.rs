@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use super::{Above, Act, Cost, Kind, grouping};
 use crate::trace::explain::{Spread, spoken};
-use crate::trace::{Name, printable, render};
+use crate::trace::{Name, printable};
 
 /// Stands for the caller of a model or tool where the trace names none.
 const UNKNOWN: &str = "(unknown)";
@@ -141,12 +141,6 @@ impl Graph {
             format!("bottleneck: {to}, called by {from}, takes {:.0} % of the time in calls that go no further", share * 100.0)
         });
         single.into_iter().chain(bottleneck).collect()
-    }
-
-    /// A picture, readable on light and on dark pages.
-    #[must_use]
-    pub fn svg(&self) -> String {
-        render::network(self)
     }
 
     /// For GitHub, and whatever else draws Mermaid.

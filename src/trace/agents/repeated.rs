@@ -63,7 +63,7 @@ impl RepeatedStep {
     /// `last_heard` is by leadership, as a resumption names it: `planner-0/fence 4`.
     fn of(award: &Act, span: Option<&Act>, last_heard: &HashMap<&str, u64>) -> Option<Self> {
         let until_last_heard = || {
-            let term = award.election.as_ref()?.rsplit('/').next()?;
+            let term = award.term()?;
             let at = *last_heard.get(&*format!("{}/fence {term}", &**award.by.as_ref()?))?;
             (at > award.start).then(|| Moment(at).since(Moment(award.start)))
         };

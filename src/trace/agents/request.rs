@@ -162,7 +162,7 @@ impl Act {
             text += &format!(", FAILED: {error}");
         }
         let leads = matches!(self.kind, Kind::Awarded | Kind::Resumed | Kind::Reported);
-        match self.election.as_ref().filter(|_| leads).and_then(|id| id.rsplit('/').next()) {
+        match self.term().filter(|_| leads) {
             Some(term) => format!("{text} (elected in T{})", printable(term)),
             None => text,
         }

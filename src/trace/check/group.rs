@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::findings::Findings;
 use super::life::{Life, When};
 use super::{Alarm, Report};
-use crate::trace::render::nanos;
+use crate::trace::time::nanos;
 use crate::trace::{Ballot, Fact, LogId, Name, Record, Role, Source, Who};
 
 /// More alarms than are worth reading.

@@ -7,15 +7,14 @@ use serde_json::{Value, json};
 
 use super::campaign::{Campaign, campaigns};
 use super::cause::{Cause, Diagnosis, list};
-use super::eras::{Era, iso, words};
+use super::eras::Era;
 use super::history::History;
 use super::incident::IncidentKind;
 use super::intervals::Outage;
-use super::moment::{Moment, spoken};
+use super::moment::{Moment, iso, spoken};
 use super::phases::{FORMER_LEASE, phases};
-use super::review::review;
 use super::scene::Scene;
-use super::{Fact, Name};
+use super::{Fact, Name, plain};
 
 /// How many failed elections are told one by one.
 const TOLD_MAX: usize = 3;
@@ -63,20 +62,6 @@ pub struct Explanation {
     pub trace: Option<u128>,
 }
 
-/// Explains an incident of a group. [`review`] adds the state at the end of the evidence, further
-/// faults, and the range of a duration that is partly unobserved.
-///
-/// # Errors
-/// Nothing of that kind is in the trace.
-pub fn explain(history: &History, wanted: Wanted) -> Result<Explanation, String> {
-    review(history, wanted)?.explanation.ok_or_else(|| {
-        format!(
-            "{}/{}: no election and no member fault in the evidence",
-            history.cluster, history.group
-        )
-    })
-}
-
 impl Scene<'_> {
     fn trace(&self) -> Option<u128> {
         let mut elections = self.events.iter().rev().filter(|event| {
@@ -101,7 +86,7 @@ impl Scene<'_> {
         };
         let vain: Vec<&Campaign> = campaigns.iter().filter(in_time).collect();
         let how = |campaign: &Campaign| match &campaign.outcome {
-            Some(outcome) => format!("{}; {}", campaign.told(), words(outcome)),
+            Some(outcome) => format!("{}; {}", campaign.told(), plain(outcome)),
             None => campaign.told(),
         };
         let failed: u64 = self.failures().values().sum();
@@ -122,7 +107,7 @@ impl Scene<'_> {
         let failures = self.failures();
         let total: u64 = failures.values().sum();
         let ways: Vec<String> =
-            failures.iter().map(|(outcome, count)| format!("{count} {}", words(outcome))).collect();
+            failures.iter().map(|(outcome, count)| format!("{count} {}", plain(outcome))).collect();
         match ways.is_empty() {
             true => format!("{more} more elections failed"),
             false => format!("{total} elections failed in total: {}", ways.join(", ")),
@@ -145,7 +130,7 @@ impl Scene<'_> {
                 Fact::PeerLost { peer, cause, .. } if peer == member => {
                     format!(
                         "last sign of {member}; leader {by} lost contact {after} later ({})",
-                        words(cause)
+                        plain(cause)
                     )
                 }
                 Fact::Paused { lag } if is_own => format!("{member} stalled for {}", spoken(*lag)),
@@ -164,7 +149,7 @@ impl Scene<'_> {
         let led = if is_seen { format!(" (led for {led})") } else { String::new() };
         let who = format!("leader {name} of T{}{led}", leader.term);
         if let Some(end) = &leader.end {
-            return format!("{who} stepped down ({})", words(end));
+            return format!("{who} stepped down ({})", plain(end));
         }
         let noticed = self.events.iter().find_map(|event| match &event.record.fact {
             Fact::LeaderLost { leader, cause, .. } if leader == name => {
@@ -172,7 +157,7 @@ impl Scene<'_> {
                 Some(format!(
                     "; {} noticed the loss {after} later ({})",
                     event.node(),
-                    words(cause)
+                    plain(cause)
                 ))
             }
             _ => None,

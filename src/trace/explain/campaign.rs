@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::cause::list;
-use super::eras::words;
-use super::history::Event;
+use super::event::Event;
 use super::moment::Moment;
-use super::{Ballot, Fact, Name};
+use super::{Ballot, Fact, Name, plain};
 
 /// An answer belongs to one of so many rounds before or after it.
 const NEAR: usize = 32;
@@ -108,9 +107,9 @@ impl Campaign {
         for vote in &round.votes {
             let answer = match &vote.answer {
                 Answer::Granted => "granted".to_owned(),
-                Answer::Refused(reason, _) => format!("refused ({})", words(reason)),
+                Answer::Refused(reason, _) => format!("refused ({})", plain(reason)),
                 Answer::Failed(error) if *error == "unreachable" => "unreachable".to_owned(),
-                Answer::Failed(error) => format!("unreachable ({})", words(error)),
+                Answer::Failed(error) => format!("unreachable ({})", plain(error)),
                 // A winner does not wait for the other answers.
                 _ if self.elected.is_some() => continue,
                 Answer::Late => "granted late".to_owned(),

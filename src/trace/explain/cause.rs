@@ -3,8 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Name;
-use super::eras::iso;
-use super::moment::Moment;
+use super::moment::{Moment, iso};
 
 /// Every cause for which a leader resigns or hands over.
 pub(super) const HANDOVER_CAUSES: [Cause; 5] =
@@ -91,6 +90,10 @@ impl Cause {
             Cause::NoWorker => "no_worker",
             Cause::CertificateExpired => "certificate_expired",
         }
+    }
+
+    fn label(self) -> String {
+        self.code().replace('_', " ")
     }
 
     /// What to do about it. `{}` stands for whom it is about.
@@ -211,8 +214,7 @@ impl Finding {
 
     /// An unknown cause: one of `candidates`, and `decides` says how to find out which.
     pub(super) fn one_of(mut self, candidates: &[Cause], decides: &str) -> Finding {
-        let names: Vec<String> =
-            candidates.iter().map(|cause| cause.code().replace('_', " ")).collect();
+        let names: Vec<String> = candidates.iter().map(|cause| cause.label()).collect();
         self.candidates = candidates.to_vec();
         self.but(format!("possible causes: {}; {decides}", list(&names)))
     }
@@ -306,14 +308,14 @@ impl Diagnosis {
                 | Cause::CertificateExpired,
                 [_, ..],
             ) => {
-                format!("{} on {who}", self.cause.code().replace('_', " ").to_uppercase())
+                format!("{} on {who}", self.cause.label().to_uppercase())
             }
             (Cause::Drained, [_, ..]) => format!("{who} DRAINED"),
             (Cause::NoQuorum, [_, ..]) => format!("NO QUORUM without {who}"),
             (Cause::ColdStart | Cause::SplitVote | Cause::ShortTimeouts, _) | (_, []) => {
-                self.cause.code().replace('_', " ").to_uppercase()
+                self.cause.label().to_uppercase()
             }
-            (cause, _) => format!("{} of {who}", cause.code().replace('_', " ").to_uppercase()),
+            (cause, _) => format!("{} of {who}", cause.label().to_uppercase()),
         }
     }
 

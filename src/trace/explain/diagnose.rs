@@ -5,7 +5,8 @@ use std::time::Duration;
 use super::cause::{Cause, Finding, HANDOVER_CAUSES, list};
 use super::incident::IncidentKind;
 use super::moment::{Moment, spoken};
-use super::scene::{REFUSED, Scene};
+use super::roster::REFUSED;
+use super::scene::Scene;
 use super::{Event, Fact, Name};
 
 /// Everything that was found in one incident.
@@ -95,12 +96,12 @@ impl Scene<'_> {
             let leader = &before.leader;
             let text =
                 format!("{leader} handed leadership to {candidate}, and its records are missing");
-            let finding = Finding::new(Cause::Unknown, &[leader], self.from, text);
+            let finding = self.finding(Cause::Unknown, &[leader], text);
             return Some(
                 finding.one_of(&HANDOVER_CAUSES, "to find out, add its journal or read its log"),
             );
         }
-        Some(Finding::new(Cause::Planned, &[&before.leader], self.from, text))
+        Some(self.finding(Cause::Planned, &[&before.leader], text))
     }
 
     fn cold_start(&self) -> Option<Finding> {
@@ -117,8 +118,7 @@ impl Scene<'_> {
                 era.term == 1 || !ran_before && self.roster.blocks_quorum(started.len(), self.from)
             });
         let text = format!("{} started, and there was no leader yet", list(&started));
-        (is_first && !started.is_empty())
-            .then(|| Finding::new(Cause::ColdStart, &[], self.from, text))
+        (is_first && !started.is_empty()).then(|| self.finding(Cause::ColdStart, &[], text))
     }
 
     fn unexplained(&self) -> Finding {
@@ -128,17 +128,17 @@ impl Scene<'_> {
                 [Cause::Cut, Cause::FlappingLink, Cause::Paused, Cause::Crash, Cause::Planned];
             let decides = "to find out, add the journals of all members, or check packet loss and CPU \
                            pressure at that time";
-            return Finding::new(Cause::Unknown, &[node], self.from, text)
-                .one_of(&candidates, decides);
+            return self.finding(Cause::Unknown, &[node], text).one_of(&candidates, decides);
         }
         if let Some(era) = self.before.filter(|_| self.has_resigned()) {
             if era.revoked.as_ref().is_some_and(|(_, cause)| *cause == "storage_stalled") {
                 let text = format!("{} resigned because a disk write did not complete", era.leader);
-                return Finding::new(Cause::Unknown, &[&era.leader], self.from, text)
+                return self
+                    .finding(Cause::Unknown, &[&era.leader], text)
                     .one_of(&[Cause::SlowDisk, Cause::FailedDisk], "to find out, read its log");
             }
             let text = format!("{} resigned, and its record of the reason is missing", era.leader);
-            let finding = Finding::new(Cause::Unknown, &[&era.leader], self.from, text);
+            let finding = self.finding(Cause::Unknown, &[&era.leader], text);
             let advice = format!("read the log of {} at that time.", era.leader);
             return Finding {
                 advice,
@@ -149,7 +149,7 @@ impl Scene<'_> {
         let candidates =
             [Cause::Crash, Cause::Planned, Cause::Paused, Cause::Cut, Cause::ColdStart];
         let decides = "to find out, add the journals of all members, from a few seconds earlier";
-        Finding::new(Cause::Unknown, &[], self.from, text).one_of(&candidates, decides)
+        self.finding(Cause::Unknown, &[], text).one_of(&candidates, decides)
     }
 
     /// Too few voters ran, while at least one did.
@@ -200,7 +200,7 @@ impl Scene<'_> {
         let text = format!("{} of {voters} voters ran, and {needed}", voters - gone.len());
         let is_brief = outage.is_over && outage.at_most < self.timeout;
         (!is_brief && !self.history.is_stopped())
-            .then(|| Finding::new(Cause::NoQuorum, &gone, self.from, text))
+            .then(|| self.finding(Cause::NoQuorum, &gone, text))
     }
 
     /// What kept the group without a leader, if that took most of the time.
@@ -244,12 +244,8 @@ impl Scene<'_> {
                 "the election waited for a disk write on {node} that took {}",
                 spoken(took)
             );
-            return take(found, |f| f.cause() == Cause::SlowDisk).or(Some(Finding::new(
-                Cause::SlowDisk,
-                &[node],
-                began,
-                text,
-            )));
+            let finding = Finding::new(Cause::SlowDisk, &[node], began, text);
+            return take(found, |f| f.cause() == Cause::SlowDisk).or(Some(finding));
         }
         let split = count(["split_vote", "lost"]);
         let text =

@@ -6,10 +6,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::Name;
-use super::eras::iso;
 use super::history::History;
 use super::incident::{Incident, IncidentKind};
-use super::moment::{Moment, spoken};
+use super::moment::{Moment, iso, spoken};
 use super::roster::CLOCK_ERROR;
 use super::work::{Gap, Work};
 

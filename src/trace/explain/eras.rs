@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::history::{Event, History};
-use super::moment::{Moment, spoken};
+use super::event::Event;
+use super::moment::{Moment, iso, spoken};
 use super::roster::{Life, Roster};
 use super::runs::{End, Run, Runs};
-use super::{Ballot, Fact, Name, Role, SignOfLife};
+use super::{Ballot, Fact, Name, Role, SignOfLife, plain};
 use crate::trace::printable;
-pub(super) use crate::trace::render::plain as words;
 
 /// A term with a leader.
 #[derive(Debug, Clone)]
@@ -182,8 +181,8 @@ impl Era {
             (Some(end), _) => match (self.runs.all.last().map(|run| &run.end), &self.handover) {
                 (Some(End::Failed(how)), _) => format!("work failed: {}", printable(how)),
                 (Some(End::Stalled), _) => "work stalled".to_owned(),
-                (_, Some(reason)) if reason != end => format!("{} ({})", words(end), words(reason)),
-                _ => words(end),
+                (_, Some(reason)) if reason != end => format!("{} ({})", plain(end), plain(reason)),
+                _ => plain(end),
             },
             (None, Some(_)) if self.is_gone => "process exited".to_owned(),
             (None, Some(_)) => "stopped responding".to_owned(),
@@ -222,16 +221,6 @@ impl Fact {
             _ => None,
         }
     }
-}
-
-pub(super) fn iso(moment: Moment) -> String {
-    moment.to_string().replace(' ', "T") + "Z"
-}
-
-/// Every term in which somebody led, in order.
-#[must_use]
-pub fn eras(history: &History) -> Vec<Era> {
-    history.eras().to_vec()
 }
 
 /// An era while its evidence is collected.

@@ -4,12 +4,11 @@
 use std::time::Duration;
 
 use super::cause::{Cause, Finding, HANDOVER_CAUSES};
-use super::eras::words;
 use super::moment::spoken;
-use super::roster::{CLOCK_ERROR, Life};
-use super::scene::{REFUSED, Scene};
+use super::roster::{CLOCK_ERROR, Life, REFUSED};
+use super::scene::Scene;
 use super::work_causes::failed;
-use super::{Fact, Name};
+use super::{Fact, Name, plain};
 
 /// So many crashes are a loop, and so many stalls are starvation.
 pub(super) const REPEATED: usize = 3;
@@ -54,7 +53,7 @@ impl<'h> Scene<'h> {
         }
         if era.hides_failure() {
             let text = format!("{node} gave up leadership because its work failed or stalled");
-            return Some(Finding::new(Cause::Unknown, &[node], self.from, text).one_of(
+            return Some(self.finding(Cause::Unknown, &[node], text).one_of(
                 &[Cause::WorkFailed, Cause::WorkStalled],
                 "to find out, add its records from a few seconds earlier",
             ));
@@ -76,11 +75,11 @@ impl<'h> Scene<'h> {
             "finished" => "its work finished".to_owned(),
             "work_ended" => "its work ended".to_owned(),
             "idle" => "it had no work".to_owned(),
-            other => words(other),
+            other => plain(other),
         };
         let to = to.map(|to| format!(" to {to}")).unwrap_or_default();
         let text = format!("{node} gave up leadership{to} ({why})");
-        let mut finding = Finding::new(Cause::Planned, &[node], self.from, text);
+        let mut finding = self.finding(Cause::Planned, &[node], text);
         if matches!(reason, "unfit" | "failure" | "work_stalled") || revoked == Some("work_stalled")
         {
             finding.advice = format!(
@@ -100,8 +99,7 @@ impl<'h> Scene<'h> {
             let is_evident = self.is_lost_leader(node)
                 && self.roster.interval().is_none()
                 && !self.has_resigned();
-            let finding =
-                Finding::new(Cause::Crash, &[node], self.from, refused.filter(|_| is_evident)?);
+            let finding = self.finding(Cause::Crash, &[node], refused.filter(|_| is_evident)?);
             return Some(finding.and(format!("{node} did not resign")));
         };
         let was_missed =
@@ -126,12 +124,8 @@ impl<'h> Scene<'h> {
             .map(|next| format!(", and restarted at {}", next.first.clock()))
             .unwrap_or_default();
         if life.is_stopped {
-            return Some(Finding::new(
-                Cause::Planned,
-                &[node],
-                at,
-                format!("{node} shut down cleanly{back}"),
-            ));
+            let text = format!("{node} shut down cleanly{back}");
+            return Some(Finding::new(Cause::Planned, &[node], at, text));
         }
         // The record of a stop may be among those that are missing.
         let may_have_stopped =
@@ -142,19 +136,11 @@ impl<'h> Scene<'h> {
                 life.last.clock()
             );
             let finding = Finding::new(Cause::Unknown, &[node], at, text);
-            return Some(
-                finding.one_of(
-                    &[Cause::Crash, Cause::Planned],
-                    "to find out, add its complete journal",
-                ),
-            );
+            let decides = "to find out, add its complete journal";
+            return Some(finding.one_of(&[Cause::Crash, Cause::Planned], decides));
         }
-        let crash = Finding::new(
-            Cause::Crash,
-            &[node],
-            at,
-            format!("{node} exited without recording a shutdown{back}"),
-        );
+        let text = format!("{node} exited without recording a shutdown{back}");
+        let crash = Finding::new(Cause::Crash, &[node], at, text);
         Some(self.restart_loop(node).unwrap_or_else(|| crash.and(refused)))
     }
 
@@ -185,8 +171,7 @@ impl<'h> Scene<'h> {
             "{node} restarted {} times within {within} without recording a shutdown",
             starts.len()
         );
-        (starts.len() >= REPEATED)
-            .then(|| Finding::new(Cause::RestartLoop, &[node], self.from, text))
+        (starts.len() >= REPEATED).then(|| self.finding(Cause::RestartLoop, &[node], text))
     }
 
     fn disk(&self, node: &Name) -> Option<Finding> {
@@ -201,7 +186,7 @@ impl<'h> Scene<'h> {
             _ => None,
         });
         if let Some(text) = failure {
-            return Some(Finding::new(Cause::FailedDisk, &[node], self.from, text));
+            return Some(self.finding(Cause::FailedDisk, &[node], text));
         }
         let stall = own().find(|event| matches!(event.record.fact, Fact::PersistStalled { .. }));
         let took = self
@@ -214,7 +199,7 @@ impl<'h> Scene<'h> {
         stalls
             .iter()
             .all(|stall| stall.lag < took / 2)
-            .then(|| Finding::new(Cause::SlowDisk, &[node], self.from, text))
+            .then(|| self.finding(Cause::SlowDisk, &[node], text))
     }
 
     fn stalled(&self, node: &Name) -> Option<Finding> {
@@ -293,7 +278,7 @@ impl<'h> Scene<'h> {
             Some(life) if !life.is_incomplete => &[Cause::Crash, Cause::Paused, Cause::Cut],
             _ => &[Cause::Crash, Cause::Planned, Cause::Paused, Cause::Cut, Cause::Misconfigured],
         };
-        let mut finding = Finding::new(Cause::Unknown, &[node], self.from, text);
+        let mut finding = self.finding(Cause::Unknown, &[node], text);
         if self.is_refusing(node) && candidates.len() <= 3 {
             finding.advice = format!(
                 "nothing listened at the address of {node}: check on its host why its process ended. \

@@ -7,13 +7,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::cause::list;
-use super::eras::{Era, iso, words};
+use super::eras::Era;
 use super::history::History;
 use super::intervals::IntervalKind;
-use super::moment::{Moment, spoken};
+use super::moment::{Moment, iso, spoken};
 use super::roster::SILENCE_MAX;
 use super::work::WorkNow;
-use super::{Event, Fact, Name};
+use super::{Event, Fact, Name, plain};
 
 /// Conditions under which a group with a leader tolerates fewer failures than it should.
 const FAULTS: [&str; 6] = [
@@ -274,7 +274,7 @@ impl fmt::Display for Health {
         let is_said = |code: &Name| **code == *"no_leader" || OF_WORK.contains(&&**code);
         for (code, nodes) in self.conditions.iter().filter(|(code, _)| !is_said(code)) {
             let or_worse = if *code == EXPIRING { " or expired" } else { "" };
-            write!(f, "; {}{or_worse} on {}", words(code), list(nodes))?;
+            write!(f, "; {}{or_worse} on {}", plain(code), list(nodes))?;
         }
 
         f.write_str(".")

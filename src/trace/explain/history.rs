@@ -1,12 +1,10 @@
 //! What all members tell of one group, joined in one order.
 
 use std::collections::{BTreeMap, HashSet};
-use std::fmt;
 use std::time::Duration;
 
-use serde_json::{Value, json};
-
 use super::eras::{self, Era};
+use super::event::Event;
 use super::incident::{self, Incident};
 use super::intervals::{self, Interval};
 use super::moment::Moment;
@@ -74,48 +72,6 @@ pub struct History {
     pub(super) gaps: Vec<Gap>,
     /// The voters that are down or out of contact at the end, each since when.
     pub(super) absent: Vec<(Name, Moment)>,
-}
-
-/// A record, at its time by the clock that the members' clocks were corrected to.
-#[derive(Debug, Clone)]
-pub struct Event {
-    /// When it happened.
-    pub at: Moment,
-    /// What is told.
-    pub record: Record,
-}
-
-impl Event {
-    /// The node that tells it.
-    #[must_use]
-    pub fn node(&self) -> &Name {
-        &self.record.who.node
-    }
-
-    /// For programs.
-    #[must_use]
-    pub fn to_json(&self) -> Value {
-        let Record { who, term, source, fact, .. } = &self.record;
-        json!({
-            "at": self.at.to_string(),
-            "at_unix_ns": self.at.0,
-            "cluster": &*who.cluster,
-            "group": &*who.group,
-            "node": &*who.node,
-            "incarnation": who.incarnation,
-            "term": term,
-            "says": fact.told(*term),
-            "source": source.to_string(),
-        })
-    }
-}
-
-/// `11:13:59.593  a#1  campaigns: connection to the leader lost`
-impl fmt::Display for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Record { who, term, fact, .. } = &self.record;
-        write!(f, "{}  {who}  {}", self.at.clock(), fact.told(*term))
-    }
 }
 
 impl Histories {
@@ -409,4 +365,10 @@ fn keep_sequences(events: &mut [Event]) {
             events[place].at = latest;
         }
     }
+}
+
+/// Every term in which somebody led, in order.
+#[must_use]
+pub fn eras(history: &History) -> Vec<Era> {
+    history.eras().to_vec()
 }

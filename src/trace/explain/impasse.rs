@@ -8,9 +8,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::agent_state::AgentState;
-use super::eras::iso;
 use super::history::History;
-use super::moment::Moment;
+use super::moment::{Moment, iso};
 use super::state::states;
 use super::{Fact, Name};
 

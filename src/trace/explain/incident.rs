@@ -82,6 +82,10 @@ impl Incident {
         earlier.iter().all(|era| !era.is_established() || is_contested(era))
     }
 
+    pub(super) fn is_change(&self) -> bool {
+        matches!(self.kind, IncidentKind::Change { .. })
+    }
+
     pub(super) fn end(&self) -> Moment {
         self.until.unwrap_or(Moment(u64::MAX))
     }
@@ -104,8 +108,7 @@ pub(super) fn newest(history: &History) -> Option<usize> {
         all.filter(|(_, incident)| newest.since(incident.from) <= RECENT || is_outage(incident));
     // A change of leader says more than the troubles of members that follow on its heels.
     let rank = |(_, incident): &(usize, &Incident)| {
-        let is_change = matches!(incident.kind, IncidentKind::Change { .. });
-        (incident.weight(history), incident.from.after(NEAR * u32::from(is_change)))
+        (incident.weight(history), incident.from.after(NEAR * u32::from(incident.is_change())))
     };
     recent.max_by_key(rank).map(|(at, _)| at)
 }
@@ -118,8 +121,7 @@ pub(super) fn nearest(history: &History, at: Moment) -> Option<(usize, Duration)
     let near = incidents.iter().enumerate().take(next + 1).skip(next.saturating_sub(64));
     // A member that is down for good does not hide what happens meanwhile.
     let rank = |(place, incident): &(usize, &Incident)| {
-        let is_change = matches!(incident.kind, IncidentKind::Change { .. });
-        (distance(incident), !is_change, std::cmp::Reverse(*place))
+        (distance(incident), !incident.is_change(), std::cmp::Reverse(*place))
     };
     near.min_by_key(rank).map(|(place, incident)| (place, distance(incident)))
 }

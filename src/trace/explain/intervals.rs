@@ -5,10 +5,10 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::Fact;
-use super::eras::iso;
-use super::history::{Event, History};
+use super::event::Event;
+use super::history::History;
 use super::incident::{Incident, IncidentKind};
-use super::moment::Moment;
+use super::moment::{Moment, iso};
 use super::roster::{CLOCK_ERROR, Life};
 
 /// A stretch of the timeline.

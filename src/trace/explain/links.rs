@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::cause::{Cause, Finding, list};
-use super::eras::words;
 use super::moment::{Moment, spoken};
-use super::scene::{Miss, REFUSED, Scene};
-use super::{Fact, Name};
+use super::roster::REFUSED;
+use super::scene::{Miss, Scene};
+use super::{Fact, Name, plain};
 
 /// Outcomes of calls that no fault of a process or a network produces.
 const MISMATCHES: [&str; 7] = [
@@ -60,11 +60,11 @@ impl<'h> Scene<'h> {
         }
         let mut lines =
             evidence.iter().map(|((what, by), peers)| match list(&Vec::from_iter(peers)) {
-                peers if peers.is_empty() => format!("{by} reports: {}", words(what)),
-                peers => format!("{by} reports about {peers}: {}", words(what)),
+                peers if peers.is_empty() => format!("{by} reports: {}", plain(what)),
+                peers => format!("{by} reports about {peers}: {}", plain(what)),
             });
         let about: Vec<&Name> = certain.union(&ends(&links, None)).copied().collect();
-        let finding = Finding::new(Cause::Misconfigured, &about, self.from, lines.next()?);
+        let finding = self.finding(Cause::Misconfigured, &about, lines.next()?);
         let text = self.events.iter().find_map(|event| match &event.record.fact {
             Fact::Condition { condition, holds: true, text, .. }
                 if CONDITIONS.contains(&&**condition) =>
@@ -84,8 +84,7 @@ impl<'h> Scene<'h> {
         let expired: Vec<&Name> = self.roster.nodes().filter(has_expired).collect();
         let text =
             format!("a certificate of {} has expired, and TLS connections fail", list(&expired));
-        (!expired.is_empty())
-            .then(|| Finding::new(Cause::CertificateExpired, &expired, self.from, text))
+        (!expired.is_empty()).then(|| self.finding(Cause::CertificateExpired, &expired, text))
     }
 
     /// Every request took so long that acknowledgements come too late for a lease.
@@ -104,7 +103,7 @@ impl<'h> Scene<'h> {
             ),
         };
         let timeout = format!("the election timeout is {}", spoken(self.timeout));
-        Some(Finding::new(Cause::ShortTimeouts, &[], self.from, text).and(timeout))
+        Some(self.finding(Cause::ShortTimeouts, &[], text).and(timeout))
     }
 
     /// Whether a member provably ran while a call that failed was under way.
@@ -180,26 +179,21 @@ impl<'h> Scene<'h> {
             );
             let decides =
                 "to find out, check packet loss and CPU pressure on the hosts at that time";
-            let finding = Finding::new(Cause::Unknown, &side, self.from, text);
+            let finding = self.finding(Cause::Unknown, &side, text);
             return Some(
                 finding.one_of(&[Cause::Cut, Cause::FlappingLink, Cause::Paused], decides),
             );
         }
-        let finding = |cause| Finding::new(cause, &side, self.from, text.clone());
+        let finding = |cause| self.finding(cause, &side, text.clone());
         let (from, to) = match self.directions(&links, one, first.at, last.at) {
-            (true, true) if !self.had_quick_round_trip(&links) => {
-                let finding = finding(Cause::Unknown)
-                    .and("some messages arrived in each direction".to_owned());
-                let candidates = [Cause::FlappingLink, Cause::ShortTimeouts];
-                return Some(
-                    finding.one_of(&candidates, "to find out, measure the round trip between them"),
-                );
-            }
             (true, true) => {
-                return Some(
-                    finding(Cause::FlappingLink)
-                        .and("some messages arrived in each direction".to_owned()),
-                );
+                let support = "some messages arrived in each direction".to_owned();
+                if self.had_quick_round_trip(&links) {
+                    return Some(finding(Cause::FlappingLink).and(support));
+                }
+                let candidates = [Cause::FlappingLink, Cause::ShortTimeouts];
+                let decides = "to find out, measure the round trip between them";
+                return Some(finding(Cause::Unknown).and(support).one_of(&candidates, decides));
             }
             (true, false) => (other, one),
             (false, true) => (one, other),
@@ -264,7 +258,7 @@ impl<'h> Scene<'h> {
             "{} and {} were both running but could not reach each other: connections were refused",
             miss.by, miss.peer
         );
-        let mut finding = Finding::new(Cause::Unknown, side, self.from, text);
+        let mut finding = self.finding(Cause::Unknown, side, text);
         finding.advice = format!(
             "check the peer addresses and ports of {}, and any firewall that rejects connections.",
             list(side)

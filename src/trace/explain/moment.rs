@@ -3,8 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
-pub(super) use crate::trace::render::duration;
-use crate::trace::render::{When, clock, date, length, nanos};
+pub(super) use crate::trace::time::duration;
+use crate::trace::time::{When, clock, date, length, nanos};
 
 /// A moment by the wall clock, in nanoseconds since 1970.
 ///
@@ -66,4 +66,8 @@ impl fmt::Display for Moment {
 #[must_use]
 pub fn spoken(duration: Duration) -> String {
     length(nanos(duration))
+}
+
+pub(super) fn iso(moment: Moment) -> String {
+    moment.to_string().replace(' ', "T") + "Z"
 }

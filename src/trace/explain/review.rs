@@ -11,13 +11,12 @@ use super::account::{Explanation, Wanted};
 use super::cause::{Cause, Finding, list};
 use super::diagnose::Findings;
 use super::dropped::DroppedWork;
-use super::eras::iso;
 use super::fate::REPEATED;
 use super::health::{Health, Status};
 use super::history::History;
 use super::incident::{self, NEAR};
 use super::intervals::Outage;
-use super::moment::{Moment, spoken};
+use super::moment::{Moment, iso, spoken};
 use super::scene::Scene;
 use super::subject::Subject;
 use super::work::Gap;
@@ -53,6 +52,20 @@ pub struct Review {
     /// Drains and changes of the voters in it, or within a minute of it.
     maintenance: Vec<(Moment, String)>,
     is_newest: bool,
+}
+
+/// Explains an incident of a group. [`review`] adds the state at the end of the evidence, further
+/// faults, and the range of a duration that is partly unobserved.
+///
+/// # Errors
+/// Nothing of that kind is in the trace.
+pub fn explain(history: &History, wanted: Wanted) -> Result<Explanation, String> {
+    review(history, wanted)?.explanation.ok_or_else(|| {
+        format!(
+            "{}/{}: no election and no member fault in the evidence",
+            history.cluster, history.group
+        )
+    })
 }
 
 /// Reviews an incident of a group.

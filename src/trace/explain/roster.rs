@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::history::Event;
+use super::event::Event;
 use super::moment::Moment;
-use super::scene::REFUSED;
 use super::{Fact, Name, Role, SignOfLife};
 use crate::trace::LogId;
+
+pub(super) const REFUSED: &str = "connection_refused";
 
 /// The smallest election timeout, where the evidence shows none.
 const TIMEOUT_DEFAULT: Duration = Duration::from_millis(150);

@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::cause::{Cause, Finding};
 use super::eras::Era;
-use super::history::{Event, History};
+use super::event::Event;
+use super::history::History;
 use super::incident::{Incident, IncidentKind};
 use super::moment::Moment;
-use super::roster::{CLOCK_ERROR, Roster};
+use super::roster::{CLOCK_ERROR, REFUSED, Roster};
 use super::{Ballot, Fact, Name};
 
 /// How long after an incident its traces may come in.
 const MARGIN: Duration = Duration::from_millis(100);
 /// The cause of a member's trouble shows within this time.
 const TROUBLE_MAX: Duration = Duration::from_secs(30);
-
-pub(super) const REFUSED: &str = "connection_refused";
 
 #[derive(Debug)]
 pub(super) struct Scene<'h> {
@@ -146,7 +146,12 @@ impl<'h> Scene<'h> {
     }
 
     pub(super) fn is_change(&self) -> bool {
-        matches!(self.incident.kind, IncidentKind::Change { .. })
+        self.incident.is_change()
+    }
+
+    /// Returns a finding dated at the start of the fault.
+    pub(super) fn finding(&self, cause: Cause, about: &[&Name], support: String) -> Finding {
+        Finding::new(cause, about, self.from, support)
     }
 
     pub(super) fn voters(&self) -> &'h BTreeSet<Name> {

@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::agent_state::AgentState;
-use super::eras::iso;
-use super::history::{Event, History};
-use super::moment::Moment;
-
+use super::event::Event;
+use super::history::History;
+use super::moment::{Moment, iso};
 use super::runs::End;
 use super::{Ballot, Fact, Name, Role};
 

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::eras::{Era, iso};
-use super::history::{Event, History};
+use super::eras::Era;
+use super::event::Event;
+use super::history::History;
 use super::incident::IncidentKind;
 use super::intervals::{Interval, IntervalKind};
-use super::moment::{Moment, spoken};
+use super::moment::{Moment, iso, spoken};
 use super::scene::Sent;
 use super::spread::{Doubt, Spread};
 use super::work::{Stretch, Work};

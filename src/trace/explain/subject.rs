@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::cause::Finding;
 use super::history::History;
-use super::incident::{self, Incident, IncidentKind, NEAR, RECENT};
+use super::incident::{self, NEAR, RECENT};
 use super::moment::Moment;
 use super::roster::CLOCK_ERROR;
 use super::work::Gap;
@@ -42,7 +42,7 @@ impl<'h> Subject<'h> {
                 is_open && history.span().1.since(incident.from) < history.roster.timeout(gap.until)
             }
             3 if !is_open => {
-                incident.from <= gap.until.after(NEAR * u32::from(!is_change(incident)))
+                incident.from <= gap.until.after(NEAR * u32::from(!incident.is_change()))
             }
             _ => true,
         };
@@ -54,7 +54,7 @@ impl<'h> Subject<'h> {
         let (chosen, distance) = incident::nearest(history, moment).unzip();
         let distance = distance.unwrap_or(Duration::MAX);
         let other = Subject::of_incident(history, chosen, distance);
-        if distance.is_zero() && chosen.is_some_and(|at| is_change(&history.incidents()[at])) {
+        if distance.is_zero() && chosen.is_some_and(|at| history.incidents()[at].is_change()) {
             return other;
         }
         let near = history.gaps_during(moment.before(distance), moment.after(distance)).iter();
@@ -65,7 +65,7 @@ impl<'h> Subject<'h> {
 
     /// Only a change of leader has a gap: the work goes on during the fault of a follower.
     fn of_incident(history: &'h History, at: Option<usize>, distance: Duration) -> Subject<'h> {
-        let change = at.map(|at| &history.incidents()[at]).filter(|incident| is_change(incident));
+        let change = at.map(|at| &history.incidents()[at]).filter(|incident| incident.is_change());
         let gap = change.and_then(|change| {
             let gaps = history.gaps_during(change.from, change.end());
             gaps.iter()
@@ -82,11 +82,7 @@ impl<'h> Subject<'h> {
         let first = all.partition_point(|incident| incident.from.after(CLOCK_ERROR) < gap.from);
         let mut within =
             all.iter().enumerate().skip(first).take_while(|(_, one)| one.from <= gap.until);
-        let incident = within.find(|(_, one)| is_change(one)).map(|(at, _)| at);
+        let incident = within.find(|(_, one)| one.is_change()).map(|(at, _)| at);
         Some(Subject { incident, gap: Some(gap), finding, distance })
     }
-}
-
-fn is_change(incident: &Incident) -> bool {
-    matches!(incident.kind, IncidentKind::Change { .. })
 }

@@ -7,10 +7,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::Name;
-use super::eras::iso;
 use super::history::History;
 use super::intervals::IntervalKind;
-use super::moment::{Moment, spoken};
+use super::moment::{Moment, iso, spoken};
 use super::runs::{End, Run};
 
 /// Two failures belong together if the work ran no longer than this between them.

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::super::fact::{Ballot, Fact, Role, Timeout};
-use super::super::lives::Life;
+use super::super::lives::{Asked, Life};
 use super::super::name::{Name, Names};
 use super::super::value::{Fields, Value};
-use super::{ASKED_MAX, Asked, Event};
+use super::{ASKED_MAX, Event};
 
 /// The part of an event that says what happened.
 pub(super) struct Kind<'k> {

@@ -1,8 +1,8 @@
 //! Elections as they are listed: each incident with its campaigns, rivals and repeats included.
 
-use super::moment::{Band, length};
 use crate::trace::Ballot;
 use crate::trace::explain::{Campaign, Era, History, Incident, IncidentKind, Round, Status};
+use crate::trace::time::{Band, length};
 
 /// A campaign outside of any incident belongs to an election of its term that is nearer than this,
 /// in nanoseconds.

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::moment::{Band, nanos};
 use crate::trace::explain::{Event, History};
+use crate::trace::time::{Band, nanos};
 use crate::trace::{Fact, Name, Role};
 
 /// The bands of a node by the class of their mark, each in the order of time.

@@ -3,9 +3,9 @@
 use std::fmt::Write;
 
 use super::election::Election;
-use super::moment::length;
 use super::{Story, words};
 use crate::trace::explain::{Round, Vote, spoken};
+use crate::trace::time::length;
 use crate::trace::{Name, printable};
 
 pub(super) fn diagram(stories: &[Story]) -> String {

@@ -16,8 +16,16 @@ use layout::{Arrow, Layout, Place};
 const NODES_MAX: usize = 40;
 const STYLE: &str = include_str!("network/style.css");
 
+impl Graph {
+    /// A picture, readable on light and on dark pages.
+    #[must_use]
+    pub fn svg(&self) -> String {
+        network(self)
+    }
+}
+
 /// Draws a graph.
-pub(in crate::trace) fn network(graph: &Graph) -> String {
+fn network(graph: &Graph) -> String {
     let mut order: Vec<&Name> = graph.nodes.keys().collect();
     order.sort_by_key(|name| Reverse((graph.nodes[*name].led, graph.nodes[*name].requests)));
     let left_out = order.len().saturating_sub(NODES_MAX);

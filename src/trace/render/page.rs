@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 use super::election::Election;
 use super::lane::{DETAILS, Mark, OUTAGES, ROLES, WORK, joined};
 use super::message::{Message, messages};
-use super::moment::{Band, date, nanos};
 use super::picture::picture;
 use super::sketch::{MARKS, escape};
 use super::{Chart, Story, words};
 use crate::trace::explain::{
     Event, Finding, History, Moment, Round, Vote, Wanted, Work, phases, review,
 };
+use crate::trace::time::{Band, date, nanos};
 use crate::trace::{Fact, printable};
 use tasks::TasksData;
 
@@ -132,7 +132,8 @@ impl GroupData {
         for (election, (is_whole, is_reviewed)) in story.elections.iter().zip(detailed(story)) {
             let mut data = listed(story, election, since);
             if is_whole {
-                data["rounds"] = election.rows().iter().map(|row| round(story, *row)).collect();
+                data["rounds"] =
+                    election.rows().iter().map(|row| round(story, row.0, row.1)).collect();
                 arrows.extend(messages(story, election));
                 whole.push(election.time.widened());
             }
@@ -294,7 +295,7 @@ fn reviewed(story: &Story, election: &Election) -> Option<Value> {
 }
 
 /// Its title, its candidate, its result, and of each vote: voter, class, answer and duration.
-fn round(story: &Story, (round, times): (&Round, usize)) -> Value {
+fn round(story: &Story, round: &Round, times: usize) -> Value {
     let vote = |vote: &Vote| {
         let (class, text) = words::answer(&vote.answer);
         (story.node(&vote.voter), class, text, vote.took().map(|took| nanos(took) / 1000))

@@ -3,9 +3,9 @@
 use super::election::Election;
 use super::lane::{DETAILS, Mark, OUTAGES, ROLES};
 use super::message::messages;
-use super::moment::Band;
 use super::sketch::{Axis, Sketch, Taken, labels, width};
 use super::{Story, words};
+use crate::trace::time::Band;
 
 const WIDTH: f64 = 900.0;
 const LEFT: f64 = 84.0;

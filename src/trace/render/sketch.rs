@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::moment::{Band, clock, date, length};
+use crate::trace::time::{Band, clock, date, length};
 use crate::trace::{Name, printable};
 
 /// How each mark looks, in pictures and on the page.

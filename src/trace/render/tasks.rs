@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 
-use super::moment::{Band, nanos};
 use crate::trace::Name;
 use crate::trace::agents::{Act, Kind, Request, requests};
 use crate::trace::explain::{History, Moment};
+use crate::trace::time::{Band, nanos};
 
 /// So many tasks are shown one by one: more than anybody looks at.
 const LISTED_MAX: usize = 300;

@@ -4,14 +4,9 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use super::election::Election;
-use super::moment::{length, nanos};
-use crate::trace::explain::{Answer, Campaign, IncidentKind, Round};
+use crate::trace::explain::{Answer, Campaign, IncidentKind, Round, spoken};
+use crate::trace::name::plain;
 use crate::trace::{Ballot, Fact, Name, Role, printable};
-
-/// A word of the trace for people: `already_voted` is *already voted*.
-pub(in crate::trace) fn plain(code: &str) -> String {
-    printable(code).replace("pre_", "pre-").replace('_', " ")
-}
 
 pub(super) fn ballot(ballot: Ballot) -> &'static str {
     match ballot {
@@ -22,10 +17,6 @@ pub(super) fn ballot(ballot: Ballot) -> &'static str {
 
 fn role(role: Role) -> String {
     plain(role.code())
-}
-
-fn time(duration: Duration) -> String {
-    length(nanos(duration))
 }
 
 /// The class of an answer in the style sheet, and what it is called.
@@ -152,7 +143,7 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::TermAdvanced { from } => format!("enters{in_term} from T{from}"),
         Fact::WorkStarted => "work starts".to_owned(),
         Fact::WorkEnded { term } => format!("work of T{term} ends"),
-        Fact::Paused { lag } => format!("stalled for {}", time(*lag)),
+        Fact::Paused { lag } => format!("stalled for {}", spoken(*lag)),
         Fact::Alarm { alarm, about: None } => format!("alarm: {}", plain(alarm)),
         Fact::Alarm { alarm, about: Some(about) } => format!("alarm: {} ({about})", plain(alarm)),
         Fact::WillingnessChanged { willingness, why } => {
@@ -163,7 +154,7 @@ fn event(fact: &Fact, in_term: &str) -> String {
             format!("reports status {status:?}; sees {}", list(members))
         }
         Fact::HeartbeatGap { peer, gap } => {
-            format!("no heartbeat{} for {}", clause(" from ", peer.as_ref()), time(*gap))
+            format!("no heartbeat{} for {}", clause(" from ", peer.as_ref()), spoken(*gap))
         }
         Fact::Alive(sign) => format!("is alive as {}{in_term}", role(sign.role)),
         Fact::PeerLost { peer, cause, .. } => {
@@ -177,7 +168,7 @@ fn event(fact: &Fact, in_term: &str) -> String {
             format!("work of T{term} shows progress again")
         }
         Fact::WorkStalled { term, silent_for, .. } => {
-            format!("work of T{term} has shown no progress for {}", length(nanos(*silent_for)))
+            format!("work of T{term} has shown no progress for {}", spoken(*silent_for))
         }
         Fact::Handover { reason } => format!("gives up leadership: {}", plain(reason)),
         Fact::WorkDropped { term, cause, .. } => format!("drops work of T{term}: {}", plain(cause)),
@@ -189,9 +180,9 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::Other { name } => plain(name.trim_start_matches("raft.")).replace('.', " "),
         Fact::ElectionStarted { attempt, trigger, timeout, previous, contact_age } => {
             let mut text = format!("campaigns: {}", self::trigger(trigger));
-            text += &clause(" after ", timeout.map(|timeout| time(timeout.elapsed)));
+            text += &clause(" after ", timeout.map(|timeout| spoken(timeout.elapsed)));
             if let (Some((leader, term)), Some(age)) = (previous, contact_age) {
-                text += &format!(", leader {leader} of T{term} last heard {} ago", time(*age));
+                text += &format!(", leader {leader} of T{term} last heard {} ago", spoken(*age));
             }
             if *attempt > 1 { text + &format!(", attempt {attempt}") } else { text }
         }
@@ -205,7 +196,7 @@ fn event(fact: &Fact, in_term: &str) -> String {
             format!("{} {won}: {}", ballot(*kind), counts.collect::<Vec<_>>().join(", "))
         }
         Fact::ElectionEnded { outcome, lost_to, retry_in, .. } => {
-            let again = clause(", retries in ", retry_in.map(time));
+            let again = clause(", retries in ", retry_in.map(spoken));
             format!("campaign ends: {}{}{again}", plain(outcome), clause(" to ", lost_to.as_ref()))
         }
         Fact::VoteRequested { ballot: kind, voter, term, .. } => {
@@ -234,33 +225,37 @@ fn event(fact: &Fact, in_term: &str) -> String {
         Fact::CallFailed { to, error, .. } => format!("cannot reach {to}: {}", plain(error)),
         Fact::Elected { barrier } if barrier.is_zero() => format!("is elected leader{in_term}"),
         Fact::Elected { barrier } => {
-            format!("is elected leader{in_term}, former leases end in {}", time(*barrier))
+            format!("is elected leader{in_term}, former leases end in {}", spoken(*barrier))
         }
         Fact::Established { leaderless: None, .. } => "establishes its leadership".to_owned(),
         Fact::Established { leaderless: Some(gap), .. } => {
-            format!("establishes its leadership, after {} without a leader", time(*gap))
+            format!("establishes its leadership, after {} without a leader", spoken(*gap))
         }
         Fact::Exclusive { after } => {
-            format!("holds the exclusive lease, {} after its election", time(*after))
+            format!("holds the exclusive lease, {} after its election", spoken(*after))
         }
         Fact::GuardRevoked { cause, .. } => {
             format!("may no longer act as leader: {}", plain(cause))
         }
         Fact::LeadershipEnded { term, cause, lasted, missing, .. } => {
             let missing = clause(", no response from: ", missing.first().map(|_| list(missing)));
-            format!("leadership of T{term} ends after {}: {}{missing}", time(*lasted), plain(cause))
+            format!(
+                "leadership of T{term} ends after {}: {}{missing}",
+                spoken(*lasted),
+                plain(cause)
+            )
         }
         Fact::Resigned { term } => format!("resigns from T{term}"),
         Fact::LeaderKnown { leader } => format!("follows leader {leader}{in_term}"),
         Fact::LeaderLost { leader, term, contact_age, cause } => format!(
             "loses leader {leader} of T{term}: {}, last heard {} ago",
             plain(cause),
-            time(*contact_age)
+            spoken(*contact_age)
         ),
         Fact::Leaderless { lasted, cause, leader, .. } => {
             format!(
                 "was without a leader for {} ({}), until {leader} led",
-                time(*lasted),
+                spoken(*lasted),
                 plain(cause)
             )
         }
@@ -291,13 +286,13 @@ fn event(fact: &Fact, in_term: &str) -> String {
             format!("writes to disk: {}", causes.join(", "))
         }
         Fact::PersistEnded { took, error: None, .. } => {
-            format!("disk write completes after {}", time(*took))
+            format!("disk write completes after {}", spoken(*took))
         }
         Fact::PersistEnded { took, error: Some(error), .. } => {
-            format!("disk write fails after {}: {}", time(*took), plain(error))
+            format!("disk write fails after {}: {}", spoken(*took), plain(error))
         }
         Fact::PersistStalled { outstanding } => {
-            format!("disk write pending for {}", time(*outstanding))
+            format!("disk write pending for {}", spoken(*outstanding))
         }
     }
 }
@@ -312,7 +307,7 @@ fn clause(before: &str, value: Option<impl Display>) -> String {
 }
 
 fn positive(duration: Option<Duration>) -> Option<String> {
-    duration.filter(|duration| !duration.is_zero()).map(time)
+    duration.filter(|duration| !duration.is_zero()).map(spoken)
 }
 
 fn list(names: &[Name]) -> String {

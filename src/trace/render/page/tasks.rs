@@ -5,11 +5,11 @@ use std::collections::HashMap;
 use serde::Serialize;
 
 use super::super::Story;
-use super::super::moment::Band;
 use super::super::tasks::time;
 use super::{Since, Texts};
 use crate::trace::Name;
 use crate::trace::agents::{Above, Act, Kind, Request};
+use crate::trace::time::Band;
 
 /// Of a task with more acts the first ones are told.
 const ACTS_MAX: usize = 200;
@@ -183,7 +183,7 @@ impl Lanes<'_> {
 
     /// From the election of a leader to the first thing that it did for the task.
     fn authority(&self, act: &Act, lane: usize, at: u64, known: &[LinkData]) -> Option<LinkData> {
-        let term = act.election.as_ref()?.rsplit('/').next()?.parse::<u64>().ok()?;
+        let term = act.term()?.parse::<u64>().ok()?;
         let (mut eras, leader) = (self.story.history.eras().iter(), self.story.nodes.get(lane)?);
         let from =
             self.since.at(eras.find(|era| era.term == term && era.leader == *leader)?.since.0);

@@ -81,7 +81,7 @@ impl When {
     }
 
     /// Its beginning; without a date that on the day on which it is nearest to `wall`.
-    pub(in crate::trace) fn nearest(self, wall: u64) -> u64 {
+    pub(super) fn nearest(self, wall: u64) -> u64 {
         let today = (wall - wall % DAY).saturating_add(self.from);
         let days = [today.saturating_sub(DAY), today, today.saturating_add(DAY)].into_iter();
         match self.origin {
@@ -101,12 +101,12 @@ impl When {
 }
 
 /// `150ms`, `2.5s`, `30m`, `90min`, `1h30m` or `2d`. A day has 24 hours.
-pub(in crate::trace) fn duration(text: &str) -> Option<Duration> {
+pub(super) fn duration(text: &str) -> Option<Duration> {
     Some(Duration::from_nanos(signed(text.trim())?.try_into().ok()?))
 }
 
 /// A duration that may be negative, in nanoseconds.
-pub(in crate::trace) fn signed(text: &str) -> Option<i128> {
+pub(super) fn signed(text: &str) -> Option<i128> {
     // jiff takes no fraction of a day, and no `.5s`; and it would take `08:18:37`.
     if let Some(days) = text.strip_suffix('d').filter(|days| days.trim().parse::<f64>().is_ok()) {
         return Some(signed(&format!("{days}h"))? * 24);
@@ -202,25 +202,25 @@ impl fmt::Display for Band {
     }
 }
 
-pub(in crate::trace) fn nanos(duration: Duration) -> u64 {
+pub(super) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
 /// `08:18:37.648`
-pub(in crate::trace) fn clock(at: u64) -> String {
+pub(super) fn clock(at: u64) -> String {
     let ms = at % DAY / 1_000_000;
     let (hour, minute) = (ms / 3_600_000, ms / 60_000 % 60);
     format!("{hour:02}:{minute:02}:{:02}.{:03}", ms / 1000 % 60, ms % 1000)
 }
 
 /// `2026-11-20`
-pub(in crate::trace) fn date(at: u64) -> String {
+pub(super) fn date(at: u64) -> String {
     let at = Timestamp::from_nanosecond(at.into()).unwrap_or_default();
     Offset::UTC.to_datetime(at).date().to_string()
 }
 
 /// `0.35 ms`, `2.4 ms`, `120 ms`, `6.10 s`, `2 min 5 s`, `3 h 12 min`
-pub(in crate::trace) fn length(nanos: u64) -> String {
+pub(super) fn length(nanos: u64) -> String {
     let tenth = nanos.saturating_add(50_000) / 100_000;
     match nanos {
         0..995_000 => format!("0.{:02} ms", (nanos + 5_000) / 10_000),
