@@ -45,13 +45,13 @@ pub mod explain;
 mod fact;
 mod input;
 mod journal;
-mod lives;
 mod name;
 mod place;
+mod processes;
 pub mod render;
 mod report;
 mod span;
-mod telling;
+mod span_reader;
 mod time;
 mod value;
 

@@ -168,16 +168,16 @@ impl Act {
 }
 
 /// Finds what an act is part of.
-pub(super) struct Above<'a>(HashMap<(u128, u64), &'a Act>);
+pub(super) struct Ancestors<'a>(HashMap<(u128, u64), &'a Act>);
 
-impl<'a> Above<'a> {
-    pub(super) fn of(acts: &'a [Act]) -> Above<'a> {
-        Above(acts.iter().map(|act| ((act.trace, act.id), act)).collect())
+impl<'a> Ancestors<'a> {
+    pub(super) fn of(acts: &'a [Act]) -> Ancestors<'a> {
+        Ancestors(acts.iter().map(|act| ((act.trace, act.id), act)).collect())
     }
 
     /// The first that `tell` says something of: the act itself, what it is part of, and so on.
-    pub(super) fn find<T>(&self, act: &'a Act, tell: impl Fn(&'a Act) -> Option<T>) -> Option<T> {
-        self.chain(act).find_map(tell)
+    pub(super) fn find<T>(&self, act: &'a Act, select: impl Fn(&'a Act) -> Option<T>) -> Option<T> {
+        self.chain(act).find_map(select)
     }
 
     /// The act, its parent, and so on.

@@ -35,9 +35,9 @@ mod elections;
 mod findings;
 mod group;
 mod leases;
-mod life;
 mod log;
 mod outcome;
+mod process;
 mod ranges;
 mod votes;
 

@@ -33,23 +33,23 @@ const DRIFT_PPM: u64 = 100;
 #[derive(Debug, Default)]
 pub struct Clocks {
     /// By who asks and who is asked.
-    pairs: BTreeMap<(Name, Name), BTreeMap<Question, Exchange>>,
+    pairs: BTreeMap<(Name, Name), BTreeMap<RequestKey, Exchange>>,
     /// When each leader of a term sent its first entry.
-    led: BTreeMap<(u64, Name), (u64, LogId)>,
+    first_append: BTreeMap<(u64, Name), (u64, LogId)>,
     /// What the exchanges show of each pair, in the order of time. The first question works it out.
     bounds: OnceLock<BTreeMap<(Name, Name), Vec<Bounds>>>,
 }
 
 /// What was asked, and in which term. The first question and the first answer of a kind and term
 /// belong together.
-type Question = (u64, Option<Ballot>);
+type RequestKey = (u64, Option<Ballot>);
 
 /// A question and its answer: two moments on each of two clocks.
 #[derive(Debug, Clone, Copy, Default)]
 struct Exchange {
     sent: Option<u64>,
     /// When it was received and when it was answered.
-    asked: Option<(u64, u64)>,
+    handled: Option<(u64, u64)>,
     returned: Option<u64>,
     /// When the newest answer was given, and when the newest one arrived.
     last: (u64, u64),
@@ -104,10 +104,10 @@ impl Clocks {
                 self.exchange(candidate, me, (*term, Some(*ballot))).answered(received, wall);
             }
             Fact::Appended { entry, cause, .. } if *cause == "no_op" => {
-                while self.led.len() >= EXCHANGES_MAX {
-                    self.led.pop_first();
+                while self.first_append.len() >= EXCHANGES_MAX {
+                    self.first_append.pop_first();
                 }
-                self.led.entry((entry.term, me.clone())).or_insert((wall, *entry));
+                self.first_append.entry((entry.term, me.clone())).or_insert((wall, *entry));
             }
             Fact::AcknowledgementReceived { follower, .. } => {
                 let Some(term) = record.term else { return };
@@ -123,34 +123,34 @@ impl Clocks {
         }
     }
 
-    fn exchange(&mut self, asker: &Name, asked: &Name, question: Question) -> &mut Exchange {
-        let exchanges = self.pairs.entry((asker.clone(), asked.clone())).or_default();
-        if exchanges.len() >= EXCHANGES_MAX && !exchanges.contains_key(&question) {
+    fn exchange(&mut self, sender: &Name, receiver: &Name, request: RequestKey) -> &mut Exchange {
+        let exchanges = self.pairs.entry((sender.clone(), receiver.clone())).or_default();
+        if exchanges.len() >= EXCHANGES_MAX && !exchanges.contains_key(&request) {
             exchanges.pop_first();
         }
-        exchanges.entry(question).or_default()
+        exchanges.entry(request).or_default()
     }
 
     /// The offsets at a moment, in nanoseconds since 1970.
     #[must_use]
     pub fn at(&self, wall: u64) -> Offsets {
         let bounds = self.bounds.get_or_init(|| self.sorted()).iter();
-        centred(&bounds.map(|((one, other), seen)| ((one, other), agreed(seen, wall))).collect())
+        centred(&bounds.map(|((one, other), seen)| ((one, other), marzullo(seen, wall))).collect())
     }
 
     fn sorted(&self) -> BTreeMap<(Name, Name), Vec<Bounds>> {
         let mut bounds: BTreeMap<(Name, Name), Vec<Bounds>> = BTreeMap::new();
-        for ((asker, asked), exchanges) in &self.pairs {
+        for ((sender, receiver), exchanges) in &self.pairs {
             for ((term, ballot), exchange) in exchanges {
-                let led = self.led.get(&(*term, asker.clone())).copied();
-                let led =
-                    led.filter(|(_, first)| ballot.is_none() && exchange.entry <= Some(*first));
-                let sent = exchange.sent.or(led.map(|(sent, _)| sent));
+                let first_append = self.first_append.get(&(*term, sender.clone())).copied();
+                let first_append = first_append
+                    .filter(|(_, first)| ballot.is_none() && exchange.entry <= Some(*first));
+                let sent = exchange.sent.or(first_append.map(|(sent, _)| sent));
                 let is_paired = *ballot != Some(Ballot::PreVote) || exchange.is_paired();
                 if let Some(seen) = exchange.bounds(sent).filter(|_| is_paired) {
-                    bounds.entry((asker.clone(), asked.clone())).or_default().push(seen);
-                    let turned = Bounds { least: -seen.most, most: -seen.least, ..seen };
-                    bounds.entry((asked.clone(), asker.clone())).or_default().push(turned);
+                    bounds.entry((sender.clone(), receiver.clone())).or_default().push(seen);
+                    let reversed = Bounds { least: -seen.most, most: -seen.least, ..seen };
+                    bounds.entry((receiver.clone(), sender.clone())).or_default().push(reversed);
                 }
             }
         }
@@ -163,21 +163,21 @@ impl Exchange {
     /// A pre-vote is asked again in the same term. If one side has lost its earlier records, as with
     /// its disk, the first ones do not belong together, and the answers cover different times.
     fn is_paired(&self) -> bool {
-        let given = self.asked.map_or(0, |(_, first)| self.last.0.saturating_sub(first));
+        let given = self.handled.map_or(0, |(_, first)| self.last.0.saturating_sub(first));
         let arrived = self.returned.map_or(0, |first| self.last.1.saturating_sub(first));
         given.abs_diff(arrived) < nanos(Duration::from_secs(1))
     }
 
     fn answered(&mut self, received: u64, answered: u64) {
         self.last.0 = self.last.0.max(answered);
-        if self.asked.is_none_or(|(_, known)| answered < known) {
-            self.asked = Some((received, answered));
+        if self.handled.is_none_or(|(_, known)| answered < known) {
+            self.handled = Some((received, answered));
         }
     }
 
     /// By how much the clock of whoever is asked is ahead of the asker's.
     fn bounds(&self, sent: Option<u64>) -> Option<Bounds> {
-        let (received, answered) = self.asked?;
+        let (received, answered) = self.handled?;
         let (sent, returned) = (sent?, self.returned?);
         let between = |later: u64, earlier: u64| i128::from(later) - i128::from(earlier);
         let (least, most) = (between(answered, returned), between(received, sent));
@@ -188,15 +188,15 @@ impl Exchange {
 
 /// What most of the nearest exchanges agree on (Marzullo's algorithm, as NTP uses it): a clock that
 /// was set, or a question that was paired with a wrong answer, is outvoted.
-fn agreed(all: &[Bounds], wall: u64) -> (i128, i128) {
+fn marzullo(all: &[Bounds], wall: u64) -> (i128, i128) {
     let next = all.partition_point(|bounds| bounds.at < wall);
     let mut seen = all[next.saturating_sub(NEAREST)..all.len().min(next + NEAREST)].to_vec();
     seen.sort_by_key(|bounds| bounds.at.abs_diff(wall));
     seen.truncate(NEAREST);
     let mut edges = Vec::with_capacity(2 * seen.len());
     for bounds in &seen {
-        let doubt = i128::from(bounds.at.abs_diff(wall) / 1_000_000 * DRIFT_PPM);
-        edges.extend([(bounds.least - doubt, -1_i32), (bounds.most + doubt, 1)]);
+        let drift = i128::from(bounds.at.abs_diff(wall) / 1_000_000 * DRIFT_PPM);
+        edges.extend([(bounds.least - drift, -1_i32), (bounds.most + drift, 1)]);
     }
     edges.sort_unstable();
     let (mut count, mut best, mut found) = (0, 0, (0, 0));
@@ -213,7 +213,7 @@ fn agreed(all: &[Bounds], wall: u64) -> (i128, i128) {
 /// Adds up differences along the chains that doubt least, from the clock in the middle.
 fn centred(links: &BTreeMap<(&Name, &Name), (i128, i128)>) -> Offsets {
     let nodes: std::collections::BTreeSet<&Name> = links.keys().map(|(from, _)| *from).collect();
-    let reached = nodes.iter().map(|root| reached_from(root, links));
+    let reached = nodes.iter().map(|root| offsets_from(root, links));
     let Some(widest) = reached.max_by_key(BTreeMap::len) else { return Offsets::default() };
     let mut order: Vec<(i128, &Name)> =
         widest.iter().map(|(node, (ahead, _))| (*ahead, *node)).collect();
@@ -223,12 +223,12 @@ fn centred(links: &BTreeMap<(&Name, &Name), (i128, i128)>) -> Offsets {
         ahead: i64::try_from(ahead).unwrap_or(i64::MAX),
         error: Duration::from_nanos(u64::try_from(error).unwrap_or(u64::MAX)),
     };
-    let all = reached_from(middle, links).into_iter();
+    let all = offsets_from(middle, links).into_iter();
     Offsets(all.map(|(node, found)| (node.clone(), offset(found))).collect())
 }
 
 /// How far each clock is ahead of that of `root`, and how much that may be wrong (Dijkstra).
-fn reached_from<'n>(
+fn offsets_from<'n>(
     root: &'n Name,
     links: &BTreeMap<(&'n Name, &'n Name), (i128, i128)>,
 ) -> BTreeMap<&'n Name, (i128, i128)> {

@@ -22,27 +22,27 @@
 //! [intervals](History::intervals) and [incidents](History::incidents). A cause is named only where
 //! the evidence excludes its rivals; otherwise it is [unknown](Cause::Unknown), with the candidates.
 
-mod account;
 mod agent_state;
 mod campaign;
 mod cause;
+mod context;
 mod diagnose;
 mod dropped;
 mod eras;
 mod event;
-mod fate;
+mod explanation;
 mod health;
 mod history;
 mod impasse;
 mod incident;
 mod intervals;
 mod links;
+mod member_faults;
+mod members;
 mod moment;
 mod phases;
 mod review;
-mod roster;
 mod runs;
-mod scene;
 mod slo;
 mod spread;
 mod state;
@@ -56,12 +56,12 @@ use super::name::plain;
 use super::{
     Ballot, Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, SignOfLife, Source,
 };
-pub use account::{Explanation, Wanted};
 pub use agent_state::AgentState;
 pub(super) use campaign::{Answer, Campaign, Round, Vote, campaigns};
 pub use cause::{Cause, Diagnosis, Finding};
 pub use eras::Era;
 pub use event::Event;
+pub use explanation::{Explanation, Wanted};
 pub use health::{Health, Status};
 pub use history::{Histories, History, eras};
 pub use impasse::{Impasse, ImpasseKind, impasses};

@@ -12,11 +12,11 @@ use serde_json::Deserializer;
 
 use super::agents::{Act, Collector, Notes};
 use super::journal::Journal;
-use super::lives::Lives;
 use super::name::Names;
 use super::place::Place;
+use super::processes::Processes;
 use super::span::{Found, Spans, Within};
-use super::telling::Teller;
+use super::span_reader::SpanReader;
 use super::{Each, Flaw};
 
 /// How many bytes are read at once.
@@ -60,9 +60,9 @@ impl<E: Evidence + ?Sized> Evidence for &E {
 #[derive(Debug, Default)]
 pub struct Reader {
     names: Names,
-    lives: Lives,
+    processes: Processes,
     journal: Journal,
-    teller: Teller,
+    span_reader: SpanReader,
     recognised: u64,
     /// Of the foreign lines in this file: the first, the last, and how many.
     foreign: Option<(u64, u64, u64)>,
@@ -82,7 +82,7 @@ impl Reader {
     /// Remembers what agents did, too: see [`agents`](super::agents).
     #[must_use]
     pub fn with_acts(mut self) -> Reader {
-        self.teller.acts = Some(Collector::default());
+        self.span_reader.acts = Some(Collector::default());
         self
     }
 
@@ -95,13 +95,13 @@ impl Reader {
     /// Like [`with_acts`](Reader::with_acts), and also remembers the [`Notes`] of agents.
     #[must_use]
     pub fn with_notes(mut self) -> Reader {
-        self.teller.acts.get_or_insert_default().notes = Some(Notes::default());
+        self.span_reader.acts.get_or_insert_default().notes = Some(Notes::default());
         self
     }
 
     /// Like [`take_acts`](Reader::take_acts), with the notes that belong to the acts.
     pub fn take_acts_and_notes(&mut self) -> (Vec<Act>, Notes) {
-        self.teller.acts.as_mut().map(Collector::take).unwrap_or_default()
+        self.span_reader.acts.as_mut().map(Collector::take).unwrap_or_default()
     }
 
     /// How many spans and lines of journals were read, whether they gave records or not.
@@ -140,8 +140,8 @@ impl Reader {
             Ok(_) => self.read_lines(&mut place, from, each),
             Err(error) => Err(error),
         };
-        (0..2).for_each(|stream| self.join(&place, stream, b"", true, each));
-        self.lives.end(each);
+        (0..2).for_each(|stream| self.append_log_part(&place, stream, b"", true, each));
+        self.processes.end(each);
         if let Err(error) = read {
             each(Err(place.flaw(format!("cannot be read further: {error}"))));
         }
@@ -162,7 +162,9 @@ impl Reader {
             place.line += 1;
             let ahead = from.fill_buf()?;
             // Nearly every line stands there as a whole, and need not be copied.
-            if let Some(end) = memchr(b'\n', ahead).filter(|at| opening(&ahead[..*at]).is_none()) {
+            if let Some(end) =
+                memchr(b'\n', ahead).filter(|at| document_start(&ahead[..*at]).is_none())
+            {
                 self.read_line(place, &ahead[..end], each);
                 from.consume(end + 1);
                 continue;
@@ -173,7 +175,7 @@ impl Reader {
                 return Ok(());
             }
             let is_long = read == LINE_KEPT_MAX && !bytes.ends_with(b"\n");
-            match opening(&bytes) {
+            match document_start(&bytes) {
                 _ if is_long => {
                     let line = json_in(&bytes).unwrap_or(&bytes);
                     self.stream(place, line.chain(&mut from), false, each)?;
@@ -188,15 +190,15 @@ impl Reader {
     }
 
     fn read_line(&mut self, place: &Place, line: &[u8], each: Each<'_>) {
-        if let Some((stream, is_last, part)) = cri(line).filter(|_| !self.is_unwrapped) {
-            return self.join(place, stream, part, is_last, each);
+        if let Some((stream, is_last, part)) = parse_cri(line).filter(|_| !self.is_unwrapped) {
+            return self.append_log_part(place, stream, part, is_last, each);
         }
         let line = line.trim_ascii();
         let line = line.strip_suffix(b"\x1b[0m").unwrap_or(line);
         let json = match json_in(line) {
             Some(json) => json,
             None if line.is_empty() => return,
-            None => return self.skip(place),
+            None => return self.skip_foreign(place),
         };
         let is_journal = json.starts_with(b"{\"v\":");
         if is_journal && self.read_journal(place, json, each).is_ok() {
@@ -205,33 +207,34 @@ impl Reader {
         // Once for the whole line: a good part of the time would go into looking at each text.
         let text = std::str::from_utf8(json).map_err(|_| place.flaw("is not UTF-8 text"));
         let read = text.map(Deserializer::from_str).and_then(|json| {
-            self.documents(place, json, &Bounds::default(), each).map_err(|it| place.no_json(&it))
+            self.read_documents(place, json, &ReadLimits::default(), each)
+                .map_err(|error| place.no_json(&error))
         });
         let Err(flaw) = read else { return };
         // Brackets in the message of a log are no damaged evidence, which names an incarnation.
         if is_journal || json == line || memmem::find(line, b"incarnation\"").is_some() {
             return each(Err(flaw));
         }
-        self.skip(place);
+        self.skip_foreign(place);
     }
 
     fn read_journal(&mut self, place: &Place, line: &[u8], each: Each<'_>) -> Result<(), Flaw> {
-        let (names, lives) = (&mut self.names, &mut self.lives);
-        self.journal.read_line(names, lives, place, line, each).map(|()| self.recognised += 1)
+        let (names, processes) = (&mut self.names, &mut self.processes);
+        self.journal.read_line(names, processes, place, line, each).map(|()| self.recognised += 1)
     }
 
     /// Reads one document, and those that follow it in its last line.
-    fn documents<'de>(
+    fn read_documents<'de>(
         &mut self,
         place: &Place,
         mut json: Deserializer<impl serde_json::de::Read<'de>>,
-        bounds: &Bounds,
+        bounds: &ReadLimits,
         each: Each<'_>,
     ) -> serde_json::Result<()> {
         loop {
             let mut take = |found: Found<'_>| {
                 bounds.since_span.set(0);
-                self.take(place, found, each);
+                self.read_found(place, found, each);
             };
             Spans { each: &mut take, within: Within::Nothing }.deserialize(&mut json)?;
             let has_more_lines = bounds.has_more_lines.replace(false);
@@ -242,13 +245,21 @@ impl Reader {
         }
     }
 
-    fn take(&mut self, place: &Place, found: Found<'_>, each: Each<'_>) {
+    fn read_found(&mut self, place: &Place, found: Found<'_>, each: Each<'_>) {
         let fields = match found {
             Found::Other(fields) => fields,
-            Found::Resource(resource) => return self.teller.enter(&mut self.names, resource),
+            Found::Resource(resource) => {
+                return self.span_reader.set_resource(&mut self.names, resource);
+            }
             Found::Span(span) => {
                 self.recognised += 1;
-                return self.teller.tell(&mut self.names, &mut self.lives, place, span, each);
+                return self.span_reader.read(
+                    &mut self.names,
+                    &mut self.processes,
+                    place,
+                    span,
+                    each,
+                );
             }
         };
         let text = |name: &str| serde_json::from_str::<String>(fields.get(name)?.get()).ok();
@@ -256,21 +267,39 @@ impl Reader {
         let logged = || text("log").or_else(|| text("MESSAGE"));
         // Bunyan's logs have version 0.
         if fields.get("v").is_some_and(|version| version.get() != "0") {
-            self.read_journal(place, line().as_bytes(), each).unwrap_or_else(|it| each(Err(it)));
+            self.read_journal(place, line().as_bytes(), each)
+                .unwrap_or_else(|error| each(Err(error)));
         } else if fields.contains_key("endTimeUnixNano") || fields.contains_key("operationName") {
-            self.take(place, Found::Span(&serde_json::from_str(&line()).unwrap_or_default()), each);
+            self.read_found(
+                place,
+                Found::Span(&serde_json::from_str(&line()).unwrap_or_default()),
+                each,
+            );
         } else if let Some(part) = logged().filter(|_| !self.is_unwrapped) {
             // Docker splits lines at 16 KiB. Log shippers and journald drop the line feed.
             let is_whole = text("stream").is_none() || (part.ends_with('}') && part.len() < 16_000);
             let stream = usize::from(text("stream").is_some_and(|stream| stream == "stderr"));
-            self.join(place, stream, part.as_bytes(), is_whole || part.ends_with('\n'), each);
+            self.append_log_part(
+                place,
+                stream,
+                part.as_bytes(),
+                is_whole || part.ends_with('\n'),
+                each,
+            );
         } else {
-            self.skip(place);
+            self.skip_foreign(place);
         }
     }
 
     /// Takes a part of a line from a container's log.
-    fn join(&mut self, place: &Place, stream: usize, part: &[u8], is_last: bool, each: Each<'_>) {
+    fn append_log_part(
+        &mut self,
+        place: &Place,
+        stream: usize,
+        part: &[u8],
+        is_last: bool,
+        each: Each<'_>,
+    ) {
         self.split[stream].extend(part);
         if is_last || self.split[stream].len() > LINE_KEPT_MAX {
             let line = std::mem::take(&mut self.split[stream]);
@@ -280,7 +309,7 @@ impl Reader {
         }
     }
 
-    fn skip(&mut self, place: &Place) {
+    fn skip_foreign(&mut self, place: &Place) {
         let (_, last, count) = self.foreign.get_or_insert((place.line, 0, 0));
         *count += u64::from(std::mem::replace(last, place.line) != place.line);
     }
@@ -293,10 +322,10 @@ impl Reader {
         has_more_lines: bool,
         each: Each<'_>,
     ) -> io::Result<()> {
-        let bounds = Bounds { has_more_lines: has_more_lines.into(), ..Bounds::default() };
-        let mut part = Part { from, bounds: &bounds, is_line_over: false, lines: 0 };
+        let bounds = ReadLimits { has_more_lines: has_more_lines.into(), ..ReadLimits::default() };
+        let mut part = LineReader { from, bounds: &bounds, is_line_over: false, lines: 0 };
         let json = Deserializer::from_reader(BufReader::new(&mut part));
-        match self.documents(place, json, &bounds, each) {
+        match self.read_documents(place, json, &bounds, each) {
             Err(_) if bounds.since_span.get() > SPAN_MAX => {
                 let reason = format!("has {SPAN_MAX} bytes without a complete span: skipped");
                 each(Err(place.flaw(reason)));
@@ -321,7 +350,7 @@ fn json_in(line: &[u8]) -> Option<&[u8]> {
 }
 
 /// The line, if it is the first of a document with several.
-fn opening(line: &[u8]) -> Option<&[u8]> {
+fn document_start(line: &[u8]) -> Option<&[u8]> {
     line.trim_ascii_end().last().filter(|last| b"{[,".contains(last))?;
     let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line).trim_ascii_start();
     json_in(line).filter(|json| json.len() == line.len() && !json.starts_with(b"{\"v\":"))
@@ -329,7 +358,7 @@ fn opening(line: &[u8]) -> Option<&[u8]> {
 
 /// `2026-11-20T08:18:37Z stdout F text`, as Kubernetes stores logs: which stream, whether the part
 /// is the last of its line, and the part.
-fn cri(line: &[u8]) -> Option<(usize, bool, &[u8])> {
+fn parse_cri(line: &[u8]) -> Option<(usize, bool, &[u8])> {
     line.first().filter(|first| first.is_ascii_digit())?;
     let mut words = line.strip_suffix(b"\r").unwrap_or(line).splitn(4, |byte| *byte == b' ');
     let stream = words.nth(1)?;
@@ -348,24 +377,24 @@ impl Flaw {
 
 /// How far a [`Part`] goes. Its reader changes that while serde holds the part.
 #[derive(Default)]
-struct Bounds {
+struct ReadLimits {
     has_more_lines: Cell<bool>,
     /// Bytes.
     since_span: Cell<u64>,
 }
 
 /// The input line by line, so that no buffer takes what follows a document.
-struct Part<'b, R> {
+struct LineReader<'b, R> {
     from: R,
-    bounds: &'b Bounds,
+    bounds: &'b ReadLimits,
     is_line_over: bool,
     /// How many were begun after the first.
     lines: u64,
 }
 
-impl<R: BufRead> Read for Part<'_, R> {
+impl<R: BufRead> Read for LineReader<'_, R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let Bounds { has_more_lines, since_span } = self.bounds;
+        let ReadLimits { has_more_lines, since_span } = self.bounds;
         if self.is_line_over && !has_more_lines.get() {
             return Ok(0);
         }

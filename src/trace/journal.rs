@@ -6,17 +6,17 @@ mod scan;
 use std::collections::HashMap;
 
 use super::fact::{Fact, Role};
-use super::lives::{KEPT_MAX, Lives};
 use super::name::Names;
 use super::place::Place;
+use super::processes::{KEPT_MAX, Processes};
 use super::value::{Fields, Value};
 use super::{Each, Flaw, Record, State, Who, report};
-use kind::Kind;
+use kind::KindReader;
 
 /// Versions of lines that are understood.
 const VERSIONS: [u64; 2] = [1, 2];
 /// More requests than a node has open at a time.
-const ASKED_MAX: usize = 64;
+const PENDING_VOTES_MAX: usize = 64;
 const UNKNOWN: &str = "is a journal line with a missing field, or of a kind that this release does \
                        not know: use the original file, or a newer hustings";
 
@@ -39,10 +39,10 @@ struct Event<'a> {
 }
 
 /// The reading of one line.
-struct Reading<'r> {
+struct LineParser<'r> {
     offsets: &'r mut HashMap<Who, i128>,
     names: &'r mut Names,
-    lives: &'r mut Lives,
+    processes: &'r mut Processes,
     place: &'r Place,
     each: Each<'r>,
 }
@@ -52,18 +52,18 @@ impl Journal {
     pub(super) fn read_line(
         &mut self,
         names: &mut Names,
-        lives: &mut Lives,
+        processes: &mut Processes,
         place: &Place,
         text: &[u8],
         each: Each<'_>,
     ) -> Result<(), Flaw> {
         // Once for the whole line: a good part of the time would go into looking at each name.
         let text = std::str::from_utf8(text).map_err(|_| place.flaw("is not UTF-8 text"))?;
-        let mut reading = Reading { offsets: &mut self.offsets, names, lives, place, each };
+        let mut parser = LineParser { offsets: &mut self.offsets, names, processes, place, each };
         let read = if let Some((who, event, kind)) =
-            scan::event(text, reading.lives.written.as_deref())
+            scan::event(text, parser.processes.raw_who.as_deref())
         {
-            reading.select_as_written(who).and_then(|()| reading.event(&event, &kind))
+            parser.select_raw(who).and_then(|()| parser.event(&event, &kind))
         } else {
             let line = scan::fields(text).map_err(|error| place.no_json(&error))?;
             let version = line.number("v").ok_or_else(|| place.unknown())?;
@@ -72,13 +72,13 @@ impl Journal {
                     format!("has journal version {version}, but this release reads only 1 and 2");
                 return Err(place.flaw(reason));
             }
-            reading.line(&line)
+            parser.line(&line)
         };
         read.ok_or_else(|| place.flaw(UNKNOWN))
     }
 }
 
-impl Reading<'_> {
+impl LineParser<'_> {
     /// Reads a line whose fields are in any order.
     fn line(&mut self, line: &Fields<'_>) -> Option<()> {
         let (part, wall) = (|key| line.get(key)?.fields(), line.number("wall_unix_ns"));
@@ -100,7 +100,7 @@ impl Reading<'_> {
             // Only a report has a term.
             let term = line.number("term").or_else(|| line.number("in_term"));
             let Some(term) = term else { return Some(()) };
-            let state = report::state(line, &self.lives.current()?.who.node, self.names)?;
+            let state = report::state(line, &self.processes.current()?.who.node, self.names)?;
             let fact = report::of_line(line, &state, self.names)?;
             Record {
                 term: Some(term),
@@ -119,15 +119,17 @@ impl Reading<'_> {
         } else {
             let fact = Fact::Dropped { events: line.number("dropped")? };
             // What is missing before the first line is missing anyway.
-            let Some(_) = self.lives.current() else { return Some(()) };
+            let Some(_) = self.processes.current() else { return Some(()) };
             self.record(None, None, fact)
         };
-        self.lives.give(record, self.each);
+        self.processes.emit(record, self.each);
         Some(())
     }
 
     fn event(&mut self, event: &Event<'_>, fields: &Fields<'_>) -> Option<()> {
-        let fact = Kind { event, fields, names: self.names, life: self.lives.current()? }.fact();
+        let fact =
+            KindReader { event, fields, names: self.names, process: self.processes.current()? }
+                .fact();
         let state = Role::of(event.role).map(|role| State {
             role,
             leader: event.leader.map(|name| self.names.get(name)),
@@ -136,18 +138,18 @@ impl Reading<'_> {
         let (sequence, term) = (Some(event.sequence), Some(event.term));
         let record =
             Record { sequence, term, state, ..self.record(event.wall, Some(event.at), fact) };
-        self.lives.give(record, self.each);
+        self.processes.emit(record, self.each);
         Some(())
     }
 
     fn record(&self, wall: Option<u64>, local: Option<u64>, fact: Fact) -> Record {
-        Record { local, ..self.lives.record(wall, fact, self.place.source(None)) }
+        Record { local, ..self.processes.record(wall, fact, self.place.source(None)) }
     }
 
-    fn select_as_written(&mut self, who: &str) -> Option<()> {
-        if self.lives.written.as_deref() != Some(who) {
+    fn select_raw(&mut self, who: &str) -> Option<()> {
+        if self.processes.raw_who.as_deref() != Some(who) {
             self.select(&scan::fields(who).ok()?, None)?;
-            self.lives.written = Some(who.into());
+            self.processes.raw_who = Some(who.into());
         }
         Some(())
     }
@@ -167,8 +169,8 @@ impl Reading<'_> {
         let start = hex("start").and_then(|start| u64::try_from(start).ok());
         let start = start.or_else(|| fields.number("start_id")).or_else(|| fields.number("life"));
         let hash = fields.number("cluster_hash").unwrap_or(0);
-        self.lives.select(Who { start, ..clock }, hash, (None, None), self.each);
-        self.lives.current()?.offset = offset;
+        self.processes.select(Who { start, ..clock }, hash, (None, None), self.each);
+        self.processes.current()?.offset = offset;
         Some(())
     }
 }

@@ -82,27 +82,27 @@ pub fn printable(text: &str) -> Cow<'_, str> {
 /// the memory.
 const KEPT_MAX: usize = 64 * 1024;
 /// How many names are found without a search.
-const NEAR: usize = 256;
+const CACHE_SLOTS: usize = 256;
 
 /// The names that were read.
 #[derive(Debug, Default)]
 pub(super) struct Names {
     kept: HashSet<Name>,
     /// The newest of those that are alike in length and ends.
-    near: Vec<Option<Name>>,
+    cache: Vec<Option<Name>>,
 }
 
 impl Names {
     pub(super) fn get(&mut self, text: &str) -> Name {
-        let near = near(text);
-        if let Some(Some(name)) = self.near.get(near)
+        let slot = cache_slot(text);
+        if let Some(Some(name)) = self.cache.get(slot)
             && **name == *text
         {
             return name.clone();
         }
         let name = self.search(text);
-        self.near.resize(NEAR, None);
-        if let Some(place) = self.near.get_mut(near) {
+        self.cache.resize(CACHE_SLOTS, None);
+        if let Some(place) = self.cache.get_mut(slot) {
             *place = Some(name.clone());
         }
         name
@@ -120,10 +120,10 @@ impl Names {
     }
 }
 
-fn near(text: &str) -> usize {
+fn cache_slot(text: &str) -> usize {
     let bytes = text.as_bytes();
     let end = |byte: Option<&u8>| byte.copied().map_or(0, usize::from);
-    (bytes.len() * 37 + end(bytes.first()) * 5 + end(bytes.last()) * 11) % NEAR
+    (bytes.len() * 37 + end(bytes.first()) * 5 + end(bytes.last()) * 11) % CACHE_SLOTS
 }
 
 /// A word of the trace for people: `already_voted` is *already voted*.

@@ -22,6 +22,7 @@
 //! led or nothing was recorded. The page adds the cause of each incident, and what to do. Names and
 //! texts of a trace are hostile input: nothing of them becomes markup.
 
+mod describe;
 mod election;
 mod lane;
 mod mermaid;
@@ -29,9 +30,8 @@ mod message;
 mod network;
 mod page;
 mod picture;
-mod sketch;
+mod svg;
 mod tasks;
-mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -77,7 +77,7 @@ pub struct Timeline {
 /// What was collected, ready to be drawn.
 #[derive(Debug)]
 pub struct Chart {
-    stories: Vec<Story>,
+    groups: Vec<GroupChart>,
     remarks: Vec<String>,
 }
 
@@ -104,7 +104,7 @@ pub enum Nothing {
 
 /// What happened in one group, seen from all sides.
 #[derive(Debug)]
-struct Story {
+struct GroupChart {
     /// `planner/main`
     name: String,
     history: History,
@@ -163,30 +163,31 @@ impl Timeline {
             remarks.push(format!("only {GROUPS_MAX} groups are drawn"));
         }
         let mut nothing = if has_untimed { Nothing::Untimed } else { Nothing::Empty };
-        let (mut requests, is_alone) = (tasks::corrected(acts, &histories), histories.len() == 1);
-        let mut stories = Vec::new();
+        let (mut requests, is_only_group) =
+            (tasks::corrected(acts, &histories), histories.len() == 1);
+        let mut groups = Vec::new();
         for history in histories {
             let name = format!("{}/{}", &*history.cluster, &*history.group);
-            match Story::of(history, Tasks::take(&mut requests, &name, is_alone), part) {
-                Ok(story) => stories.push(story),
+            match GroupChart::of(history, Tasks::take(&mut requests, &name, is_only_group), part) {
+                Ok(group) => groups.push(group),
                 Err(reason) => nothing = reason,
             }
         }
-        remarks.extend(stories.iter().flat_map(Story::remarks));
-        if !requests.is_empty() && !stories.is_empty() {
+        remarks.extend(groups.iter().flat_map(GroupChart::remarks));
+        if !requests.is_empty() && !groups.is_empty() {
             remarks.push(format!(
                 "{} tasks are not shown: they belong to no leader that is drawn here",
                 requests.len()
             ));
         }
         // The one with most to tell comes first.
-        stories.sort_by_key(|story| std::cmp::Reverse(story.elections.len()));
-        if stories.is_empty() { Err(nothing) } else { Ok(Chart { stories, remarks }) }
+        groups.sort_by_key(|group| std::cmp::Reverse(group.elections.len()));
+        if groups.is_empty() { Err(nothing) } else { Ok(Chart { groups, remarks }) }
     }
 }
 
-impl Story {
-    fn of(history: History, mut tasks: Tasks, part: Part) -> Result<Story, Nothing> {
+impl GroupChart {
+    fn of(history: History, mut tasks: Tasks, part: Part) -> Result<GroupChart, Nothing> {
         let (first, last) = history.span();
         // A leader may have work done long after the last record of a member.
         let time = tasks.time().into_iter().fold(Band::new(first.0, last.0), Band::with);
@@ -217,7 +218,7 @@ impl Story {
         });
         let lanes = nodes.iter().map(|node| lane::lane(&history, node)).collect();
         let name = format!("{}/{}", history.cluster, history.group);
-        Ok(Story { name, history, nodes, lanes, outages, elections, tasks, shown })
+        Ok(GroupChart { name, history, nodes, lanes, outages, elections, tasks, shown })
     }
 
     /// The lane of a node.
@@ -240,7 +241,7 @@ impl Story {
 
     /// What was corrected by a millisecond or more, and what is left out.
     fn remarks(&self) -> Vec<String> {
-        let Story { name, history, .. } = self;
+        let GroupChart { name, history, .. } = self;
         let mut clocks: BTreeMap<&Name, (u64, &str)> = BTreeMap::new();
         for event in &history.events {
             let wall = event.record.wall.unwrap_or(event.at.0);
@@ -269,13 +270,13 @@ impl Chart {
     /// How many elections are drawn.
     #[must_use]
     pub fn elections(&self) -> usize {
-        self.stories.iter().flat_map(|story| &story.elections).filter_map(Election::term).count()
+        self.groups.iter().flat_map(|group| &group.elections).filter_map(Election::term).count()
     }
 
     /// How many tasks of agents are on the page.
     #[must_use]
     pub fn tasks(&self) -> usize {
-        self.stories.iter().map(|story| story.tasks.all).sum()
+        self.groups.iter().map(|group| group.tasks.all).sum()
     }
 
     /// What a reader should know: clocks that were corrected, events that were left out.
@@ -293,13 +294,13 @@ impl Chart {
     /// A picture, readable on light and on dark pages.
     #[must_use]
     pub fn svg(&self) -> String {
-        picture::picture(&self.stories)
+        picture::picture(&self.groups)
     }
 
     /// A sequence diagram for Mermaid, which GitHub draws.
     #[must_use]
     pub fn mermaid(&self) -> String {
-        mermaid::diagram(&self.stories)
+        mermaid::diagram(&self.groups)
     }
 }
 

@@ -61,7 +61,7 @@ impl<'de> DeserializeSeed<'de> for Spans<'_> {
     }
 }
 
-macro_rules! pass_over {
+macro_rules! ignore_values {
     ($($visit:ident($($value:ty)?)),+) => {
         $(fn $visit<E>(self $(, _: $value)?) -> Result<(), E> { Ok(()) })+
     };
@@ -111,8 +111,8 @@ impl<'de> Visitor<'de> for Spans<'_> {
         Ok(())
     }
 
-    pass_over!(visit_unit(), visit_bool(bool), visit_str(&str));
-    pass_over!(visit_u64(u64), visit_i64(i64), visit_f64(f64));
+    ignore_values!(visit_unit(), visit_bool(bool), visit_str(&str));
+    ignore_values!(visit_u64(u64), visit_i64(i64), visit_f64(f64));
 }
 
 /// A span in one form.
@@ -277,7 +277,7 @@ impl<'a> Attributes<'a> {
     }
 
     /// Whether one of the values of that key is this text: a key may come twice.
-    pub(super) fn says(&self, key: &str, text: &str) -> bool {
+    pub(super) fn has_text(&self, key: &str, text: &str) -> bool {
         self.0.iter().any(|(known, value)| *known == key && value.text() == Some(text))
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{Above, Act, Kind, covered};
+use super::{Act, Ancestors, Kind, covered};
 use crate::trace::Name;
 use crate::trace::explain::{Moment, spoken};
 
@@ -52,7 +52,7 @@ impl Cascades {
     /// Analyses what was read.
     #[must_use]
     pub fn of(acts: &[Act]) -> Cascades {
-        let above = Above::of(acts);
+        let above = Ancestors::of(acts);
         Cascades { errors: error_origins(acts, &above), slowdowns: slowdowns(acts, &above) }
     }
 
@@ -99,7 +99,7 @@ fn agent_of(act: &Act) -> Option<Name> {
     }
 }
 
-fn error_origins(acts: &[Act], above: &Above<'_>) -> Vec<ErrorOrigin> {
+fn error_origins(acts: &[Act], above: &Ancestors<'_>) -> Vec<ErrorOrigin> {
     let is_agent = |act: &&Act| matches!(act.kind, Kind::Worked | Kind::Asked);
     let mut failed: Vec<&Act> = acts.iter().filter(|act| act.has_own_error()).collect();
     failed.sort_by_key(|act| act.end);
@@ -139,7 +139,7 @@ fn error_origins(acts: &[Act], above: &Above<'_>) -> Vec<ErrorOrigin> {
     origins
 }
 
-fn slowdowns(acts: &[Act], above: &Above<'_>) -> Vec<Slowdown> {
+fn slowdowns(acts: &[Act], above: &Ancestors<'_>) -> Vec<Slowdown> {
     let mut away: HashMap<(u128, u64), Vec<(u64, u64)>> = HashMap::new();
     for act in acts.iter().filter(|it| matches!(it.kind, Kind::Worked | Kind::Asked | Kind::Waited))
     {

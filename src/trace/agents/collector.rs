@@ -76,7 +76,7 @@ impl Collector {
             above.take(DEPTH_MAX).find_map(|id| places.get(&(trace, id)).copied())
         };
         let mut tree = Tree(acts.iter().map(|act| nearest(act.trace, act.parent)).collect());
-        tree.nest_twins(&acts);
+        tree.nest_duplicates(&acts);
         let repeats = tree.repeats(&acts);
         tree.count_usage_once(&mut acts, &repeats);
         let is_merged = tree.merge(&mut acts, &repeats);
@@ -112,7 +112,7 @@ impl Tree {
 
     /// An instrumentation that does not make its span the current one has the span of the next
     /// beside it: same model and result, within its time, under another name. Puts it below.
-    fn nest_twins(&mut self, acts: &[Act]) {
+    fn nest_duplicates(&mut self, acts: &[Act]) {
         let key = |at: usize, act: &Act| (act.trace, self.0[at], act.tokens, act.error.is_some());
         let models = acts.iter().enumerate().filter(|(_, act)| act.kind == Kind::Model);
         let mut models: Vec<_> =

@@ -139,10 +139,10 @@ fn failure<'a>(span: &Span<'a>, fields: &'a Fields<'_>) -> Option<&'a str> {
 }
 
 fn link(to: &span::SpanLink<'_>, attributes: &Attributes<'_>, names: &mut Names) -> Option<Link> {
-    let told = first(&to.attributes, &["agent.link.type", "raft.link.type"]);
-    let (relation, _) = RELATIONS.iter().find(|(relation, mirror)| match told {
-        Some(told) => *relation == told,
-        None => attributes.says(mirror, &format!("{:032x}", to.trace)),
+    let link_type = first(&to.attributes, &["agent.link.type", "raft.link.type"]);
+    let (relation, _) = RELATIONS.iter().find(|(relation, mirror)| match link_type {
+        Some(link_type) => *relation == link_type,
+        None => attributes.has_text(mirror, &format!("{:032x}", to.trace)),
     })?;
     Some(Link { relation: names.get(relation), trace: to.trace, id: to.id })
 }

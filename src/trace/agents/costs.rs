@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Above, Act, Kind};
+use super::{Act, Ancestors, Kind};
 use crate::trace::Name;
 
 /// What models and tools took.
@@ -51,7 +51,7 @@ impl Costs {
     /// Adds up some of it: the calls that [lack usage](Act::lacks_usage), for example.
     #[must_use]
     pub fn of_matching(acts: &[Act], matches: impl Fn(&Act) -> bool) -> Costs {
-        let above = Above::of(acts);
+        let above = Ancestors::of(acts);
         let mut rows: BTreeMap<(Option<Name>, Name, Option<Name>), Cost> = BTreeMap::new();
         for act in acts.iter().filter(|act| matches(act)) {
             let is_call = matches!(act.kind, Kind::Model | Kind::Tool);

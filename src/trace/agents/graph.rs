@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt::Write as _;
 
-use super::{Above, Act, Cost, Kind, grouping};
+use super::{Act, Ancestors, Cost, Kind, grouping};
 use crate::trace::explain::{Spread, spoken};
 use crate::trace::{Name, printable};
 
@@ -49,7 +49,7 @@ impl Graph {
     /// Draws what was read.
     #[must_use]
     pub fn of(acts: &[Act]) -> Graph {
-        let above = Above::of(acts);
+        let above = Ancestors::of(acts);
         // Whoever gives steps away leads: its name is in no span of the worker.
         let leaders: BTreeMap<&Name, &Name> = acts
             .iter()

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::request::takeovers;
-use super::{Above, Act, Kind, Request, covered};
+use super::{Act, Ancestors, Kind, Request, covered};
 use crate::trace::explain::spoken;
 
 /// From and until, in nanoseconds since 1970.
@@ -74,7 +74,7 @@ impl Request {
         if changes.is_empty() && waits.clone().next().is_none() {
             return works.map(|act| (act.start, act.end)).collect();
         }
-        let above = Above::of(&self.acts);
+        let above = Ancestors::of(&self.acts);
         let mut holes: HashMap<(u128, u64), Vec<&Act>> = HashMap::new();
         for wait in waits {
             above.chain(wait).for_each(|act| holes.entry(act.key()).or_default().push(wait));

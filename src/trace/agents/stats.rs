@@ -65,14 +65,14 @@ impl TaskStats {
         stats.duration = whole().map(|task| task.lasted).collect();
         stats.overhead = whole().map(|task| task.overhead()).collect();
         stats.time_to_resume = tasks.iter().flat_map(|task| task.resumptions()).collect();
-        stats.take_costs(&over);
+        stats.add_costs(&over);
         if are_named {
-            stats.take_open(&tasks, history);
+            stats.count_open(&tasks, history);
         }
         stats
     }
 
-    fn take_costs(&mut self, tasks: &[&Request]) {
+    fn add_costs(&mut self, tasks: &[&Request]) {
         let mut tokens = Vec::new();
         for task in tasks {
             let cost = Cost::of(&task.acts);
@@ -90,7 +90,7 @@ impl TaskStats {
     }
 
     /// Tells tasks that were left open from those whose end may only be missing.
-    fn take_open(&mut self, tasks: &[&Request], history: Option<&History>) {
+    fn count_open(&mut self, tasks: &[&Request], history: Option<&History>) {
         let longest = self.duration.percentile(100).unwrap_or_default();
         // The last sign of each leader, and of anybody.
         let mut last: BTreeMap<Option<&Name>, u64> = BTreeMap::new();

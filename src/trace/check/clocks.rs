@@ -5,12 +5,12 @@
 use std::iter::repeat;
 
 use super::group::{Answer, Cast, Group};
-use super::life::When;
+use super::process::When;
 
 /// How much one clock may run faster than another: ten times what the machine permits itself.
 const DRIFT: f64 = 0.1;
 /// What is left of a doubt in nanoseconds. Wall clocks are slewed, and each trace reads them anew.
-const DOUBT: f64 = 10_000_000.0;
+const TOLERANCE_NS: f64 = 10_000_000.0;
 
 /// A request and its answer, each seen by both.
 #[derive(Debug, Clone, Copy)]
@@ -30,14 +30,14 @@ pub(super) struct Clocks(Vec<Exchange>);
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Moment {
     pub(super) term: u64,
-    pub(super) life: usize,
+    pub(super) process: usize,
     pub(super) at: When,
 }
 
 /// A moment as the clock of some node would show it, between two readings.
 #[derive(Debug, Clone, Copy)]
-struct Image {
-    life: usize,
+struct Projection {
+    process: usize,
     earliest: f64,
     latest: f64,
 }
@@ -47,19 +47,19 @@ impl Clocks {
         let mut exchanges = Vec::new();
         for (number, term) in terms.iter().filter_map(|term| group.terms.get_key_value(term)) {
             for cast in &term.casts {
-                let voter = &group.lives[cast.voter].who.node;
+                let voter = &group.processes[cast.voter].who.node;
                 let mut asked_by =
-                    term.candidacies_of(&cast.candidate, &group.lives).filter(|it| {
-                        let incarnation = group.lives[it.life].who.incarnation;
+                    term.candidacies_of(&cast.candidate, &group.processes).filter(|it| {
+                        let incarnation = group.processes[it.process].who.incarnation;
                         cast.candidate_incarnation.is_none_or(|named| named == incarnation)
                     });
                 // Two starts of a candidate in one term would be confused, and two of a voter: one may
                 // answer, and the next get the same request once more.
                 let (Some(candidacy), None) = (asked_by.next(), asked_by.next()) else { continue };
                 let is_other_start = |other: &Cast| {
-                    other.voter != cast.voter && group.lives[other.voter].who.node == *voter
+                    other.voter != cast.voter && group.processes[other.voter].who.node == *voter
                 };
-                if term.casts.iter().any(is_other_start) || !group.has_all_of(voter, *number) {
+                if term.casts.iter().any(is_other_start) || !group.has_all_events(voter, *number) {
                     continue;
                 }
                 let sent = candidacy.asked.iter().find(|(asked, _)| asked == voter);
@@ -69,7 +69,7 @@ impl Clocks {
                 let answer = candidacy.answers.iter().find(same);
                 let times =
                     || Some([sent?.1.time?, cast.asked_at?, cast.at.time?, answer?.at.time?]);
-                let (term, asker, asked) = (*number, candidacy.life, cast.voter);
+                let (term, asker, asked) = (*number, candidacy.process, cast.voter);
                 exchanges.extend(times().map(|times| Exchange { term, asker, asked, times }));
             }
         }
@@ -81,38 +81,41 @@ impl Clocks {
     /// two have to agree that have not moved against each other; a journal's own clock is never set.
     pub(super) fn is_later(&self, first: Moment, second: Moment) -> bool {
         let is_wall = !first.at.is_of_journal() || !second.at.is_of_journal();
-        let images = |moment| self.images(moment, is_wall);
-        let (Some(firsts), Some(seconds)) = (images(first), images(second)) else { return false };
+        let projections = |moment| self.projections(moment, is_wall);
+        let (Some(firsts), Some(seconds)) = (projections(first), projections(second)) else {
+            return false;
+        };
         let pairs = || {
-            let beside =
-                |first: Image| seconds.iter().filter(move |second| second.life == first.life);
+            let beside = |first: Projection| {
+                seconds.iter().filter(move |second| second.process == first.process)
+            };
             firsts.iter().flat_map(move |first| beside(*first).map(move |second| (first, second)))
         };
-        let agree = pairs().filter(|(first, second)| first.earliest > second.latest + DOUBT);
-        let agree: Vec<(&Image, &Image)> = agree.collect();
+        let agree = pairs().filter(|(first, second)| first.earliest > second.latest + TOLERANCE_NS);
+        let agree: Vec<(&Projection, &Projection)> = agree.collect();
         let apart = (0..agree.len()).flat_map(|at| repeat(&agree[at]).zip(&agree[..at]));
-        let mut apart = apart.filter(|(one, other)| one.0.life != other.0.life).peekable();
-        let is_told = match is_wall {
+        let mut apart = apart.filter(|(one, other)| one.0.process != other.0.process).peekable();
+        let is_proven = match is_wall {
             true => apart.peek().is_some() && apart.all(|(one, other)| is_steady(one, other)),
             false => !agree.is_empty(),
         };
-        is_told && !pairs().any(|(first, second)| first.latest < second.earliest)
+        is_proven && !pairs().any(|(first, second)| first.latest < second.earliest)
     }
 
     /// The moment on its own clock, and on those with which there was an exchange: for a wall clock in
     /// the same term.
     #[expect(clippy::cast_precision_loss, reason = "differences are what counts, and are small")]
-    fn images(&self, moment: Moment, is_wall: bool) -> Option<Vec<Image>> {
-        let (life, at) = (moment.life, moment.at.time?);
+    fn projections(&self, moment: Moment, is_wall: bool) -> Option<Vec<Projection>> {
+        let (process, at) = (moment.process, moment.at.time?);
         let exact = at as f64;
-        let mut images = vec![Image { life, earliest: exact, latest: exact }];
+        let mut projections = vec![Projection { process, earliest: exact, latest: exact }];
         for exchange in self.0.iter().filter(|seen| !is_wall || seen.term == moment.term) {
             let Exchange { asker, asked, times: [sent, received, answered, returned], .. } =
                 *exchange;
             // At `early` here it was at least `least` there, and at `late` at most `most`.
-            let (there, early, least, late, most) = if asker == life {
+            let (there, early, least, late, most) = if asker == process {
                 (asked, returned, answered, sent, received)
-            } else if asked == life {
+            } else if asked == process {
                 (asker, received, sent, answered, returned)
             } else {
                 continue;
@@ -121,20 +124,20 @@ impl Clocks {
                 let passed = (i128::from(at) - i128::from(moment)) as f64;
                 passed + sign * passed.abs() * DRIFT
             };
-            images.push(Image {
-                life: there,
+            projections.push(Projection {
+                process: there,
                 earliest: least as f64 + drifted(early, -1.0),
                 latest: most as f64 + drifted(late, 1.0),
             });
         }
-        Some(images)
+        Some(projections)
     }
 }
 
 /// Whether two clocks, each at the same two moments, may have been as far apart at both.
-fn is_steady(one: &(&Image, &Image), other: &(&Image, &Image)) -> bool {
-    let apart = |one: &Image, other: &Image| {
-        (one.earliest - other.latest - DOUBT, one.latest - other.earliest + DOUBT)
+fn is_steady(one: &(&Projection, &Projection), other: &(&Projection, &Projection)) -> bool {
+    let apart = |one: &Projection, other: &Projection| {
+        (one.earliest - other.latest - TOLERANCE_NS, one.latest - other.earliest + TOLERANCE_NS)
     };
     let (then, later) = (apart(one.0, other.0), apart(one.1, other.1));
     then.0 <= later.1 && later.0 <= then.1

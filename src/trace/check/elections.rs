@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::findings::Findings;
 use super::group::{Candidacy, Group, Term};
-use super::life::Life;
+use super::process::Process;
 use crate::trace::{Name, Source, printable};
 
 /// The smallest number that is more than half of the voters.
@@ -83,12 +83,15 @@ impl fmt::Display for Ballots {
 
 impl Term {
     /// Whoever led the term, as those say who led or followed.
-    pub(super) fn leaders<'t>(&'t self, lives: &'t [Life]) -> BTreeMap<&'t Name, &'t Source> {
+    pub(super) fn leaders<'t>(
+        &'t self,
+        processes: &'t [Process],
+    ) -> BTreeMap<&'t Name, &'t Source> {
         let led = |candidacy: &'t Candidacy| {
             let elected = candidacy.elected.first().map(|elected| &elected.source);
             let exclusive = || candidacy.exclusive.as_ref().map(|exclusive| &exclusive.source);
             let source = elected.or(candidacy.established.as_ref()).or_else(exclusive);
-            Some((&lives[candidacy.life].who.node, source?))
+            Some((&processes[candidacy.process].who.node, source?))
         };
         let followed = self.followed.iter().map(|(leader, source)| (leader, source));
         followed.chain(self.candidacies.iter().filter_map(led)).collect()
@@ -98,19 +101,21 @@ impl Term {
     pub(super) fn candidacies_of(
         &self,
         node: &Name,
-        lives: &[Life],
+        processes: &[Process],
     ) -> impl Iterator<Item = &Candidacy> {
-        self.candidacies.iter().filter(move |candidacy| lives[candidacy.life].who.node == *node)
+        self.candidacies
+            .iter()
+            .filter(move |candidacy| processes[candidacy.process].who.node == *node)
     }
 
     /// The votes for a candidate: those that voters tell themselves, and those that it tells.
     fn votes_for(&self, group: &Group, candidate: &Name) -> BTreeMap<Name, (bool, Option<Source>)> {
         let mut votes = BTreeMap::new();
-        for answer in self.candidacies_of(candidate, &group.lives).flat_map(Candidacy::grants) {
+        for answer in self.candidacies_of(candidate, &group.processes).flat_map(Candidacy::grants) {
             votes.insert(answer.voter.clone(), (false, Some(answer.source.clone())));
         }
-        for given in self.given(group).iter().filter(|given| given.candidate == candidate) {
-            let voter = group.lives[given.voter].who.node.clone();
+        for given in self.granted_votes(group).iter().filter(|given| given.candidate == candidate) {
+            let voter = group.processes[given.voter].who.node.clone();
             votes.insert(voter, (true, given.source.cloned()));
         }
         votes
@@ -122,12 +127,12 @@ impl Group {
         let mut voters = None;
         for (number, term) in &self.terms {
             voters = term.candidacies.iter().find_map(|candidacy| candidacy.voters).or(voters);
-            let leaders = term.leaders(&self.lives);
+            let leaders = term.leaders(&self.processes);
             if leaders.is_empty() {
                 continue;
             }
             for candidacy in term.candidacies.iter().filter(|c| !c.elected.is_empty()) {
-                self.counted_quorum(*number, candidacy, findings);
+                self.check_counted_quorum(*number, candidacy, findings);
             }
             if let [(one, first), (other, second), ..] = leaders.iter().collect::<Vec<_>>()[..] {
                 let says = format!("{one} and {other} both led T{number}");
@@ -139,13 +144,13 @@ impl Group {
                 findings.lack("S1", "the number of voters".to_owned(), *number);
                 continue;
             };
-            self.has_quorum(*number, term, leader, needed, findings);
+            self.check_quorum(*number, term, leader, needed, findings);
         }
     }
 
     /// S7 by the candidate's own account, if that is complete: it cannot have counted more.
-    fn counted_quorum(&self, term: u64, candidacy: &Candidacy, findings: &mut Findings) {
-        let who = &self.lives[candidacy.life].who;
+    fn check_counted_quorum(&self, term: u64, candidacy: &Candidacy, findings: &mut Findings) {
+        let who = &self.processes[candidacy.process].who;
         let (Some(voters), Some(quorum), Some(elected)) =
             (candidacy.voters, candidacy.quorum, candidacy.elected.first())
         else {
@@ -155,7 +160,7 @@ impl Group {
             let says = format!("{who} treated {quorum} of {voters} votes as a quorum in T{term}");
             return findings.violate("S7", says, candidacy.source());
         }
-        let is_complete = candidacy.is_complete(&self.lives, elected.at);
+        let is_complete = candidacy.is_complete(&self.processes, elected.at);
         let granted = candidacy.grants().filter(|answer| answer.at.time <= elected.at.time);
         let granted = granted.count() as u64 + 1;
         if (is_complete || elected.with_votes) && granted < quorum {
@@ -166,7 +171,7 @@ impl Group {
     }
 
     /// S7 by the votes, and S1: whoever else wants a quorum needs one of these voters twice.
-    fn has_quorum(
+    fn check_quorum(
         &self,
         number: u64,
         term: &Term,
@@ -183,7 +188,7 @@ impl Group {
         findings.prove("S7");
         let (certain, doubtful): (Vec<_>, Vec<_>) = votes
             .iter()
-            .partition(|(voter, (confirmed, _))| *confirmed && self.has_all_of(voter, number));
+            .partition(|(voter, (confirmed, _))| *confirmed && self.has_all_events(voter, number));
         if certain.len() as u64 >= needed {
             return findings.prove("S1");
         }
@@ -196,10 +201,10 @@ impl Group {
         let term = self.terms.get(&number)?;
         let before = self.terms.range(..=number).rev().flat_map(|(_, term)| &term.candidacies);
         let voters = before.into_iter().find_map(|candidacy| candidacy.voters);
-        let claimed: Vec<Name> = term.leaders(&self.lives).into_keys().cloned().collect();
-        let stood = term.given(self).into_iter().map(|given| given.candidate.clone());
+        let claimed: Vec<Name> = term.leaders(&self.processes).into_keys().cloned().collect();
+        let candidates = term.granted_votes(self).into_iter().map(|given| given.candidate.clone());
         let (mut votes, mut elected) = (Vec::new(), Vec::new());
-        for candidate in stood.chain(claimed.iter().cloned()).collect::<BTreeSet<_>>() {
+        for candidate in candidates.chain(claimed.iter().cloned()).collect::<BTreeSet<_>>() {
             let given = term.votes_for(self, &candidate);
             if voters.is_some_and(|voters| given.len() as u64 >= majority(voters)) {
                 elected.push(candidate.clone());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::findings::Findings;
-use super::life::{Life, When};
+use super::process::{Process, When};
 use super::{Alarm, Report};
 use crate::trace::time::nanos;
 use crate::trace::{Ballot, Fact, LogId, Name, Record, Role, Source, Who};
@@ -18,7 +18,7 @@ const FIRST: LogId = LogId { term: 0, index: 0 };
 /// The evidence of one group.
 #[derive(Debug, Default)]
 pub(super) struct Group {
-    pub(super) lives: Vec<Life>,
+    pub(super) processes: Vec<Process>,
     /// By the start, and whether spans tell it.
     known: BTreeMap<(Arc<Who>, bool), usize>,
     /// The life of the newest record: nearly always the next one is of the same.
@@ -63,7 +63,7 @@ type Round = (u64, Option<(u128, u64)>);
 /// What a candidate did in a term, and the leader that it became.
 #[derive(Debug, Default)]
 pub(super) struct Candidacy {
-    pub(super) life: usize,
+    pub(super) process: usize,
     /// When it began to ask for votes.
     pub(super) began: Option<(When, Source)>,
     pub(super) voters: Option<u64>,
@@ -135,8 +135,8 @@ impl Candidacy {
     }
 
     /// Whether its journal has every event from its request for votes to that moment.
-    pub(super) fn is_complete(&self, lives: &[Life], until: When) -> bool {
-        matches!(self.began, Some((began, _)) if lives[self.life].has_all_between(began, until))
+    pub(super) fn is_complete(&self, processes: &[Process], until: When) -> bool {
+        matches!(self.began, Some((began, _)) if processes[self.process].has_all_between(began, until))
     }
 
     /// Those that granted it their votes, as it says.
@@ -149,23 +149,23 @@ impl Candidacy {
 
 impl Group {
     pub(super) fn add(&mut self, record: &Record) {
-        let life = self.life(record);
-        self.lives[life].add(record, &mut self.findings);
+        let process = self.process_index(record);
+        self.processes[process].add(record, &mut self.findings);
         match &record.fact {
-            Fact::VoteCast { .. } => self.add_cast(record, life),
+            Fact::VoteCast { .. } => self.add_cast(record, process),
             Fact::RoundEnded { ballot: Ballot::Vote, won: Some(true), round, .. } => {
                 let Some(term) = record.term else { return };
-                self.candidacy(term, life).won = Some((*round, record.source.span));
+                self.candidacy(term, process).won = Some((*round, record.source.span));
             }
             Fact::RoundStarted { ballot: Ballot::Vote, .. }
             | Fact::VoteRequested { ballot: Ballot::Vote, .. }
-            | Fact::VoteCounted { ballot: Ballot::Vote, .. } => self.add_candidate(record, life),
+            | Fact::VoteCounted { ballot: Ballot::Vote, .. } => self.add_candidate(record, process),
             Fact::Elected { .. }
             | Fact::Established { .. }
             | Fact::Exclusive { .. }
             | Fact::WorkStarted
             | Fact::GuardRevoked { .. }
-            | Fact::LeadershipEnded { .. } => self.add_leader(record, life),
+            | Fact::LeadershipEnded { .. } => self.add_leader(record, process),
             Fact::LeaderKnown { leader } => {
                 let Some(term) = record.term else { return };
                 let followed = &mut self.terms.entry(term).or_default().followed;
@@ -185,24 +185,26 @@ impl Group {
         }
     }
 
-    fn candidacy(&mut self, term: u64, life: usize) -> &mut Candidacy {
+    fn candidacy(&mut self, term: u64, process: usize) -> &mut Candidacy {
         let candidacies = &mut self.terms.entry(term).or_default().candidacies;
-        let at = candidacies.iter().position(|known| known.life == life).unwrap_or_else(|| {
-            // Most terms have one, and a candidacy is large.
-            candidacies.reserve_exact(1);
-            candidacies.push(Candidacy { life, ..Candidacy::default() });
-            candidacies.len() - 1
-        });
+        let at =
+            candidacies.iter().position(|known| known.process == process).unwrap_or_else(|| {
+                // Most terms have one, and a candidacy is large.
+                candidacies.reserve_exact(1);
+                candidacies.push(Candidacy { process, ..Candidacy::default() });
+                candidacies.len() - 1
+            });
         &mut candidacies[at]
     }
 
-    fn life(&mut self, record: &Record) -> usize {
+    fn process_index(&mut self, record: &Record) -> usize {
         let (who, is_span) = (&record.who, record.source.span.is_some());
-        let is_same = |it: &Life| Arc::ptr_eq(&it.who, who) && it.source.span.is_some() == is_span;
-        if !self.lives.get(self.newest).is_some_and(is_same) {
+        let is_same =
+            |it: &Process| Arc::ptr_eq(&it.who, who) && it.source.span.is_some() == is_span;
+        if !self.processes.get(self.newest).is_some_and(is_same) {
             self.newest = *self.known.entry((Arc::clone(who), is_span)).or_insert_with(|| {
-                self.lives.push(Life::new(record));
-                self.lives.len() - 1
+                self.processes.push(Process::new(record));
+                self.processes.len() - 1
             });
         }
         self.newest
@@ -248,11 +250,11 @@ impl Group {
         }
     }
 
-    fn add_candidate(&mut self, record: &Record, life: usize) {
+    fn add_candidate(&mut self, record: &Record, process: usize) {
         let at = When::of(record);
         match &record.fact {
             Fact::RoundStarted { term, round, quorum, voters, last, .. } => {
-                let candidacy = self.candidacy(*term, life);
+                let candidacy = self.candidacy(*term, process);
                 // The last round counts, in whatever order they are told.
                 let is_newer = |(known, _): &(When, Source)| known.time <= at.time;
                 if candidacy.began.as_ref().is_none_or(is_newer) {
@@ -266,7 +268,7 @@ impl Group {
                 }
             }
             Fact::VoteRequested { voter, term, request, .. } => {
-                let candidacy = self.candidacy(*term, life);
+                let candidacy = self.candidacy(*term, process);
                 candidacy.first_request = candidacy.first_request.into_iter().chain(*request).min();
                 match candidacy.asked.iter_mut().find(|(known, _)| known == voter) {
                     Some((_, known)) if at.time < known.time => *known = at,
@@ -276,7 +278,7 @@ impl Group {
             }
             Fact::VoteCounted { counted: Some(false), .. } => {}
             Fact::VoteCounted { voter, term: Some(term), granted, remaining, request, .. } => {
-                let answers = &mut self.candidacy(*term, life).answers;
+                let answers = &mut self.candidacy(*term, process).answers;
                 let (granted, remaining, request) = (*granted, *remaining, *request);
                 let source = record.source.clone();
                 let answer =
@@ -293,15 +295,15 @@ impl Group {
         }
     }
 
-    fn add_leader(&mut self, record: &Record, life: usize) {
+    fn add_leader(&mut self, record: &Record, process: usize) {
         let term = match &record.fact {
             Fact::LeadershipEnded { term, .. } => Some(*term),
             _ => record.term,
         };
         let Some(term) = term else { return };
         let (at, source) = (When::of(record), record.source.clone());
-        let with_votes = source.span.is_some() && self.lives[life].election == source.span;
-        let candidacy = self.candidacy(term, life);
+        let with_votes = source.span.is_some() && self.processes[process].election == source.span;
+        let candidacy = self.candidacy(term, process);
         match &record.fact {
             Fact::Elected { barrier } => {
                 let known = candidacy.elected.iter().any(|known| known.at.sequence == at.sequence);
@@ -363,18 +365,19 @@ impl Group {
 
     pub(super) fn judge(mut self, cluster: Name, group: Name) -> Report {
         let mut findings = std::mem::take(&mut self.findings);
-        for life in &mut self.lives {
-            self.gaps.entry(life.who.node.clone()).or_default().extend(life.find_gaps());
+        for process in &mut self.processes {
+            self.gaps.entry(process.who.node.clone()).or_default().extend(process.find_gaps());
         }
         self.judge_votes(&mut findings);
         self.judge_elections(&mut findings);
         self.judge_leases(&mut findings);
         self.judge_log(&mut findings);
         self.judge_starts(&mut findings);
-        self.miss_events(&mut findings);
+        self.report_gaps(&mut findings);
         let ends = [self.terms.keys().next(), self.terms.keys().next_back()];
         let [first, last] = ends.map(|term| term.copied().unwrap_or_default());
-        let led = self.terms.values().filter(|term| !term.leaders(&self.lives).is_empty()).count();
+        let led =
+            self.terms.values().filter(|term| !term.leaders(&self.processes).is_empty()).count();
         Report {
             cluster,
             group,
@@ -387,7 +390,7 @@ impl Group {
     }
 
     /// What is missing may have been the very event that breaks a rule.
-    fn miss_events(&self, findings: &mut Findings) {
+    fn report_gaps(&self, findings: &mut Findings) {
         // S1 and S2 know which events they need.
         const RULES: [&str; 11] =
             ["S3", "S4", "S5", "S6", "S7", "S8", "L3", "L4", "E1", "E8", "F1"];
@@ -399,36 +402,36 @@ impl Group {
     }
 
     /// Whether nothing that the node did in that term is missing, as far as a trace can show it.
-    pub(super) fn has_all_of(&self, node: &Name, term: u64) -> bool {
+    pub(super) fn has_all_events(&self, node: &Name, term: u64) -> bool {
         let mut gaps = self.gaps.get(node).into_iter().flatten();
         !gaps.any(|(first, last)| (*first..=*last).contains(&term))
     }
 
     /// D1, and what S4 and S5 say of each start.
     fn judge_starts(&self, findings: &mut Findings) {
-        let mut starts: BTreeMap<(&Name, u128, u64), &Life> = BTreeMap::new();
-        for life in &self.lives {
-            let Who { node, disk, incarnation, start, .. } = &*life.who;
-            if life.first_term().is_some() {
+        let mut starts: BTreeMap<(&Name, u128, u64), &Process> = BTreeMap::new();
+        for process in &self.processes {
+            let Who { node, disk, incarnation, start, .. } = &*process.who;
+            if process.first_term().is_some() {
                 findings.prove("S4");
             }
-            if life.tells_votes() {
+            if process.has_recorded_vote() {
                 findings.prove("S5");
             }
             // Storage that is empty after each start counts none.
             let (Some(disk), Some(start)) = (disk.filter(|disk| *disk != 0), start) else {
                 continue;
             };
-            match starts.insert((node, disk, *incarnation), life) {
+            match starts.insert((node, disk, *incarnation), process) {
                 None => findings.prove("D1"),
                 // One process, in its journal and in its spans. `jq` rounds the number in a journal.
                 Some(same) if same.who.start.map(|it| it as f64) == Some(*start as f64) => {}
                 Some(twin) => {
                     let says = format!(
                         "two processes ran as {}: the disk was copied, or an older image of it was restored",
-                        life.who
+                        process.who
                     );
-                    findings.violate("D1", says, [&twin.source, &life.source]);
+                    findings.violate("D1", says, [&twin.source, &process.source]);
                 }
             }
         }

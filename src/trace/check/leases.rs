@@ -7,10 +7,10 @@ use super::findings::Findings;
 use super::group::{Answer, Candidacy, Exclusive, Group};
 
 /// What times lose on their way through a backend.
-const ROUNDED: Duration = Duration::from_micros(10);
+const ROUNDING_ERROR: Duration = Duration::from_micros(10);
 
 /// An exclusive leadership.
-struct Sole<'g> {
+struct ExclusiveLeader<'g> {
     term: u64,
     candidacy: &'g Candidacy,
     exclusive: &'g Exclusive,
@@ -18,10 +18,10 @@ struct Sole<'g> {
 
 impl Group {
     pub(super) fn judge_leases(&self, findings: &mut Findings) {
-        let mut before: Vec<Sole<'_>> = Vec::new();
+        let mut before: Vec<ExclusiveLeader<'_>> = Vec::new();
         for (number, term) in &self.terms {
             for candidacy in &term.candidacies {
-                let who = &self.lives[candidacy.life].who;
+                let who = &self.processes[candidacy.process].who;
                 if candidacy.elected.len() > 1 {
                     let says = format!(
                         "{who} was elected twice in T{number}: two leaderships have one token"
@@ -30,22 +30,22 @@ impl Group {
                     findings.violate("F1", says, sources);
                 }
                 let Some(exclusive) = &candidacy.exclusive else { continue };
-                let sole = Sole { term: *number, candidacy, exclusive };
-                self.after_all_promises(&sole, findings);
+                let leader = ExclusiveLeader { term: *number, candidacy, exclusive };
+                self.check_lease_grants(&leader, findings);
                 // One that is still exclusive two leaderships later is found as well.
                 for former in before.iter().rev().take(3) {
-                    self.after_the_former(former, &sole, findings);
+                    self.check_overlap(former, &leader, findings);
                 }
-                before.push(sole);
+                before.push(leader);
             }
         }
     }
 
     /// E1 by what the voters were still bound to: a quorum of them must be free. It has a voter in
     /// common with every quorum on which a former leader counts. That is why tokens rise with it, too.
-    fn after_all_promises(&self, sole: &Sole<'_>, findings: &mut Findings) {
-        let Sole { term, candidacy, exclusive } = sole;
-        let who = &self.lives[candidacy.life].who;
+    fn check_lease_grants(&self, leader: &ExclusiveLeader<'_>, findings: &mut Findings) {
+        let ExclusiveLeader { term, candidacy, exclusive } = leader;
+        let who = &self.processes[candidacy.process].who;
         let lack = |findings: &mut Findings, what: String| {
             findings.lack("E1", what.clone(), *term);
             findings.lack("F1", what, *term);
@@ -53,7 +53,7 @@ impl Group {
         let (Some(elected), Some(quorum)) = (candidacy.elected.first(), candidacy.quorum) else {
             return lack(findings, format!("the election of {}", who.node));
         };
-        if exclusive.after.saturating_add(ROUNDED) < elected.barrier {
+        if exclusive.after.saturating_add(ROUNDING_ERROR) < elected.barrier {
             let says = format!(
                 "{who} was exclusive in T{term} after {:?}, but knew of lease grants to others for {:?}",
                 exclusive.after, elected.barrier
@@ -71,9 +71,9 @@ impl Group {
         free.sort_unstable();
         let others = usize::try_from(quorum).unwrap_or(usize::MAX).saturating_sub(1);
         let last = others.checked_sub(1).map_or(Some(Duration::ZERO), |at| free.get(at).copied());
-        let is_complete = candidacy.is_complete(&self.lives, elected.at);
+        let is_complete = candidacy.is_complete(&self.processes, elected.at);
         match last {
-            Some(last) if last <= exclusive.after.saturating_add(ROUNDED) => {
+            Some(last) if last <= exclusive.after.saturating_add(ROUNDING_ERROR) => {
                 findings.prove("E1");
                 findings.prove("F1");
             }
@@ -89,14 +89,23 @@ impl Group {
     }
 
     /// E1 and F1 by what both leaders say, on corrected clocks.
-    fn after_the_former(&self, former: &Sole<'_>, later: &Sole<'_>, findings: &mut Findings) {
-        let [one, other] = [former, later].map(|sole| &self.lives[sole.candidacy.life].who);
+    fn check_overlap(
+        &self,
+        former: &ExclusiveLeader<'_>,
+        later: &ExclusiveLeader<'_>,
+        findings: &mut Findings,
+    ) {
+        let [one, other] =
+            [former, later].map(|leader| &self.processes[leader.candidacy.process].who);
         if former.term == later.term || one.node == other.node {
             return;
         }
         let clocks = Clocks::of(self, [former.term, later.term]);
-        let moment =
-            |sole: &Sole<'_>, at| Moment { term: sole.term, life: sole.candidacy.life, at };
+        let moment = |leader: &ExclusiveLeader<'_>, at| Moment {
+            term: leader.term,
+            process: leader.candidacy.process,
+            at,
+        };
         let began = moment(later, later.exclusive.at);
         if clocks.is_later(moment(former, former.exclusive.at), began) {
             let says = format!(

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::findings::Findings;
 use super::group::Group;
-use super::life::Life;
+use super::process::Process;
 use crate::trace::{LogId, Source, Who};
 
 impl Group {
@@ -12,7 +12,7 @@ impl Group {
         let mut committed: Option<(LogId, &Source)> = None;
         for (number, term) in &self.terms {
             for candidacy in term.candidacies.iter().filter(|c| !c.elected.is_empty()) {
-                let who = &self.lives[candidacy.life].who;
+                let who = &self.processes[candidacy.process].who;
                 match (candidacy.elected_with(), committed) {
                     (_, None) => {}
                     (Some(last), Some((entry, _))) if last >= entry => findings.prove("L3"),
@@ -31,10 +31,10 @@ impl Group {
             for candidacy in &term.candidacies {
                 let works = candidacy.exclusive.as_ref().map(|exclusive| &exclusive.source);
                 let Some(source) = candidacy.established.as_ref().or(works) else { continue };
-                let who = &self.lives[candidacy.life].who;
+                let who = &self.processes[candidacy.process].who;
                 if term.committed.is_some() {
                     findings.prove("E8");
-                } else if self.lives[candidacy.life].is_whole_journal_in(*number) {
+                } else if self.processes[candidacy.process].is_whole_journal_in(*number) {
                     let says = format!(
                         "{who} was established in T{number}, but had committed no entry of that term"
                     );
@@ -53,13 +53,14 @@ impl Group {
     pub(super) fn judge_restarts(&self, findings: &mut Findings) {
         let mut voted: BTreeMap<usize, Vote<'_>> = BTreeMap::new();
         for (number, term) in &self.terms {
-            for given in term.given(self).iter().filter(|given| given.firm) {
-                voted.insert(given.voter, (*number, &self.lives[given.voter].who, given.source));
+            for given in term.granted_votes(self).iter().filter(|given| given.is_counted) {
+                voted
+                    .insert(given.voter, (*number, &self.processes[given.voter].who, given.source));
             }
         }
         // In the order of their starts, on each disk. Journal and spans may tell the same start.
         let mut disks: BTreeMap<_, BTreeMap<u64, Vec<usize>>> = BTreeMap::new();
-        for (at, Life { who, .. }) in self.lives.iter().enumerate() {
+        for (at, Process { who, .. }) in self.processes.iter().enumerate() {
             if let Some(disk) = who.disk.filter(|disk| *disk != 0) {
                 let starts = disks.entry((&who.node, disk)).or_default();
                 starts.entry(who.incarnation).or_default().push(at);
@@ -67,11 +68,13 @@ impl Group {
         }
         for starts in disks.values() {
             let mut newest = None;
-            for lives in starts.values() {
+            for processes in starts.values() {
                 if let Some(vote) = newest {
-                    lives.iter().for_each(|at| remembers(&self.lives[*at], vote, findings));
+                    processes
+                        .iter()
+                        .for_each(|at| check_recovered_vote(&self.processes[*at], vote, findings));
                 }
-                let votes = lives.iter().filter_map(|at| voted.get(at));
+                let votes = processes.iter().filter_map(|at| voted.get(at));
                 newest = newest.into_iter().chain(votes).max_by_key(|(term, ..)| *term);
             }
         }
@@ -81,17 +84,21 @@ impl Group {
 /// A vote that counted: its term, who gave it, and where that was read.
 type Vote<'g> = (u64, &'g Who, Option<&'g Source>);
 
-fn remembers(life: &Life, &(term, former, source): &Vote<'_>, findings: &mut Findings) {
+fn check_recovered_vote(
+    process: &Process,
+    &(term, former, source): &Vote<'_>,
+    findings: &mut Findings,
+) {
     const LOST: &str = "the vote was not on its disk";
-    let (who, Some(first)) = (&life.who, life.first_term()) else { return };
+    let (who, Some(first)) = (&process.who, process.first_term()) else { return };
     if first < term {
         let says =
             format!("{who} started in T{first}, and had voted in T{term} as {former}: {LOST}");
         findings.violate("S4", says, source);
-    } else if first == term && life.starts_unvoted() {
+    } else if first == term && process.starts_unvoted() {
         let says = format!(
             "{who} started in T{term} without a vote, and had voted there as {former}: {LOST}"
         );
-        findings.violate("S3", says, source.into_iter().chain([&life.source]));
+        findings.violate("S3", says, source.into_iter().chain([&process.source]));
     }
 }

@@ -154,7 +154,7 @@ impl Outcome {
                 let Judgement { rule, says, verdict, .. } = judgement;
                 let says = escaped(says, XML);
                 write!(out, "    <testcase classname=\"{name}\" name=\"{rule} {says}\"")?;
-                let told = escaped(&judgement.details().join("\n"), XML);
+                let message = escaped(&judgement.details().join("\n"), XML);
                 let kind = match verdict {
                     Verdict::Holds => {
                         writeln!(out, "/>")?;
@@ -165,7 +165,7 @@ impl Outcome {
                     _ => "skipped",
                 };
                 let code = verdict.code();
-                writeln!(out, "><{kind} message=\"{code}\">{told}</{kind}></testcase>")?;
+                writeln!(out, "><{kind} message=\"{code}\">{message}</{kind}></testcase>")?;
             }
             writeln!(out, "  </testsuite>")?;
         }
@@ -175,8 +175,8 @@ impl Outcome {
     fn write_github(&self, strict: bool, out: &mut dyn Write) -> io::Result<()> {
         for flaw in &self.flaws {
             let (file, line) = (escaped(&flaw.file, GITHUB), flaw.line.max(1));
-            let told = escaped(&flaw.reason, GITHUB);
-            writeln!(out, "::warning file={file},line={line},title=unreadable::{told}")?;
+            let message = escaped(&flaw.reason, GITHUB);
+            writeln!(out, "::warning file={file},line={line},title=unreadable::{message}")?;
         }
         for report in &self.reports {
             for judgement in &report.judgements {
@@ -186,15 +186,15 @@ impl Outcome {
                     Verdict::Violated { proofs, .. } => {
                         for Proof { says, sources } in proofs {
                             let place = sources.last().map(place).unwrap_or_default();
-                            let told = escaped(says, GITHUB);
-                            writeln!(out, "::error {place}title={title}::{told}")?;
+                            let message = escaped(says, GITHUB);
+                            writeln!(out, "::error {place}title={title}::{message}")?;
                         }
                     }
                     Verdict::Holds => {}
                     Verdict::Untold if !strict => {}
                     _ => {
-                        let told = escaped(&judgement.details().join("\n"), GITHUB);
-                        writeln!(out, "::warning title={title}::{told}")?;
+                        let message = escaped(&judgement.details().join("\n"), GITHUB);
+                        writeln!(out, "::warning title={title}::{message}")?;
                     }
                 }
             }
@@ -252,7 +252,7 @@ impl Judgement {
                 lines.extend((*more > 0).then(|| format!("and {more} more")));
                 lines
             }
-            Verdict::Unprovable { missing } => missing.iter().map(lacking).collect(),
+            Verdict::Unprovable { missing } => missing.iter().map(describe_missing).collect(),
             Verdict::Untold => vec!["this trace has no evidence for this rule".to_owned()],
         }
     }
@@ -340,7 +340,7 @@ fn rule(judgement: &Judgement) -> Value {
     object
 }
 
-fn lacking(Missing { what, terms }: &Missing) -> String {
+fn describe_missing(Missing { what, terms }: &Missing) -> String {
     let named: Vec<String> = terms.iter().take(TERMS_MAX).map(|term| format!("T{term}")).collect();
     let more = terms.len().saturating_sub(TERMS_MAX);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };

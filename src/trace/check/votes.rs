@@ -5,42 +5,43 @@ use std::iter::repeat;
 
 use super::findings::Findings;
 use super::group::{Answer, Candidacy, Cast, Elected, Group, Term};
-use super::life::{Life, When};
+use super::process::{Process, When};
 use crate::trace::{Name, Source};
 
 /// A vote that a node has given, by its own word: to another candidate, or to itself.
-pub(super) struct Given<'t> {
+pub(super) struct GrantedVote<'t> {
     pub(super) voter: usize,
     pub(super) candidate: &'t Name,
     /// Whether it counted. A candidate asks while its own vote is being written, and may forget both.
-    pub(super) firm: bool,
+    pub(super) is_counted: bool,
     pub(super) source: Option<&'t Source>,
 }
 
 impl Term {
     /// All votes of the term, as those say who gave them. Who asks for votes has voted for itself
     /// (paper §5.2).
-    pub(super) fn given<'t>(&'t self, group: &'t Group) -> Vec<Given<'t>> {
-        let cast = self.casts.iter().filter(|cast| cast.granted).map(|cast| Given {
+    pub(super) fn granted_votes<'t>(&'t self, group: &'t Group) -> Vec<GrantedVote<'t>> {
+        let cast = self.casts.iter().filter(|cast| cast.granted).map(|cast| GrantedVote {
             voter: cast.voter,
             candidate: &cast.candidate,
-            firm: true,
+            is_counted: true,
             source: Some(&cast.source),
         });
-        let own =
-            self.candidacies.iter().filter(|candidacy| candidacy.stood()).map(|candidacy| Given {
-                voter: candidacy.life,
-                candidate: &group.lives[candidacy.life].who.node,
-                firm: !candidacy.elected.is_empty(),
+        let own = self.candidacies.iter().filter(|candidacy| candidacy.has_campaigned()).map(
+            |candidacy| GrantedVote {
+                voter: candidacy.process,
+                candidate: &group.processes[candidacy.process].who.node,
+                is_counted: !candidacy.elected.is_empty(),
                 source: candidacy.source(),
-            });
+            },
+        );
         cast.chain(own).collect()
     }
 }
 
 impl Candidacy {
     /// Whether it asked for votes, or says that it was elected.
-    fn stood(&self) -> bool {
+    fn has_campaigned(&self) -> bool {
         self.began.is_some() || !self.asked.is_empty() || !self.elected.is_empty()
     }
 
@@ -53,44 +54,50 @@ impl Candidacy {
 impl Group {
     pub(super) fn judge_votes(&self, findings: &mut Findings) {
         for (number, term) in &self.terms {
-            self.single_votes(*number, term, findings);
+            self.check_single_vote(*number, term, findings);
             for cast in term.casts.iter().filter(|cast| cast.granted) {
-                durable_vote(&self.lives[cast.voter], *number, cast.at, &cast.source, findings);
-                self.log_of_candidate(*number, term, cast, findings);
+                check_durable_vote(
+                    &self.processes[cast.voter],
+                    *number,
+                    cast.at,
+                    &cast.source,
+                    findings,
+                );
+                self.check_candidate_log(*number, term, cast, findings);
             }
-            for Candidacy { life, elected, .. } in &term.candidacies {
+            for Candidacy { process, elected, .. } in &term.candidacies {
                 for Elected { at, source, .. } in elected {
-                    durable_vote(&self.lives[*life], *number, *at, source, findings);
+                    check_durable_vote(&self.processes[*process], *number, *at, source, findings);
                 }
             }
         }
     }
 
     /// S2.
-    fn single_votes(&self, number: u64, term: &Term, findings: &mut Findings) {
-        let mut by_node: BTreeMap<&Name, Vec<Given<'_>>> = BTreeMap::new();
-        for given in term.given(self) {
-            by_node.entry(&self.lives[given.voter].who.node).or_default().push(given);
+    fn check_single_vote(&self, number: u64, term: &Term, findings: &mut Findings) {
+        let mut by_node: BTreeMap<&Name, Vec<GrantedVote<'_>>> = BTreeMap::new();
+        for given in term.granted_votes(self) {
+            by_node.entry(&self.processes[given.voter].who.node).or_default().push(given);
         }
         // Whoever does not tell its vote may have given others.
         for candidacy in &term.candidacies {
-            let candidate = &self.lives[candidacy.life].who.node;
+            let candidate = &self.processes[candidacy.process].who.node;
             for Answer { voter, .. } in candidacy.grants() {
                 let votes = by_node.get(voter).into_iter().flatten();
-                if !votes.map(|vote| vote.candidate).any(|told| told == candidate) {
+                if !votes.map(|vote| vote.candidate).any(|voted_for| voted_for == candidate) {
                     findings.lack_events("S2", voter, number);
                 }
             }
         }
         for (node, votes) in &by_node {
-            let both_count = |one: &Given<'_>, other: &Given<'_>| {
-                one.voter == other.voter || (one.firm && other.firm)
+            let both_count = |one: &GrantedVote<'_>, other: &GrantedVote<'_>| {
+                one.voter == other.voter || (one.is_counted && other.is_counted)
             };
             let pairs = (0..votes.len()).flat_map(|at| votes[..at].iter().zip(repeat(&votes[at])));
             let mut rivals = pairs
                 .filter(|(one, other)| one.candidate != other.candidate && both_count(one, other));
-            let on_one_disk = |one: &Given<'_>, other: &Given<'_>| {
-                self.lives[one.voter].shares_disk_with(&self.lives[other.voter])
+            let on_one_disk = |one: &GrantedVote<'_>, other: &GrantedVote<'_>| {
+                self.processes[one.voter].shares_disk_with(&self.processes[other.voter])
             };
             let twice = rivals.clone().find(|(one, other)| on_one_disk(one, other) == Some(true));
             if let Some((one, other)) = twice {
@@ -103,7 +110,7 @@ impl Group {
                 let what =
                     format!("the disks from which {node} voted, which these spans do not name");
                 findings.lack("S2", what, number);
-            } else if self.has_all_of(node, number) {
+            } else if self.has_all_events(node, number) {
                 findings.prove("S2");
             } else {
                 findings.lack_events("S2", node, number);
@@ -113,9 +120,9 @@ impl Group {
 
     /// S6. The log on the disk may have grown since the vote: by entries of the term's leader, or by
     /// what was learned.
-    fn log_of_candidate(&self, number: u64, term: &Term, cast: &Cast, findings: &mut Findings) {
-        let voter = &self.lives[cast.voter];
-        let of_candidate = || term.candidacies_of(&cast.candidate, &self.lives).next()?.last();
+    fn check_candidate_log(&self, number: u64, term: &Term, cast: &Cast, findings: &mut Findings) {
+        let voter = &self.processes[cast.voter];
+        let of_candidate = || term.candidacies_of(&cast.candidate, &self.processes).next()?.last();
         let (Some(candidate), Some(last)) = (cast.candidate_last.or_else(of_candidate), cast.last)
         else {
             let what = format!("the last log entries of {} and {}", cast.candidate, voter.who.node);
@@ -135,9 +142,15 @@ impl Group {
 }
 
 /// S3.
-fn durable_vote(life: &Life, term: u64, at: When, source: &Source, findings: &mut Findings) {
-    let who = &life.who;
-    match life.has_durable_vote(term, at) {
+fn check_durable_vote(
+    process: &Process,
+    term: u64,
+    at: When,
+    source: &Source,
+    findings: &mut Findings,
+) {
+    let who = &process.who;
+    match process.has_durable_vote(term, at) {
         Some(true) => findings.prove("S3"),
         Some(false) => {
             let says = format!("the vote of {who} in T{term} counted before it was on its disk");

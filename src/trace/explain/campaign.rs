@@ -76,8 +76,8 @@ pub(crate) enum Answer {
 pub(crate) fn campaigns(events: &[Event]) -> Vec<Campaign> {
     let mut all = Campaigns::default();
     // Requests come first: clocks are not so exact that each answer follows its request.
-    events.iter().for_each(|event| _ = all.asked(event));
-    events.iter().for_each(|event| _ = all.answered(event));
+    events.iter().for_each(|event| _ = all.add_request(event));
+    events.iter().for_each(|event| _ = all.add_response(event));
     all.campaigns.sort_by_key(|campaign| campaign.at);
     all.campaigns
 }
@@ -96,10 +96,10 @@ impl Campaign {
     }
 
     /// `b stood for T2: c granted, a unreachable (connection refused)`
-    pub(crate) fn told(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let candidate = &self.candidate;
         let Some(round) = self.rounds.last() else { return format!("{candidate} campaigned") };
-        let stood = match round.ballot {
+        let request_text = match round.ballot {
             Ballot::Vote => format!("{candidate} requested votes for T{}", round.term),
             Ballot::PreVote => format!("{candidate} requested pre-votes for T{}", round.term),
         };
@@ -120,7 +120,11 @@ impl Campaign {
         }
         let answers: Vec<String> =
             groups.iter().map(|(answer, voters)| format!("{} {answer}", list(voters))).collect();
-        if answers.is_empty() { stood } else { format!("{stood}: {}", answers.join(", ")) }
+        if answers.is_empty() {
+            request_text
+        } else {
+            format!("{request_text}: {}", answers.join(", "))
+        }
     }
 
     /// Whether a round belongs to it. Of a candidate without records, only the voters' answers show
@@ -212,7 +216,7 @@ impl<'h> Campaigns<'h> {
         Some(&mut self.campaigns[*own].rounds[*round])
     }
 
-    fn asked(&mut self, event: &'h Event) -> Option<()> {
+    fn add_request(&mut self, event: &'h Event) -> Option<()> {
         let (me, at) = (event.node(), event.at);
         match &event.record.fact {
             Fact::ElectionStarted { trigger, attempt, .. } => {
@@ -243,7 +247,7 @@ impl<'h> Campaigns<'h> {
         Some(())
     }
 
-    fn answered(&mut self, event: &'h Event) -> Option<()> {
+    fn add_response(&mut self, event: &'h Event) -> Option<()> {
         let (me, at) = (event.node(), event.at);
         self.terms.extend(event.record.term.map(|term| (me, term)));
         match &event.record.fact {

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::cause::{Cause, Finding, HANDOVER_CAUSES, list};
+use super::context::IncidentContext;
 use super::incident::IncidentKind;
+use super::members::REFUSED;
 use super::moment::{Moment, spoken};
-use super::roster::REFUSED;
-use super::scene::Scene;
 use super::{Event, Fact, Name};
 
 /// Everything that was found in one incident.
@@ -19,7 +19,7 @@ pub(super) struct Findings {
     pub(super) others: Vec<Finding>,
 }
 
-impl Scene<'_> {
+impl IncidentContext<'_> {
     pub(super) fn diagnose(&self) -> Findings {
         let mut found = self.faults();
         let no_quorum = self.no_quorum(&found);
@@ -31,7 +31,7 @@ impl Scene<'_> {
             subject.and_then(|node| take(&mut found, |finding| finding.members.contains(node)));
         // A leader that had no fault of its own lost its followers.
         let first = own
-            .or_else(|| self.ordered())
+            .or_else(|| self.requested_election())
             .or_else(|| subject.and_then(|_| take(&mut found, |_| true)));
         let first = first.or_else(|| self.cold_start());
         let (cause, trigger) = match (self.obstacle(&mut found, first.as_ref(), no_quorum), first) {
@@ -51,7 +51,7 @@ impl Scene<'_> {
         let mut found: Vec<Finding> = self.misconfiguration().into_iter().collect();
         let misconfigured =
             found.first().map(|finding| finding.members.clone()).unwrap_or_default();
-        for finding in self.voters().iter().flat_map(|node| self.fate(node)) {
+        for finding in self.voters().iter().flat_map(|node| self.member_faults(node)) {
             match found.iter_mut().find(|known| known.cause() == finding.cause()) {
                 _ if finding.cause() == Cause::Unknown
                     && misconfigured.contains(&finding.members[0]) => {}
@@ -81,7 +81,7 @@ impl Scene<'_> {
         found
     }
 
-    fn ordered(&self) -> Option<Finding> {
+    fn requested_election(&self) -> Option<Finding> {
         let candidate = self.events.iter().find_map(|event| match &event.record.fact {
             Fact::ElectionStarted { trigger, .. }
                 if *trigger == "transfer" || *trigger == "manual" =>
@@ -92,7 +92,7 @@ impl Scene<'_> {
         })?;
         let (before, text) = (self.before?, format!("{candidate} campaigned on request"));
         // Failed work is handed over in the same way. Releases without signs of life resigned instead.
-        if before.end.is_none() && self.roster.interval().is_some() && self.has_resigned() {
+        if before.end.is_none() && self.members.interval().is_some() && self.has_resigned() {
             let leader = &before.leader;
             let text =
                 format!("{leader} handed leadership to {candidate}, and its records are missing");
@@ -106,16 +106,18 @@ impl Scene<'_> {
 
     fn cold_start(&self) -> Option<Finding> {
         let has_started = |node: &&Name| {
-            let first = self.roster.lives(node).first();
-            first.is_some_and(|life| life.has_start && life.first <= self.until)
+            let first = self.members.processes(node).first();
+            first.is_some_and(|process| process.has_start && process.first <= self.until)
         };
         let started: Vec<&Name> = self.voters().iter().filter(has_started).collect();
         // A member that ran before the evidence begins has seen an earlier leader go.
-        let ran_before =
-            self.history.lives().any(|life| !life.has_start && life.first <= self.until);
+        let ran_before = self
+            .history
+            .processes()
+            .any(|process| !process.has_start && process.first <= self.until);
         let is_first = self.incident.is_start(self.history)
             && self.after.is_some_and(|era| {
-                era.term == 1 || !ran_before && self.roster.blocks_quorum(started.len(), self.from)
+                era.term == 1 || !ran_before && self.members.blocks_quorum(started.len(), self.from)
             });
         let text = format!("{} started, and there was no leader yet", list(&started));
         (is_first && !started.is_empty()).then(|| self.finding(Cause::ColdStart, &[], text))
@@ -157,7 +159,7 @@ impl Scene<'_> {
         let outage = self.history.outage(self.incident)?;
         let is_first_start = self.before.is_none() && outage.has_beginning;
         // It was down when the evidence begins.
-        let starts_later = |node: &Name| match self.roster.life(node, self.from) {
+        let starts_later = |node: &Name| match self.members.process_at(node, self.from) {
             (None, Some(next)) => next.has_start && next.incarnation > 1 && !is_first_start,
             _ => false,
         };
@@ -167,7 +169,7 @@ impl Scene<'_> {
                 found.iter().any(|f| ends.contains(&f.cause()) && f.members.contains(node));
             // A member that left no record refuses connections also if its address is wrong.
             has_finding
-                || is_first_start && self.roster.life(node, self.from).0.is_none()
+                || is_first_start && self.members.process_at(node, self.from).0.is_none()
                 || starts_later(node)
         };
         // The moments at which somebody found a voter gone.
@@ -176,11 +178,11 @@ impl Scene<'_> {
         let is_bootstrap = is_first_start && !outage.is_over;
         let gone: Vec<&Name> = refusals.find_map(|miss| {
             let is_down = |node: &&Name| {
-                let life = self.roster.life(node, miss.at).0;
-                life.is_none_or(|life| life.last <= miss.at)
+                let process = self.members.process_at(node, miss.at).0;
+                process.is_none_or(|process| process.last <= miss.at)
                     && has_ended(node)
                     && *node != miss.by
-                    && (self.is_refusing(node) || life.is_some() || starts_later(node))
+                    && (self.is_refusing(node) || process.is_some() || starts_later(node))
             };
             let gone: Vec<&Name> = self.voters().iter().filter(is_down).collect();
             let is_survivor = self.incident.until.is_none() || !has_ended(miss.by);
@@ -188,7 +190,7 @@ impl Scene<'_> {
                 is_bootstrap && self.alarms().any(|(_, alarm, _)| alarm == "waits_for_members");
             (is_survivor
                 && !gone.is_empty()
-                && (waits || self.roster.blocks_quorum(gone.len(), self.from)))
+                && (waits || self.members.blocks_quorum(gone.len(), self.from)))
             .then_some(gone)
         })?;
         let voters = self.voters().len();
@@ -234,7 +236,7 @@ impl Scene<'_> {
         let slow = self
             .slow_writes()
             .into_iter()
-            .filter(|(node, _)| self.roster.stalls(node, self.from, self.until).is_empty());
+            .filter(|(node, _)| self.members.stalls(node, self.from, self.until).is_empty());
         if let Some((node, took)) = slow.max_by_key(|(_, took)| *took)
             && first.is_none_or(|first| first.cause() != Cause::SlowDisk)
             && (failed == 0 && took * 2 >= whole

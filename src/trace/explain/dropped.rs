@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use super::Name;
 use super::history::History;
 use super::incident::{Incident, IncidentKind};
+use super::members::CLOCK_ERROR;
 use super::moment::{Moment, iso, spoken};
-use super::roster::CLOCK_ERROR;
 use super::work::{Gap, Work};
 
 #[derive(Debug, Clone)]

@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::event::Event;
+use super::members::{Members, Process};
 use super::moment::{Moment, iso, spoken};
-use super::roster::{Life, Roster};
 use super::runs::{End, Run, Runs};
 use super::{Ballot, Fact, Name, Role, SignOfLife, plain};
 use crate::trace::printable;
@@ -130,7 +130,7 @@ impl Era {
     }
 
     /// Whether the leader gave up in order, and for no fault of its own.
-    pub(super) fn is_given_up(&self) -> bool {
+    pub(super) fn ended_voluntarily(&self) -> bool {
         const FAULTS: [&str; 2] = ["storage_stalled", "lease_lapsed"];
         let revoked = self.revoked.as_ref().map(|(_, cause)| &**cause);
         let end = self.end.as_deref();
@@ -141,11 +141,11 @@ impl Era {
     }
 
     /// `own`: the leader's newest record. `stopped`: when its process or its lease had surely ended.
-    fn finish_work(&mut self, life: Option<&Life>, own: Moment, stopped: Moment) {
+    fn finish_work(&mut self, process: Option<&Process>, own: Moment, stopped: Moment) {
         // A batch of spans is lost with its process, and may have held the start of the work.
-        let is_complete = life.is_some_and(|life| {
-            !life.is_overdue(self.led_until)
-                && (life.is_journal
+        let is_complete = process.is_some_and(|process| {
+            !process.is_overdue(self.led_until)
+                && (process.is_journal
                     || self.runs.is_open()
                     || self.end.is_some()
                     || self.until.is_none())
@@ -157,8 +157,8 @@ impl Era {
         );
         let is_unasked = self.handover.is_none()
             && self.revoked.as_ref().is_some_and(|(_, cause)| *cause == "work_ended")
-            && life.is_some_and(|life| {
-                !life.is_stopped || life.last.since(self.led_until).as_secs() > 1
+            && process.is_some_and(|process| {
+                !process.is_stopped || process.last.since(self.led_until).as_secs() > 1
             });
         if let Some(run) =
             self.runs.all.last_mut().filter(|run| is_unasked && run.end == End::Stopped)
@@ -224,7 +224,7 @@ impl Fact {
 }
 
 /// An era while its evidence is collected.
-struct Draft<'h> {
+struct EraBuilder<'h> {
     era: Era,
     /// The newest record of the leader itself.
     own: Moment,
@@ -234,9 +234,9 @@ struct Draft<'h> {
     lost: BTreeMap<&'h Name, (Moment, bool)>,
 }
 
-struct Drafts<'h> {
-    roster: &'h Roster,
-    by_term: BTreeMap<u64, Draft<'h>>,
+struct EraBuilders<'h> {
+    members: &'h Members,
+    by_term: BTreeMap<u64, EraBuilder<'h>>,
     /// The term in which each member leads or follows now, and the start of that process.
     present: BTreeMap<&'h Name, (u64, Moment)>,
     /// The newest term that each member led. Spans record some events without their term.
@@ -245,16 +245,16 @@ struct Drafts<'h> {
     voted: BTreeSet<u64>,
 }
 
-pub(super) fn reconstruct(events: &[Event], roster: &Roster) -> Vec<Era> {
+pub(super) fn reconstruct(events: &[Event], members: &Members) -> Vec<Era> {
     let (by_term, present, led, voted) = Default::default();
-    let mut drafts = Drafts { roster, by_term, present, led, voted };
-    events.iter().for_each(|event| drafts.take(event));
+    let mut builders = EraBuilders { members, by_term, present, led, voted };
+    events.iter().for_each(|event| builders.apply(event));
     let end = events.last().map(|event| event.at).unwrap_or_default();
     let mut eras: Vec<Era> = Vec::new();
     let mut successor = None;
-    for draft in drafts.by_term.into_values().rev() {
-        let mut era = draft.finish(!eras.is_empty(), successor, end, roster);
-        era.has_beginning |= drafts.voted.contains(&era.term);
+    for builder in builders.by_term.into_values().rev() {
+        let mut era = builder.finish(!eras.is_empty(), successor, end, members);
+        era.has_beginning |= builders.voted.contains(&era.term);
         let next = eras.last().and_then(|next| next.exclusive);
         era.may_work_until = era.may_work_until.min(next.unwrap_or(end));
         successor = era.is_established().then_some(era.since).or(successor);
@@ -264,14 +264,20 @@ pub(super) fn reconstruct(events: &[Event], roster: &Roster) -> Vec<Era> {
     eras
 }
 
-impl<'h> Drafts<'h> {
-    fn take(&mut self, event: &'h Event) {
+impl<'h> EraBuilders<'h> {
+    fn apply(&mut self, event: &'h Event) {
         let (me, at, fact) = (event.node(), event.at, &event.record.fact);
-        let life = self.roster.life(me, at).0.map_or(at, |life| life.first);
+        let process = self.members.process_at(me, at).0.map_or(at, |process| process.first);
         let leader = match fact {
             Fact::LeaderLost { leader, term, contact_age, cause } if leader != me => {
                 self.present.remove(me);
-                return self.take_loss(event, leader, *term, at.before(*contact_age), cause);
+                return self.apply_leader_loss(
+                    event,
+                    leader,
+                    *term,
+                    at.before(*contact_age),
+                    cause,
+                );
             }
             // Sampled spans may lack the record of the loss itself.
             Fact::ElectionStarted {
@@ -279,14 +285,14 @@ impl<'h> Drafts<'h> {
                 contact_age: Some(age),
                 trigger,
                 ..
-            } if leader != me && self.present.remove(me) == Some((*term, life)) => {
-                return self.take_loss(event, leader, *term, at.before(*age), trigger);
+            } if leader != me && self.present.remove(me) == Some((*term, process)) => {
+                return self.apply_leader_loss(event, leader, *term, at.before(*age), trigger);
             }
             // It has given up on its leader, at some time since its last sign of life.
             Fact::VoteCast { granted: true, .. } => {
-                let present = self.present.remove(me).filter(|(_, since)| *since == life);
-                if let Some(draft) = present.and_then(|(term, _)| self.by_term.get_mut(&term)) {
-                    draft.heard.remove(me);
+                let present = self.present.remove(me).filter(|(_, since)| *since == process);
+                if let Some(builder) = present.and_then(|(term, _)| self.by_term.get_mut(&term)) {
+                    builder.heard.remove(me);
                 }
                 None
             }
@@ -309,23 +315,23 @@ impl<'h> Drafts<'h> {
         };
         if let (Some(leader), Some(term)) = (leader, fact.work_term().or(event.record.term)) {
             // What a process reports as it wakes from a stall held when the stall began.
-            let stalls = self.roster.stalls(me, at.before(self.roster.timeout(at)), at).iter();
+            let stalls = self.members.stalls(me, at.before(self.members.timeout(at)), at).iter();
             let stall = stalls
                 .filter(|_| !matches!(fact, Fact::Elected { .. } | Fact::LeaderKnown { .. }))
                 .find(|stall| stall.is_exact);
-            self.draft(term, leader, stall.map_or(at, |stall| stall.from)).lost.remove(me);
-            self.present.insert(me, (term, life));
+            self.builder(term, leader, stall.map_or(at, |stall| stall.from)).lost.remove(me);
+            self.present.insert(me, (term, process));
             self.led.extend((leader == me).then_some((me, term)));
         }
         let is_fresh = self.is_fresh(me, at)
             || self.led.get(me).is_some_and(|term| self.is_elected_since_stall(*term, at));
-        let present = self.present.get(me).filter(|(_, since)| *since == life);
-        if let Some(draft) = present.and_then(|(term, _)| self.by_term.get_mut(term))
+        let present = self.present.get(me).filter(|(_, since)| *since == process);
+        if let Some(builder) = present.and_then(|(term, _)| self.by_term.get_mut(term))
             && is_fresh
         {
-            match draft.era.leader == *me {
-                true => draft.own = at,
-                false => drop(draft.heard.insert(me, at)),
+            match builder.era.leader == *me {
+                true => builder.own = at,
+                false => drop(builder.heard.insert(me, at)),
             }
         }
         let term = match fact {
@@ -333,25 +339,25 @@ impl<'h> Drafts<'h> {
             _ => fact.work_term().or(event.record.term).or(self.led.get(me).copied()),
         };
         let own = term.and_then(|term| self.by_term.get_mut(&term));
-        if let Some(draft) = own.filter(|draft| draft.era.leader == *me) {
-            draft.take_own(at, fact);
+        if let Some(builder) = own.filter(|builder| builder.era.leader == *me) {
+            builder.apply_own(at, fact);
         }
-        self.take_beginning_or_status(event);
+        self.apply_vote_or_status(event);
     }
 
-    fn take_beginning_or_status(&mut self, event: &Event) {
+    fn apply_vote_or_status(&mut self, event: &Event) {
         match &event.record.fact {
             Fact::VoteCast { ballot: Ballot::Vote, granted: true, term, .. } => {
                 self.voted.insert(*term);
             }
             Fact::CollectiveState { status: Some(status), .. } => {
                 let Some((term, failure)) = Runs::failure_in_status(status) else { return };
-                if let Some(draft) = self
+                if let Some(builder) = self
                     .by_term
                     .get_mut(&term)
                     .filter(|it| it.era.leader == *event.node() && !it.era.runs.all.is_empty())
                 {
-                    draft.era.runs.take_outcome(
+                    builder.era.runs.apply_outcome(
                         event.at,
                         Duration::MAX,
                         End::Failed(failure.into()),
@@ -362,8 +368,8 @@ impl<'h> Drafts<'h> {
         }
     }
 
-    fn draft(&mut self, term: u64, leader: &Name, since: Moment) -> &mut Draft<'h> {
-        self.by_term.entry(term).or_insert_with(|| Draft {
+    fn builder(&mut self, term: u64, leader: &Name, since: Moment) -> &mut EraBuilder<'h> {
+        self.by_term.entry(term).or_insert_with(|| EraBuilder {
             era: Era::new(term, leader, since),
             own: since,
             heard: BTreeMap::new(),
@@ -373,18 +379,18 @@ impl<'h> Drafts<'h> {
 
     /// A process that wakes from a stall first reads heartbeats that waited in its sockets.
     fn is_fresh(&self, node: &Name, at: Moment) -> bool {
-        let timeout = self.roster.timeout(at);
-        !self.roster.stalls(node, at.before(timeout), at).iter().any(|stall| stall.is_exact)
+        let timeout = self.members.timeout(at);
+        !self.members.stalls(node, at.before(timeout), at).iter().any(|stall| stall.is_exact)
     }
 
     fn is_elected_since_stall(&self, term: u64, at: Moment) -> bool {
-        let era = self.by_term.get(&term).map(|draft| &draft.era);
+        let era = self.by_term.get(&term).map(|builder| &builder.era);
         era.is_some_and(|era| {
-            era.until.is_none() && self.roster.stalls(&era.leader, era.since, at).is_empty()
+            era.until.is_none() && self.members.stalls(&era.leader, era.since, at).is_empty()
         })
     }
 
-    fn take_loss(
+    fn apply_leader_loss(
         &mut self,
         event: &'h Event,
         leader: &Name,
@@ -393,28 +399,28 @@ impl<'h> Drafts<'h> {
         how: &str,
     ) {
         let (me, is_fresh) = (event.node(), self.is_fresh(event.node(), contact));
-        let draft = self.draft(term, leader, contact);
-        let heard = draft.heard.entry(me).or_insert(contact);
+        let builder = self.builder(term, leader, contact);
+        let heard = builder.heard.entry(me).or_insert(contact);
         *heard = if is_fresh { contact } else { contact.min(*heard) };
-        draft.lost.insert(me, (event.at, how == "connection_lost"));
+        builder.lost.insert(me, (event.at, how == "connection_lost"));
     }
 }
 
-impl Draft<'_> {
+impl EraBuilder<'_> {
     /// What a leader records of its own term.
-    fn take_own(&mut self, at: Moment, fact: &Fact) {
+    fn apply_own(&mut self, at: Moment, fact: &Fact) {
         let era = &mut self.era;
-        era.runs.take(era.since, at, fact);
+        era.runs.apply(era.since, at, fact);
         match fact {
             Fact::Elected { .. } => (era.since, era.is_told, era.has_beginning) = (at, true, true),
             Fact::Established { .. } => era.established = era.established.or(Some(at)),
             Fact::Exclusive { .. } => era.exclusive = era.exclusive.or(Some(at)),
-            Fact::CollectiveState { status: Some(status), .. } => era.runs.take_status(at, status),
+            Fact::CollectiveState { status: Some(status), .. } => era.runs.apply_status(at, status),
             Fact::WorkDropped { cause, drain_limit, .. } => {
                 era.dropped = Some((at, cause.clone(), *drain_limit));
             }
             Fact::Handover { reason } => era.handover = Some(reason.clone()),
-            Fact::Alive(sign) if sign.role == Role::Leader => self.take_sign(at, sign),
+            Fact::Alive(sign) if sign.role == Role::Leader => self.apply_sign_of_life(at, sign),
             Fact::GuardRevoked { cause, .. } if era.revoked.is_none() => {
                 era.revoked = Some((at, cause.clone()));
             }
@@ -428,7 +434,7 @@ impl Draft<'_> {
     }
 
     /// Fills in what a slice of the evidence lacks.
-    fn take_sign(&mut self, at: Moment, sign: &SignOfLife) {
+    fn apply_sign_of_life(&mut self, at: Moment, sign: &SignOfLife) {
         if sign.is_exclusive {
             self.era.established = self.era.established.or(Some(self.era.since));
             self.era.exclusive = self.era.exclusive.or(Some(at));
@@ -441,31 +447,32 @@ impl Draft<'_> {
         has_next: bool,
         successor: Option<Moment>,
         end: Moment,
-        roster: &Roster,
+        members: &Members,
     ) -> Era {
-        let Draft { mut era, own, heard, lost } = self;
+        let EraBuilder { mut era, own, heard, lost } = self;
         let last_heard = heard.values().copied().max().unwrap_or_default();
         let seen = own.max(last_heard).max(era.since);
-        let timeout = roster.timeout(seen);
+        let timeout = members.timeout(seen);
         // A leader whose first entry is not committed within an election timeout steps down.
         if era.is_told && era.end.is_none() && seen.since(era.since) > 2 * timeout {
             era.established = era.established.or(Some(era.since));
         }
         era.last_contact = lost.keys().filter_map(|node| heard.get(node)).copied().max();
         era.is_gone = lost.values().any(|(at, refused)| *refused && seen <= at.after(timeout));
-        let (life, next_life) = roster.life(&era.leader, own);
-        let interval = life.and_then(|life| life.interval);
+        let (process, next_process) = members.process_at(&era.leader, own);
+        let interval = process.and_then(|process| process.interval);
         let is_overdue = interval.is_some_and(|interval| end.since(seen) > 2 * interval);
         let is_abandoned =
-            lost.values().any(|(at, _)| *at >= seen) && roster.blocks_quorum(lost.len(), seen);
-        let is_dead = next_life.is_some() || life.is_some_and(|life| life.refused_at.is_some());
+            lost.values().any(|(at, _)| *at >= seen) && members.blocks_quorum(lost.len(), seen);
+        let is_dead =
+            next_process.is_some() || process.is_some_and(|process| process.refused_at.is_some());
         let is_over = has_next || is_dead || era.is_gone || is_overdue || is_abandoned;
         if let Some(until) = era.until {
             // A leader that stalled past its lease records the end when it wakes.
-            let stalls = roster.stalls(&era.leader, until.before(timeout), until).iter();
+            let stalls = members.stalls(&era.leader, until.before(timeout), until).iter();
             let stall = stalls.filter(|stall| stall.is_exact).map(|stall| stall.from).min();
-            let is_stalled =
-                !era.is_given_up() && (stall.is_some() || era.end.as_deref() == Some("paused"));
+            let is_stalled = !era.ended_voluntarily()
+                && (stall.is_some() || era.end.as_deref() == Some("paused"));
             // Its timers are late only from the next heartbeat on.
             let began = stall.into_iter().chain(era.last_contact).min().filter(|_| is_stalled);
             let led = began.map_or(until, |from| from.min(until).max(era.since));
@@ -479,9 +486,14 @@ impl Draft<'_> {
         let until = era.until.unwrap_or(seen);
         era.led_until = successor.map_or(until, |next| next.min(until)).max(era.since);
         let gone = lost.values().filter(|(_, refused)| *refused && era.is_gone).map(|(at, _)| *at);
-        let gone =
-            gone.chain(life.and_then(|life| life.refused_at)).chain(next_life.map(|it| it.first));
-        era.finish_work(life, own, gone.chain([era.led_until.after(timeout)]).min().unwrap_or(own));
+        let gone = gone
+            .chain(process.and_then(|process| process.refused_at))
+            .chain(next_process.map(|it| it.first));
+        era.finish_work(
+            process,
+            own,
+            gone.chain([era.led_until.after(timeout)]).min().unwrap_or(own),
+        );
         era
     }
 }

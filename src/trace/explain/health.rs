@@ -10,9 +10,9 @@ use super::cause::list;
 use super::eras::Era;
 use super::history::History;
 use super::intervals::IntervalKind;
+use super::members::SILENCE_MAX;
 use super::moment::{Moment, iso, spoken};
-use super::roster::SILENCE_MAX;
-use super::work::WorkNow;
+use super::work::WorkStatus;
 use super::{Event, Fact, Name, plain};
 
 /// Conditions under which a group with a leader tolerates fewer failures than it should.
@@ -46,7 +46,7 @@ pub struct Health {
     /// For how long signs of life are overdue: see [`Review::observed_until`](super::Review::observed_until).
     pub silent_for: Option<Duration>,
     pub(super) interval: Option<Duration>,
-    pub(super) work: WorkNow,
+    pub(super) work: WorkStatus,
     /// The voters that are drained.
     drained: Vec<Name>,
 }
@@ -85,10 +85,10 @@ impl History {
     /// The state at the end of the evidence.
     #[must_use]
     pub fn health(&self) -> Health {
-        let (at, interval) = (self.span().1, self.roster.interval());
+        let (at, interval) = (self.span().1, self.members.interval());
         let era = self.eras().last().filter(|era| era.until.is_none() && era.is_established());
         let recent = self.during(at.before(interval.map_or(SILENCE_MAX, |i| 2 * i)), at);
-        let voters = self.roster.voters(at);
+        let voters = self.members.voters(at);
         let missing: BTreeSet<&Name> = match era {
             Some(era) => self
                 .absent
@@ -100,11 +100,11 @@ impl History {
         };
         let has_left = |node: &&Name| {
             !voters.contains(*node)
-                && self.roster.lives(node).last().is_some_and(|it| it.is_stopped)
+                && self.members.processes(node).last().is_some_and(|it| it.is_stopped)
         };
-        let gone = self.roster.nodes().filter(has_left).chain(missing.iter().copied()).collect();
+        let gone = self.members.nodes().filter(has_left).chain(missing.iter().copied()).collect();
         let (conditions, in_contact) = reported(recent, era, &gone);
-        let work = WorkNow::of(self);
+        let work = WorkStatus::of(self);
         let status = match era {
             _ if self.is_stopped() && self.silent().is_empty() => Status::Stopped,
             Some(_)
@@ -121,7 +121,7 @@ impl History {
         };
         let leader = era.map(|era| (era.leader.clone(), era.term));
         let missing = missing.into_iter().cloned().collect();
-        let is_drained = |node: &&Name| self.roster.standby(node, at) == Some("drained");
+        let is_drained = |node: &&Name| self.members.standby(node, at) == Some("drained");
         let drained = voters.iter().filter(is_drained).cloned().collect();
         Health {
             at,
@@ -137,7 +137,7 @@ impl History {
     }
 
     fn ends_leaderless(&self) -> bool {
-        let (at, recent) = (self.span().1, self.roster.interval().unwrap_or(SILENCE_MAX));
+        let (at, recent) = (self.span().1, self.members.interval().unwrap_or(SILENCE_MAX));
         let outage = self.intervals().iter().rev().take_while(|one| one.kind != IntervalKind::Led);
         outage
             .take_while(|one| at.since(one.until) <= recent)
@@ -146,13 +146,15 @@ impl History {
 
     /// Whether a member had stopped, was found gone, or is silent while others miss it.
     fn is_down(&self, node: &Name, recent: &[Event]) -> bool {
-        let life = self.roster.lives(node).last();
+        let process = self.members.processes(node).last();
         let mut is_missed = false;
-        for event in recent.iter().filter(|event| life.is_none_or(|life| life.is_overdue(event.at)))
+        for event in
+            recent.iter().filter(|event| process.is_none_or(|process| process.is_overdue(event.at)))
         {
             event.record.fact.misses(|peer, _| is_missed |= peer == node);
         }
-        is_missed || life.is_some_and(|life| life.is_stopped || life.refused_at.is_some())
+        is_missed
+            || process.is_some_and(|process| process.is_stopped || process.refused_at.is_some())
     }
 }
 
@@ -271,8 +273,8 @@ impl fmt::Display for Health {
         if !self.drained.is_empty() {
             write!(f, "; drained: {}", list(&self.drained))?;
         }
-        let is_said = |code: &Name| **code == *"no_leader" || OF_WORK.contains(&&**code);
-        for (code, nodes) in self.conditions.iter().filter(|(code, _)| !is_said(code)) {
+        let is_covered = |code: &Name| **code == *"no_leader" || OF_WORK.contains(&&**code);
+        for (code, nodes) in self.conditions.iter().filter(|(code, _)| !is_covered(code)) {
             let or_worse = if *code == EXPIRING { " or expired" } else { "" };
             write!(f, "; {}{or_worse} on {}", plain(code), list(nodes))?;
         }

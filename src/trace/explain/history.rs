@@ -7,8 +7,8 @@ use super::eras::{self, Era};
 use super::event::Event;
 use super::incident::{self, Incident};
 use super::intervals::{self, Interval};
+use super::members::{Members, Process};
 use super::moment::Moment;
-use super::roster::{Life, Roster};
 use super::work::{self, Gap, Stretch};
 use super::{Clocks, Evidence, Fact, Flaw, Name, Offsets, Reader, Record, Role, Source};
 
@@ -36,7 +36,7 @@ const CLOCKS_EVERY: Duration = Duration::from_secs(600);
 /// ```
 #[derive(Debug, Default)]
 pub struct Histories {
-    groups: BTreeMap<(Name, Name), Gathered>,
+    groups: BTreeMap<(Name, Name), GroupRecords>,
     /// Spans that were read: what was exported twice counts once.
     spans: HashSet<(u128, u64)>,
     span: Option<Source>,
@@ -44,7 +44,7 @@ pub struct Histories {
 }
 
 #[derive(Debug, Default)]
-struct Gathered {
+struct GroupRecords {
     events: Vec<Event>,
     clocks: Clocks,
     left_out: u64,
@@ -64,7 +64,7 @@ pub struct History {
     pub left_out: u64,
     clocks: Clocks,
     traces: BTreeMap<u128, (Name, u64)>,
-    pub(super) roster: Roster,
+    pub(super) members: Members,
     eras: Vec<Era>,
     intervals: Vec<Interval>,
     incidents: Vec<Incident>,
@@ -107,8 +107,8 @@ impl Histories {
         match record.wall {
             None => group.left_out += 1,
             Some(_)
-                if is_bulk(&record.fact) || self.skips.is_some_and(|skips| skips(&record.fact)) => {
-            }
+                if is_replication(&record.fact)
+                    || self.skips.is_some_and(|skips| skips(&record.fact)) => {}
             Some(wall) => group.events.push(Event { at: Moment(wall), record }),
         }
         if group.events.len() >= RECORDS_MAX {
@@ -137,12 +137,12 @@ impl Histories {
     /// One history for each group of which something was told.
     #[must_use]
     pub fn finish(self) -> Vec<History> {
-        let told = self.groups.into_iter().filter(|(_, gathered)| !gathered.events.is_empty());
-        told.map(|((cluster, group), gathered)| History::of(cluster, group, gathered)).collect()
+        let groups = self.groups.into_iter().filter(|(_, records)| !records.events.is_empty());
+        groups.map(|((cluster, group), records)| History::of(cluster, group, records)).collect()
     }
 }
 
-impl Gathered {
+impl GroupRecords {
     /// Thins out the older signs of life of members that have a leader: they only confirm that it
     /// leads on. If that is not enough, the older half of the records goes.
     fn make_room(&mut self) {
@@ -164,7 +164,7 @@ impl Gathered {
 }
 
 /// What matters for the clocks and for nothing else here.
-fn is_bulk(fact: &Fact) -> bool {
+fn is_replication(fact: &Fact) -> bool {
     matches!(
         fact,
         Fact::Accepted { .. }
@@ -188,15 +188,17 @@ impl History {
         wrong.map_or_else(|| Ok(histories.finish()), Err)
     }
 
-    fn of(cluster: Name, group: Name, gathered: Gathered) -> History {
-        let Gathered { mut events, clocks, left_out, traces } = gathered;
-        remove_doubles(&mut events);
-        correct(&mut events, &clocks);
-        keep_sequences(&mut events);
-        events.sort_unstable_by(|a, b| order(a).cmp(&order(b)).then_with(|| read(a).cmp(&read(b))));
+    fn of(cluster: Name, group: Name, records: GroupRecords) -> History {
+        let GroupRecords { mut events, clocks, left_out, traces } = records;
+        remove_duplicate_spans(&mut events);
+        correct_times(&mut events, &clocks);
+        order_by_sequence(&mut events);
+        events.sort_unstable_by(|a, b| {
+            order(a).cmp(&order(b)).then_with(|| tie_break(a).cmp(&tie_break(b)))
+        });
         events.dedup_by(|a, b| order(a) == order(b) && a.record.fact == b.record.fact);
-        let roster = Roster::of(&events);
-        let eras = eras::reconstruct(&events, &roster);
+        let members = Members::of(&events);
+        let eras = eras::reconstruct(&events, &members);
         let (intervals, incidents, absent, work, gaps) = Default::default();
         let mut history = History {
             cluster,
@@ -205,7 +207,7 @@ impl History {
             left_out,
             clocks,
             traces,
-            roster,
+            members,
             eras,
             intervals,
             incidents,
@@ -240,13 +242,14 @@ impl History {
 
     /// Whether every member that records something had stopped in order by the end.
     pub(super) fn is_stopped(&self) -> bool {
-        let is_stopped = |node| self.roster.lives(node).last().is_none_or(|life| life.is_stopped);
-        self.roster.voters(self.span().1).iter().all(is_stopped)
+        let is_stopped =
+            |node| self.members.processes(node).last().is_none_or(|process| process.is_stopped);
+        self.members.voters(self.span().1).iter().all(is_stopped)
     }
 
     /// Every process of every member.
-    pub(in crate::trace) fn lives(&self) -> impl Iterator<Item = &Life> {
-        self.roster.nodes().flat_map(|node| self.roster.lives(node))
+    pub(in crate::trace) fn processes(&self) -> impl Iterator<Item = &Process> {
+        self.members.nodes().flat_map(|node| self.members.processes(node))
     }
 
     /// The first and the last moment of which something is told.
@@ -272,14 +275,14 @@ impl History {
     /// The members of which nothing was read, though others speak of them.
     #[must_use]
     pub fn silent(&self) -> Vec<Name> {
-        let voters = self.roster.voters(self.span().1).iter();
-        voters.filter(|node| self.roster.lives(node).is_empty()).cloned().collect()
+        let voters = self.members.voters(self.span().1).iter();
+        voters.filter(|node| self.members.processes(node).is_empty()).cloned().collect()
     }
 
     /// The members that tell something.
     #[must_use]
     pub fn nodes(&self) -> Vec<Name> {
-        self.roster.nodes().cloned().collect()
+        self.members.nodes().cloned().collect()
     }
 
     /// The events from one moment to another, both included.
@@ -298,7 +301,7 @@ fn order(event: &Event) -> (Moment, &Name, u64, Option<u64>) {
 
 /// Orders the records of one moment that have no sequence: a request precedes its answer, and that
 /// the end of the round.
-fn read(event: &Event) -> (u8, Option<(u128, u64)>, u64) {
+fn tie_break(event: &Event) -> (u8, Option<(u128, u64)>, u64) {
     let stage = match event.record.fact {
         Fact::ElectionStarted { .. } => 0,
         Fact::RoundStarted { .. } => 1,
@@ -312,7 +315,7 @@ fn read(event: &Event) -> (u8, Option<(u128, u64)>, u64) {
 }
 
 /// Where a process has a journal, its spans add little.
-fn remove_doubles(events: &mut Vec<Event>) {
+fn remove_duplicate_spans(events: &mut Vec<Event>) {
     const NEAR: Duration = Duration::from_secs(1);
     let mut journals: BTreeMap<(Name, u64), (Moment, Moment)> = BTreeMap::new();
     let key = |event: &Event| (event.node().clone(), event.record.who.incarnation);
@@ -333,7 +336,7 @@ fn remove_doubles(events: &mut Vec<Event>) {
     });
 }
 
-fn correct(events: &mut [Event], clocks: &Clocks) {
+fn correct_times(events: &mut [Event], clocks: &Clocks) {
     events.sort_unstable_by_key(|event| event.at);
     let mut offsets: Option<(Moment, Offsets)> = None;
     for event in events {
@@ -345,9 +348,9 @@ fn correct(events: &mut [Event], clocks: &Clocks) {
 }
 
 /// Within a process the sequence is the order, also where its clock was set back.
-fn keep_sequences(events: &mut [Event]) {
+fn order_by_sequence(events: &mut [Event]) {
     // Older spans do not tell two processes with one incarnation apart, except by their starts.
-    let mut lives: BTreeMap<_, (Moment, Vec<(u64, usize)>)> = BTreeMap::new();
+    let mut processes: BTreeMap<_, (Moment, Vec<(u64, usize)>)> = BTreeMap::new();
     let mut starts = BTreeMap::new();
     for (place, event) in events.iter().enumerate() {
         let (who, Some(sequence)) = (&event.record.who, event.record.sequence) else { continue };
@@ -355,10 +358,10 @@ fn keep_sequences(events: &mut [Event]) {
         if who.start.is_none() && matches!(event.record.fact, Fact::Started { .. }) {
             starts.insert(key, event.at);
         }
-        lives.entry((key, starts.get(&key).copied())).or_default().1.push((sequence, place));
+        processes.entry((key, starts.get(&key).copied())).or_default().1.push((sequence, place));
     }
-    let lives: Vec<_> = lives.into_values().collect();
-    for (mut latest, mut places) in lives {
+    let processes: Vec<_> = processes.into_values().collect();
+    for (mut latest, mut places) in processes {
         places.sort_unstable();
         for (_, place) in places {
             latest = latest.max(events[place].at);

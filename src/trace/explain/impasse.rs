@@ -18,7 +18,7 @@ use super::{Fact, Name};
 const SETTLED: Duration = Duration::from_secs(2);
 /// So often an agent comes back to where it was before that is called a livelock: a second try is
 /// common sense, and a third one may be.
-const ROUNDS: usize = 3;
+const CYCLES_MIN: usize = 3;
 
 /// Why agents get nowhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -43,34 +43,34 @@ pub struct Impasse {
 }
 
 /// What a member has said of itself since it started, each with its time.
-pub(super) type Words = Vec<(Moment, AgentState)>;
+pub(super) type StateHistory = Vec<(Moment, AgentState)>;
 
 /// The agents that get nowhere at a moment.
 #[must_use]
 pub fn impasses(history: &History, at: Moment) -> Vec<Impasse> {
-    among(&words(history, at), at)
+    detect(&state_histories(history, at), at)
 }
 
-pub(super) fn among(words: &BTreeMap<Name, Words>, at: Moment) -> Vec<Impasse> {
-    let mut found = deadlocks(words, at);
-    found.extend(livelock(words, at));
+pub(super) fn detect(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Vec<Impasse> {
+    let mut found = deadlocks(histories, at);
+    found.extend(livelock(histories, at));
     found
 }
 
 /// The states of the members that have one at that moment.
-pub(super) fn words(history: &History, at: Moment) -> BTreeMap<Name, Words> {
-    let mut all: BTreeMap<Name, (u64, Words)> = BTreeMap::new();
+pub(super) fn state_histories(history: &History, at: Moment) -> BTreeMap<Name, StateHistory> {
+    let mut all: BTreeMap<Name, (u64, StateHistory)> = BTreeMap::new();
     for event in history.during(Moment(0), at) {
         let Fact::CollectiveState { status, .. } = &event.record.fact else { continue };
         let incarnation = event.record.who.incarnation;
-        let (start, words) = all.entry(event.node().clone()).or_default();
+        let (start, histories) = all.entry(event.node().clone()).or_default();
         if *start != incarnation {
-            (*start, *words) = (incarnation, Words::new());
+            (*start, *histories) = (incarnation, StateHistory::new());
         }
         match status.as_ref().and_then(|status| AgentState::parse(status)) {
-            Some(state) if words.last().is_some_and(|(_, last)| *last == state) => {}
-            Some(state) => words.push((event.at, state)),
-            None => words.clear(),
+            Some(state) if histories.last().is_some_and(|(_, last)| *last == state) => {}
+            Some(state) => histories.push((event.at, state)),
+            None => histories.clear(),
         }
     }
     let current = states(history, at).into_iter().filter(|state| state.agent.is_some());
@@ -78,13 +78,15 @@ pub(super) fn words(history: &History, at: Moment) -> BTreeMap<Name, Words> {
 }
 
 /// Follows from each member whom it waits for.
-fn deadlocks(words: &BTreeMap<Name, Words>, at: Moment) -> Vec<Impasse> {
-    let waits: BTreeMap<&Name, (&Name, Moment)> = words
+fn deadlocks(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Vec<Impasse> {
+    let waits: BTreeMap<&Name, (&Name, Moment)> = histories
         .iter()
-        .filter_map(|(node, words)| {
-            let target = words.last()?.1.waits_for.as_ref()?;
-            let same =
-                words.iter().rev().take_while(|(_, word)| word.waits_for.as_ref() == Some(target));
+        .filter_map(|(node, histories)| {
+            let target = histories.last()?.1.waits_for.as_ref()?;
+            let same = histories
+                .iter()
+                .rev()
+                .take_while(|(_, state)| state.waits_for.as_ref() == Some(target));
             Some((node, (target, same.last()?.0)))
         })
         .collect();
@@ -106,7 +108,7 @@ fn deadlocks(words: &BTreeMap<Name, Words>, at: Moment) -> Vec<Impasse> {
             continue;
         }
         let wait = |node: &&Name| {
-            let goal = words.get(*node)?.last()?.1.goal.as_ref();
+            let goal = histories.get(*node)?.last()?.1.goal.as_ref();
             let goal = goal.map_or(String::new(), |goal| format!(" ({goal})"));
             Some(format!("{node} waits for {}{goal}", waits.get(node)?.0))
         };
@@ -121,22 +123,22 @@ fn deadlocks(words: &BTreeMap<Name, Words>, at: Moment) -> Vec<Impasse> {
 }
 
 /// Looks for members that come back to where they were, since somebody completed a task last.
-fn livelock(words: &BTreeMap<Name, Words>, at: Moment) -> Option<Impasse> {
-    let steps = words.values().flat_map(|words| words.windows(2));
+fn livelock(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Option<Impasse> {
+    let steps = histories.values().flat_map(|histories| histories.windows(2));
     let progress = steps.filter_map(|step| match step {
         [(_, before), (when, after)] if after.done > before.done => Some(*when),
         _ => None,
     });
     let progress = progress.max().unwrap_or_default();
     let mut found = Vec::new();
-    for (node, words) in words {
-        let since = words.partition_point(|(when, _)| *when <= progress);
-        let Some(round) = Round::of(&words[since..], at) else { continue };
-        found.push((node, round));
+    for (node, histories) in histories {
+        let since = histories.partition_point(|(when, _)| *when <= progress);
+        let Some(cycle) = Cycle::of(&histories[since..], at) else { continue };
+        found.push((node, cycle));
     }
-    let since = found.iter().map(|(_, round)| round.since).min()?;
-    let evidence = |(node, round): &(&Name, Round)| {
-        format!("{node} repeated a cycle {} times ({})", round.times, round.path.join(" > "))
+    let since = found.iter().map(|(_, cycle)| cycle.since).min()?;
+    let evidence = |(node, cycle): &(&Name, Cycle)| {
+        format!("{node} repeated a cycle {} times ({})", cycle.times, cycle.path.join(" > "))
     };
     Some(Impasse {
         kind: ImpasseKind::Livelock,
@@ -147,37 +149,37 @@ fn livelock(words: &BTreeMap<Name, Words>, at: Moment) -> Option<Impasse> {
 }
 
 /// A way that an agent has gone again and again.
-struct Round {
+struct Cycle {
     since: Moment,
     times: usize,
     path: Vec<String>,
 }
 
-impl Round {
+impl Cycle {
     /// `None` for an agent that has no task, has come to rest, or is somewhere else than before: with
     /// another goal, or with other beliefs.
-    fn of(words: &[(Moment, AgentState)], at: Moment) -> Option<Round> {
-        if words.iter().any(|(_, word)| word.queue == 0) {
+    fn of(histories: &[(Moment, AgentState)], at: Moment) -> Option<Cycle> {
+        if histories.iter().any(|(_, state)| state.queue == 0) {
             return None;
         }
-        let place = |word: &AgentState| {
-            (word.activity, word.goal.clone(), word.waits_for.clone(), word.beliefs.clone())
+        let place = |state: &AgentState| {
+            (state.activity, state.goal.clone(), state.waits_for.clone(), state.beliefs.clone())
         };
         let mut places: Vec<(Moment, _)> =
-            words.iter().map(|(when, word)| (*when, place(word))).collect();
+            histories.iter().map(|(when, state)| (*when, place(state))).collect();
         places.dedup_by(|next, before| next.1 == before.1);
         let (_, last) = places.last()?;
         let visits: Vec<usize> = (0..places.len()).filter(|at| places[*at].1 == *last).collect();
         let [first, .., before, now] = visits[..] else { return None };
         let (times, lasted) = (visits.len() - 1, places[now].0.since(places[before].0));
-        if times < ROUNDS || at.since(places[now].0) > 2 * lasted {
+        if times < CYCLES_MIN || at.since(places[now].0) > 2 * lasted {
             return None;
         }
-        let told = |(_, (activity, goal, ..)): &(Moment, (&str, Option<Name>, _, _))| {
+        let describe = |(_, (activity, goal, ..)): &(Moment, (&str, Option<Name>, _, _))| {
             goal.as_ref().map_or((*activity).to_owned(), |goal| format!("{activity}: {goal}"))
         };
-        let path = places[before..now].iter().map(told).collect();
-        Some(Round { since: places[first].0, times, path })
+        let path = places[before..now].iter().map(describe).collect();
+        Some(Cycle { since: places[first].0, times, path })
     }
 }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use super::eras::Era;
 use super::history::History;
+use super::members::CLOCK_ERROR;
 use super::moment::Moment;
-use super::roster::CLOCK_ERROR;
 use super::{Fact, Name, Role};
 
 /// What matters more is preferred to what came later by less than this.
@@ -51,16 +51,16 @@ impl Incident {
             IncidentKind::Change { after: None, .. } if !history.is_stopped() => 4,
             IncidentKind::Change { .. } if self.is_start(history) => 0,
             IncidentKind::Change { before: Some(before), .. }
-                if era(before).is_given_up()
+                if era(before).ended_voluntarily()
                     && era(before).dropped.is_none()
                     && !era(before).has_failed() =>
             {
                 1
             }
             IncidentKind::Change { .. } | IncidentKind::Apart(_) => 3,
-            IncidentKind::Member(node) => match history.roster.life(node, self.from) {
+            IncidentKind::Member(node) => match history.members.process_at(node, self.from) {
                 _ if self.until.is_none() && !history.is_stopped() => 3,
-                (Some(life), next) if life.is_stopped && life.last <= self.end() => {
+                (Some(process), next) if process.is_stopped && process.last <= self.end() => {
                     1 + u8::from(next.is_some_and(|next| next.has_lost_disk))
                 }
                 _ => 2,
@@ -73,10 +73,10 @@ impl Incident {
     pub(super) fn is_start(&self, history: &History) -> bool {
         let IncidentKind::Change { before, .. } = self.kind else { return false };
         let is_contested = |era: &Era| {
-            let life = history.roster.life(&era.leader, era.since).0;
+            let process = history.members.process_at(&era.leader, era.since).0;
             era.end.as_deref() == Some("higher_term")
-                && era.led_until().since(era.since) < history.roster.timeout(era.since) / 2
-                && life.is_some_and(|life| life.has_start)
+                && era.led_until().since(era.since) < history.members.timeout(era.since) / 2
+                && process.is_some_and(|process| process.has_start)
         };
         let earlier = &history.eras()[..before.map_or(0, |at| at + 1)];
         earlier.iter().all(|era| !era.is_established() || is_contested(era))
@@ -129,25 +129,26 @@ pub(super) fn nearest(history: &History, at: Moment) -> Option<(usize, Duration)
 /// The incidents, and the voters that are absent at the end.
 pub(super) fn find(history: &History) -> (Vec<Incident>, Vec<(Name, Moment)>) {
     let mut found = changes(history);
-    let troubles = Troubles::of(history);
-    let member = |trouble: &Incident| match (&trouble.kind, trouble.until) {
+    let incidents = MemberIncidents::of(history);
+    let member = |incident: &Incident| match (&incident.kind, incident.until) {
         (IncidentKind::Apart(node) | IncidentKind::Member(node), None) => {
-            Some((node.clone(), trouble.from))
+            Some((node.clone(), incident.from))
         }
         _ => None,
     };
-    let absent = troubles.iter().filter_map(member).collect();
+    let absent = incidents.iter().filter_map(member).collect();
     // What begins with a change of leader is a part of that change.
-    let lead = history.roster.interval().unwrap_or_default();
-    let is_separate = |trouble: &Incident| {
-        let timeout = history.roster.timeout(trouble.from);
-        let change = found.partition_point(|change| change.end().after(CLOCK_ERROR) < trouble.from);
+    let lead = history.members.interval().unwrap_or_default();
+    let is_separate = |incident: &Incident| {
+        let timeout = history.members.timeout(incident.from);
+        let change =
+            found.partition_point(|change| change.end().after(CLOCK_ERROR) < incident.from);
         found.get(change).is_none_or(|change| {
-            trouble.from.after(lead + 2 * timeout) < change.from
-                || trouble.end().after(timeout) < change.from
+            incident.from.after(lead + 2 * timeout) < change.from
+                || incident.end().after(timeout) < change.from
         })
     };
-    let separate: Vec<Incident> = troubles.into_iter().filter(is_separate).collect();
+    let separate: Vec<Incident> = incidents.into_iter().filter(is_separate).collect();
     found.extend(separate);
     found.sort_by_key(|incident| incident.from);
     (found, absent)
@@ -178,30 +179,30 @@ fn changes(history: &History) -> Vec<Incident> {
 }
 
 /// The times in which single members were down, stalled, out of contact, or had a faulty disk.
-struct Troubles<'h> {
+struct MemberIncidents<'h> {
     history: &'h History,
     found: Vec<Incident>,
     /// The place of the newest one of each member, and of each member's disk.
     newest: BTreeMap<(&'h Name, bool), usize>,
 }
 
-impl<'h> Troubles<'h> {
+impl<'h> MemberIncidents<'h> {
     fn of(history: &'h History) -> Vec<Incident> {
-        let mut troubles = Troubles { history, found: Vec::new(), newest: BTreeMap::new() };
+        let mut incidents = MemberIncidents { history, found: Vec::new(), newest: BTreeMap::new() };
         for event in &history.events {
-            troubles.take_own(event.node(), event.at, &event.record.fact);
-            troubles.take_leaders(event.node(), event.at, &event.record.fact);
+            incidents.apply_own(event.node(), event.at, &event.record.fact);
+            incidents.apply_leader_view(event.node(), event.at, &event.record.fact);
         }
-        let voters = history.roster.voters(history.span().1);
-        for ((node, _), place) in troubles.newest {
-            let trouble = &mut troubles.found[place];
-            trouble.until = trouble.until.or((!voters.contains(node)).then_some(trouble.from));
+        let voters = history.members.voters(history.span().1);
+        for ((node, _), place) in incidents.newest {
+            let incident = &mut incidents.found[place];
+            incident.until = incident.until.or((!voters.contains(node)).then_some(incident.from));
         }
-        troubles.found
+        incidents.found
     }
 
-    fn take_own(&mut self, me: &'h Name, at: Moment, fact: &'h Fact) {
-        let roster = &self.history.roster;
+    fn apply_own(&mut self, me: &'h Name, at: Moment, fact: &'h Fact) {
+        let members = &self.history.members;
         match fact {
             Fact::LeaderLost { leader, contact_age, cause, term }
                 if leader != me && (*cause == "timeout" || *cause == "connection_lost") =>
@@ -216,7 +217,7 @@ impl<'h> Troubles<'h> {
             Fact::LeaderKnown { .. } | Fact::Elected { .. } => self.close((me, false), at),
             Fact::Stopped { .. } => self.open((me, false), at, false),
             Fact::Started { .. } => {
-                let Some(former) = roster.former(me, at) else {
+                let Some(former) = members.former(me, at) else {
                     return;
                 };
                 // Without signs of life, its last record may be long before its end.
@@ -243,7 +244,7 @@ impl<'h> Troubles<'h> {
     }
 
     /// What a leader records of its followers.
-    fn take_leaders(&mut self, me: &Name, at: Moment, fact: &'h Fact) {
+    fn apply_leader_view(&mut self, me: &Name, at: Moment, fact: &'h Fact) {
         let eras = self.history.eras();
         let leads = || {
             let era = eras[..eras.partition_point(|era| era.since <= at)].last();
@@ -262,9 +263,9 @@ impl<'h> Troubles<'h> {
                 let from = if at.since(era.since) <= sign.interval { era.since } else { at };
                 for peer in &sign.peers {
                     // A peer counts as in contact for a moment after its end, and after an election.
-                    let life = self.history.roster.life(&peer.node, at).0;
-                    let has_answered =
-                        peer.round_trip.is_some() && life.is_none_or(|life| at <= life.last);
+                    let process = self.history.members.process_at(&peer.node, at).0;
+                    let has_answered = peer.round_trip.is_some()
+                        && process.is_none_or(|process| at <= process.last);
                     match peer.in_contact {
                         Some(false) => {
                             // A member follows its leader before the leader has its answer.
@@ -289,7 +290,7 @@ impl<'h> Troubles<'h> {
     }
 
     fn open(&mut self, key: (&'h Name, bool), from: Moment, is_apart: bool) {
-        if !self.history.roster.voters(from).contains(key.0) {
+        if !self.history.members.voters(from).contains(key.0) {
             return;
         }
         // Both sides record one trouble.

@@ -8,8 +8,8 @@ use super::Fact;
 use super::event::Event;
 use super::history::History;
 use super::incident::{Incident, IncidentKind};
+use super::members::{CLOCK_ERROR, Process};
 use super::moment::{Moment, iso};
-use super::roster::{CLOCK_ERROR, Life};
 
 /// A stretch of the timeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,7 +88,7 @@ impl History {
             .map(|at| &self.eras()[at])
             .filter(|era| era.end.as_ref().is_none_or(|end| *end == "paused"));
         let lease = unannounced.map_or(Duration::ZERO, |era| {
-            let expiry = incident.from.after(self.roster.timeout(incident.from));
+            let expiry = incident.from.after(self.members.timeout(incident.from));
             let mut events = self.during(incident.from, expiry).iter();
             let gone = events.find(|event| event.record.fact.finds_gone(&era.leader));
             gone.map_or(expiry, |event| event.at).since(incident.from)
@@ -96,10 +96,10 @@ impl History {
         let opening = self.intervals().get(first).filter(|i| i.kind == IntervalKind::Unobserved);
         let lease = lease.saturating_sub(opening.map_or(Duration::ZERO, Interval::lasted));
         let at_least = at_most.saturating_sub(unobserved + lease);
-        let is_first_start = |life: &Life| life.has_start && life.incarnation == 1;
-        let first_life =
-            self.events.first().and_then(|event| self.roster.lives(event.node()).first());
-        let has_beginning = before.is_some() || first_life.is_some_and(is_first_start);
+        let is_first_start = |process: &Process| process.has_start && process.incarnation == 1;
+        let first_process =
+            self.events.first().and_then(|event| self.members.processes(event.node()).first());
+        let has_beginning = before.is_some() || first_process.is_some_and(is_first_start);
         Some(Outage {
             at_least,
             at_most,
@@ -151,7 +151,7 @@ pub(super) fn divide(history: &History) -> Vec<Interval> {
 fn leaderless(history: &History, incident: &Incident, until: Moment) -> Vec<(Moment, Moment)> {
     let IncidentKind::Change { before, after } = incident.kind else { return Vec::new() };
     let era = |at: Option<usize>| at.map(|at| &history.eras()[at]);
-    let (roster, from) = (&history.roster, incident.from);
+    let (members, from) = (&history.members, incident.from);
     // No term lies between the two, and the end of the first is known.
     let has_ended = era(before).is_none_or(|era| era.end.is_some() || era.is_gone);
     let is_witnessed = |event: &Event| {
@@ -167,25 +167,30 @@ fn leaderless(history: &History, incident: &Incident, until: Moment) -> Vec<(Mom
     // A member that is observed without a leader, or is down, is in no leader's quorum.
     let events = history.during(from, until);
     let mut edges: Vec<(Moment, isize)> = Vec::new();
-    for node in roster.voters(from) {
-        let lives = roster.lives(node);
-        let first = lives.partition_point(|life| life.first <= from).saturating_sub(1);
-        let start = lives.first().map_or(until, |life| life.first);
+    for node in members.voters(from) {
+        let processes = members.processes(node);
+        let first = processes.partition_point(|process| process.first <= from).saturating_sub(1);
+        let start = processes.first().map_or(until, |process| process.first);
         let mut before_start = events.iter().take_while(|event| event.at < start);
         if before_start.any(|event| event.record.fact.finds_gone(node)) {
             edges.extend([(from, 1), (start, -1)]);
         }
-        for (place, life) in
-            lives.iter().enumerate().skip(first).take_while(|(_, life)| life.first <= until)
+        for (place, process) in processes
+            .iter()
+            .enumerate()
+            .skip(first)
+            .take_while(|(_, process)| process.first <= until)
         {
-            edges.extend(life.observed.iter().flat_map(|(from, until)| [(*from, 1), (*until, -1)]));
-            let next = lives.get(place + 1).map_or(until, |next| next.first).max(life.last);
-            let down = life
+            edges.extend(
+                process.observed.iter().flat_map(|(from, until)| [(*from, 1), (*until, -1)]),
+            );
+            let next = processes.get(place + 1).map_or(until, |next| next.first).max(process.last);
+            let down = process
                 .is_stopped
-                .then_some(life.last)
-                .or(life.refused_at.map(|at| at.before(roster.timeout(at))));
+                .then_some(process.last)
+                .or(process.refused_at.map(|at| at.before(members.timeout(at))));
             if let Some(down) = down {
-                edges.extend([(down.clamp(life.last, next), 1), (next, -1)]);
+                edges.extend([(down.clamp(process.last, next), 1), (next, -1)]);
             }
         }
     }
@@ -194,7 +199,7 @@ fn leaderless(history: &History, incident: &Incident, until: Moment) -> Vec<(Mom
     for (at, step) in edges {
         count += step;
         let at = at.clamp(from, until.max(from));
-        if roster.blocks_quorum(count.unsigned_abs(), from) {
+        if members.blocks_quorum(count.unsigned_abs(), from) {
             since = since.or(Some(at));
         } else if let Some(since) = since.take().filter(|since| *since < at) {
             found.push((since, at));

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::cause::{Cause, Finding, list};
+use super::context::{ContactFailure, IncidentContext};
+use super::members::REFUSED;
 use super::moment::{Moment, spoken};
-use super::roster::REFUSED;
-use super::scene::{Miss, Scene};
 use super::{Fact, Name, plain};
 
 /// Outcomes of calls that no fault of a process or a network produces.
@@ -36,7 +36,7 @@ const CONDITIONS: [&str; 4] =
 
 type Link<'h> = (&'h Name, &'h Name);
 
-impl<'h> Scene<'h> {
+impl<'h> IncidentContext<'h> {
     pub(super) fn misconfiguration(&self) -> Option<Finding> {
         let mut evidence: BTreeMap<(&str, &Name), BTreeSet<&Name>> = BTreeMap::new();
         let misses = self.misses.iter().filter(|miss| MISMATCHES.contains(&miss.cause));
@@ -63,7 +63,7 @@ impl<'h> Scene<'h> {
                 peers if peers.is_empty() => format!("{by} reports: {}", plain(what)),
                 peers => format!("{by} reports about {peers}: {}", plain(what)),
             });
-        let about: Vec<&Name> = certain.union(&ends(&links, None)).copied().collect();
+        let about: Vec<&Name> = certain.union(&vertex_cover(&links, None)).copied().collect();
         let finding = self.finding(Cause::Misconfigured, &about, lines.next()?);
         let text = self.events.iter().find_map(|event| match &event.record.fact {
             Fact::Condition { condition, holds: true, text, .. }
@@ -79,9 +79,9 @@ impl<'h> Scene<'h> {
     /// The members that report an expired certificate of their own.
     fn expired(&self) -> Option<Finding> {
         let has_expired = |node: &&Name| {
-            self.roster.has_expired(node, self.from, self.until.after(2 * self.timeout))
+            self.members.has_expired(node, self.from, self.until.after(2 * self.timeout))
         };
-        let expired: Vec<&Name> = self.roster.nodes().filter(has_expired).collect();
+        let expired: Vec<&Name> = self.members.nodes().filter(has_expired).collect();
         let text =
             format!("a certificate of {} has expired, and TLS connections fail", list(&expired));
         (!expired.is_empty()).then(|| self.finding(Cause::CertificateExpired, &expired, text))
@@ -92,9 +92,9 @@ impl<'h> Scene<'h> {
         // One member alone also measures that on a link that has just healed.
         let too_far: BTreeSet<&Name> =
             self.alarms().filter(|(_, alarm, _)| *alarm == "too_far").map(|(by, ..)| by).collect();
-        let text = match self.quickest().filter(|quickest| *quickest >= self.timeout / 4) {
-            Some(quickest) => {
-                format!("even the fastest request took {} one way", spoken(quickest))
+        let text = match self.min_latency().filter(|min_latency| *min_latency >= self.timeout / 4) {
+            Some(min_latency) => {
+                format!("even the fastest request took {} one way", spoken(min_latency))
             }
             None if too_far.len() < 2 => return None,
             None => format!(
@@ -108,23 +108,24 @@ impl<'h> Scene<'h> {
 
     /// Whether a member provably ran while a call that failed was under way.
     fn ran(&self, node: &Name, at: Moment, since: Moment) -> bool {
-        let Some(life) = self.roster.life(node, since).0 else { return false };
+        let Some(process) = self.members.process_at(node, since).0 else { return false };
         // Under a leader, a recording without signs of life has nothing of members that are well.
-        let is_quiet = life.interval.is_none() && !self.is_change() && !life.is_stopped;
-        let is_there = life.last >= at
-            || is_quiet && self.roster.life(node, at).0.is_some_and(|l| l.first == life.first);
+        let is_quiet = process.interval.is_none() && !self.is_change() && !process.is_stopped;
+        let is_there = process.last >= at
+            || is_quiet
+                && self.members.process_at(node, at).0.is_some_and(|l| l.first == process.first);
         // Connections take a while after a start within the incident.
-        let is_settled = !life.has_start
-            || life.first.after(2 * self.timeout) < self.from
-            || at.since(life.first) > (5 * self.timeout).max(Duration::from_secs(1));
+        let is_settled = !process.has_start
+            || process.first.after(2 * self.timeout) < self.from
+            || at.since(process.first) > (5 * self.timeout).max(Duration::from_secs(1));
         is_there
             && is_settled
-            && self.roster.stalls(node, since, at.after(2 * self.timeout)).is_empty()
+            && self.members.stalls(node, since, at.after(2 * self.timeout)).is_empty()
     }
 
     /// The failures between members that both ran.
-    fn broken(&self, faulty: &[&Name]) -> Vec<Miss<'h>> {
-        let is_broken = |miss: &&Miss<'h>| {
+    fn broken(&self, faulty: &[&Name]) -> Vec<ContactFailure<'h>> {
+        let is_broken = |miss: &&ContactFailure<'h>| {
             // A leader that has stepped down sends no heartbeats.
             let had_ended = self.before.is_some_and(|era| {
                 era.leader == *miss.peer && era.missing.is_empty() && era.end.is_some()
@@ -138,11 +139,12 @@ impl<'h> Scene<'h> {
                 && self.ran(miss.by, miss.at, miss.at)
                 && self.ran(miss.peer, miss.at, miss.at.before(2 * self.timeout))
         };
-        let mut broken: Vec<Miss<'h>> = self.misses.iter().filter(is_broken).copied().collect();
+        let mut broken: Vec<ContactFailure<'h>> =
+            self.misses.iter().filter(is_broken).copied().collect();
         // A few calls may fail on a busy host. A lost leader or a lapsed lease is more than that.
         let is_quick = self.after.is_some() && self.until.since(self.from) < 2 * self.timeout;
         let mut lasting = BTreeSet::new();
-        let mut first: BTreeMap<Link<'h>, Miss<'h>> = BTreeMap::new();
+        let mut first: BTreeMap<Link<'h>, ContactFailure<'h>> = BTreeMap::new();
         for miss in &broken {
             let first = first.entry(miss.link()).or_insert(*miss);
             let mut leaders = self.before.iter().chain(&self.after).map(|era| &era.leader);
@@ -162,7 +164,7 @@ impl<'h> Scene<'h> {
     pub(super) fn cut(&self, faulty: &[&Name]) -> Option<Finding> {
         let broken = self.broken(faulty);
         let (first, last) = (broken.first()?, broken.last()?);
-        let links: BTreeSet<Link<'h>> = broken.iter().map(Miss::link).collect();
+        let links: BTreeSet<Link<'h>> = broken.iter().map(ContactFailure::link).collect();
         let side = self.isolated(&links);
         let all: BTreeSet<&Name> = links.iter().flat_map(|(one, other)| [*one, *other]).collect();
         let others: Vec<&Name> = all.into_iter().filter(|node| !side.contains(node)).collect();
@@ -220,13 +222,13 @@ impl<'h> Scene<'h> {
                     took < self.timeout / 4 && links.contains(&(me.min(peer), me.max(peer)));
             });
         }
-        was_quick || self.roster.interval().is_some()
+        was_quick || self.members.interval().is_some()
     }
 
     /// The members that are cut off. Of a single link both ends, unless one of them also fails to
     /// reach a third member that runs, or whose host refuses the connections of others.
     fn isolated(&self, links: &BTreeSet<Link<'h>>) -> Vec<&'h Name> {
-        let side = Vec::from_iter(ends(links, self.before.map(|era| &era.leader)));
+        let side = Vec::from_iter(vertex_cover(links, self.before.map(|era| &era.leader)));
         let mut first: BTreeMap<Link<'h>, bool> = BTreeMap::new();
         for event in self.history.during(self.from, self.until.after(6 * self.timeout)) {
             event.record.fact.misses(|third, cause| {
@@ -244,11 +246,14 @@ impl<'h> Scene<'h> {
     }
 
     /// Running members refuse each other, and have never been in contact.
-    fn refusals(&self, broken: &[Miss<'h>], side: &[&Name]) -> Option<Finding> {
+    fn refusals(&self, broken: &[ContactFailure<'h>], side: &[&Name]) -> Option<Finding> {
         let has_reached = |one: &Name, other: &Name, at| {
-            self.roster.life(one, at).0.is_some_and(|life| life.reached.contains(other))
+            self.members
+                .process_at(one, at)
+                .0
+                .is_some_and(|process| process.reached.contains(other))
         };
-        let is_refused = |miss: &Miss<'h>| {
+        let is_refused = |miss: &ContactFailure<'h>| {
             miss.cause == REFUSED
                 && !has_reached(miss.by, miss.peer, miss.at)
                 && !has_reached(miss.peer, miss.by, miss.at)
@@ -277,8 +282,8 @@ impl<'h> Scene<'h> {
         first: Moment,
         last: Moment,
     ) -> (bool, bool) {
-        let passed = self.passed(links, first);
-        let answered = passed.iter().find(|(.., is_answer)| *is_answer).map(|(at, ..)| *at);
+        let delivered = self.delivered(links, first);
+        let answered = delivered.iter().find(|(.., is_answer)| *is_answer).map(|(at, ..)| *at);
         if answered.is_some_and(|answered| last > answered.after(2 * self.timeout)) {
             return (true, true);
         }
@@ -289,11 +294,11 @@ impl<'h> Scene<'h> {
             .filter(|until| !self.is_change() || until.since(first) > 4 * self.timeout));
         let limit =
             healed.map(|at| first.after(at.since(first) / 2).min(at.before(self.timeout * 2 / 3)));
-        let early = passed
+        let early = delivered
             .iter()
             .filter(|(at, ..)| *at <= limit.unwrap_or(self.until.after(self.timeout / 2)));
         let senders: Vec<&Name> =
-            early.map(|(_, from, _)| *from).chain(self.heard_to_the_end()).collect();
+            early.map(|(_, from, _)| *from).chain(self.leader_heard_until_lapse()).collect();
         (
             senders.iter().any(|from| one.contains(from)),
             senders.iter().any(|from| !one.contains(from)),
@@ -301,9 +306,13 @@ impl<'h> Scene<'h> {
     }
 
     /// The messages that crossed these links: when, from whom, and whether it answered a request.
-    fn passed(&self, links: &BTreeSet<Link<'h>>, since: Moment) -> Vec<(Moment, &'h Name, bool)> {
+    fn delivered(
+        &self,
+        links: &BTreeSet<Link<'h>>,
+        since: Moment,
+    ) -> Vec<(Moment, &'h Name, bool)> {
         let events = self.history.during(since, self.until.after(2 * self.timeout)).iter();
-        let passed = events.filter_map(|event| {
+        let delivered = events.filter_map(|event| {
             let (from, is_answer) = match &event.record.fact {
                 Fact::VoteCast { candidate: from, .. } | Fact::LeaderKnown { leader: from } => {
                     (from, false)
@@ -316,11 +325,11 @@ impl<'h> Scene<'h> {
             let to = event.node();
             links.contains(&(from.min(to), from.max(to))).then_some((event.at, from, is_answer))
         });
-        passed.collect()
+        delivered.collect()
     }
 
     /// The leader, if its heartbeats arrived until its lease lapsed.
-    fn heard_to_the_end(&self) -> Option<&'h Name> {
+    fn leader_heard_until_lapse(&self) -> Option<&'h Name> {
         let era = self.before.filter(|era| !era.missing.is_empty())?;
         let mut contacts = self.events.iter().filter_map(|event| match &event.record.fact {
             Fact::LeaderLost { leader, contact_age, .. }
@@ -337,7 +346,7 @@ impl<'h> Scene<'h> {
 }
 
 /// The fewest members that explain all these links, `suspect` first among equals; of a single link, both ends.
-fn ends<'h>(links: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTreeSet<&'h Name> {
+fn vertex_cover<'h>(links: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTreeSet<&'h Name> {
     let all = links;
     let (mut links, mut ends) = (all.clone(), BTreeSet::<&'h Name>::new());
     loop {
@@ -372,7 +381,7 @@ fn ends<'h>(links: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTreeSet<&'h 
     }
 }
 
-impl<'h> Miss<'h> {
+impl<'h> ContactFailure<'h> {
     fn link(&self) -> Link<'h> {
         (self.by.min(self.peer), self.by.max(self.peer))
     }

@@ -24,9 +24,9 @@ pub(in crate::trace) fn phases(
         return Vec::new();
     };
     let first = campaigns[0].at.max(incident.from);
-    let stood = winner.at.max(first);
+    let campaigned = winner.at.max(first);
     let vote = winner.rounds.iter().find(|round| round.ballot == Ballot::Vote);
-    let voted = vote.map_or(stood, |round| round.at.max(stood));
+    let voted = vote.map_or(campaigned, |round| round.at.max(campaigned));
     let intervals = history.intervals();
     let intervals = &intervals[intervals.partition_point(|one| one.until <= incident.from)..];
     let unobserved = |from: Moment, until: Moment| -> Duration {
@@ -40,8 +40,8 @@ pub(in crate::trace) fn phases(
     let phases = [
         ("unobserved", unobserved(incident.from, established)),
         ("detection", observed(incident.from, first)),
-        ("failed elections", observed(first, stood)),
-        ("pre-vote", observed(stood, voted)),
+        ("failed elections", observed(first, campaigned)),
+        ("pre-vote", observed(campaigned, voted)),
         ("votes on disk", disk),
         ("votes under way", voting - disk),
         ("establishment", observed(era.since, established)),

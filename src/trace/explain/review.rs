@@ -7,17 +7,17 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::Name;
-use super::account::{Explanation, Wanted};
 use super::cause::{Cause, Finding, list};
+use super::context::IncidentContext;
 use super::diagnose::Findings;
 use super::dropped::DroppedWork;
-use super::fate::REPEATED;
+use super::explanation::{Explanation, Wanted};
 use super::health::{Health, Status};
 use super::history::History;
 use super::incident::{self, NEAR};
 use super::intervals::Outage;
+use super::member_faults::REPEATED;
 use super::moment::{Moment, iso, spoken};
-use super::scene::Scene;
 use super::subject::Subject;
 use super::work::Gap;
 
@@ -132,20 +132,20 @@ fn neighbours(history: &History, from: Moment, until: Moment, with_open: bool) -
 
 impl Review {
     fn explain(&mut self, history: &History, Subject { incident, gap, finding, .. }: Subject<'_>) {
-        let scene = incident.map(|at| Scene::new(history, &history.incidents()[at]));
+        let context = incident.map(|at| IncidentContext::new(history, &history.incidents()[at]));
         let of_work = gap.filter(|_| finding.is_some());
-        let (from, until) = match (of_work, &scene) {
+        let (from, until) = match (of_work, &context) {
             (Some(gap), _) => (gap.from, gap.until),
-            (None, Some(Scene { incident, .. })) => {
+            (None, Some(IncidentContext { incident, .. })) => {
                 (incident.from, incident.until.unwrap_or(incident.from))
             }
             (None, None) => return,
         };
-        if let Some(scene) = &scene {
-            let Findings { cause, trigger, others } = scene.diagnose();
+        if let Some(context) = &context {
+            let Findings { cause, trigger, others } = context.diagnose();
             (self.causes, self.also) = ([cause].into_iter().chain(trigger).collect(), others);
-            self.dropped.extend(DroppedWork::of(history, scene.incident));
-            self.outage = history.outage(scene.incident);
+            self.dropped.extend(DroppedWork::of(history, context.incident));
+            self.outage = history.outage(context.incident);
         }
         // Failures may have preceded the idleness that is the gap's cause.
         let failures = gap.and_then(|gap| history.failure_finding(gap));
@@ -158,7 +158,8 @@ impl Review {
             if Some(other) != incident {
                 let other = &history.incidents()[other];
                 self.dropped.extend(DroppedWork::of(history, other));
-                let Findings { cause, trigger, others } = Scene::new(history, other).diagnose();
+                let Findings { cause, trigger, others } =
+                    IncidentContext::new(history, other).diagnose();
                 self.also.extend([cause].into_iter().chain(trigger).chain(others));
             }
         }
@@ -168,11 +169,11 @@ impl Review {
             .splice(..0, others.filter_map(|other| history.work_finding(other)).take(NEAR_MAX));
         self.consolidate();
         let end = if self.is_newest { history.span().1 } else { until.after(NEAR) };
-        self.maintenance = history.roster.maintenance(from.before(NEAR), end);
+        self.maintenance = history.members.maintenance(from.before(NEAR), end);
         self.maintenance.drain(..self.maintenance.len().saturating_sub(NEAR_MAX));
-        self.settle_advice(history, scene.as_ref());
+        self.settle_advice(history, context.as_ref());
         let (cause, trigger) = (self.causes[0].diagnosis.clone(), self.causes.get(1));
-        let mut explanation = Explanation::of(history, scene.as_ref(), cause);
+        let mut explanation = Explanation::of(history, context.as_ref(), cause);
         explanation.trigger = trigger.map(|finding| finding.diagnosis.clone());
         explanation.workless = gap.and_then(Gap::workless);
         if let Some(gap) = of_work {
@@ -188,11 +189,11 @@ impl Review {
         if is_single && self.causes.get(1).is_some_and(|first| first.cause() == finding.cause()) {
             return;
         }
-        let is_said = |other: &Finding| {
+        let is_covered = |other: &Finding| {
             matches!(other.cause(), Cause::ColdStart | Cause::Planned)
                 || other.cause() == finding.cause()
         };
-        self.causes.retain(|other| !is_said(other));
+        self.causes.retain(|other| !is_covered(other));
         // A later fault did not begin it.
         if self.causes.iter().all(|other| other.at.since(finding.at).as_secs() > 0) {
             self.also.append(&mut self.causes);
@@ -202,8 +203,8 @@ impl Review {
     }
 
     /// Replaces advice that the rest of the evidence has outdated.
-    fn settle_advice(&mut self, history: &History, scene: Option<&Scene<'_>>) {
-        let voters = history.roster.voters(history.span().1);
+    fn settle_advice(&mut self, history: &History, context: Option<&IncidentContext<'_>>) {
+        let voters = history.members.voters(history.span().1);
         let is_open = self.gap.as_ref().is_some_and(|gap| gap.after.is_none());
         for (at, finding) in self.causes.iter_mut().chain(&mut self.also).enumerate() {
             let is_removed = !finding.members.is_empty()
@@ -221,11 +222,11 @@ impl Review {
                 finding.advice.insert_str(0, "next time (the work has resumed), ");
             }
         }
-        let is_lost = |scene: &Scene<'_>| {
-            scene.after.is_none()
-                && scene.alarms().any(|(_, alarm, _)| alarm == "disk_admission_impossible")
+        let is_lost = |context: &IncidentContext<'_>| {
+            context.after.is_none()
+                && context.alarms().any(|(_, alarm, _)| alarm == "disk_admission_impossible")
         };
-        if scene.is_some_and(is_lost) {
+        if context.is_some_and(is_lost) {
             RECOVERY.clone_into(&mut self.causes[0].advice);
         }
     }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use super::members::CLOCK_ERROR;
 use super::moment::Moment;
-use super::roster::CLOCK_ERROR;
 use super::{Fact, Role, SignOfLife};
 
 /// Records of one end of a run lie within this time of each other.
@@ -61,7 +61,7 @@ impl Run {
 
 impl Runs {
     /// `since`: the first evidence of the leadership.
-    pub(super) fn take(&mut self, since: Moment, at: Moment, fact: &Fact) {
+    pub(super) fn apply(&mut self, since: Moment, at: Moment, fact: &Fact) {
         let known = self.known.unwrap_or(since);
         match fact {
             Fact::Elected { .. } => {}
@@ -76,9 +76,9 @@ impl Runs {
                 self.close(known, End::Stopped);
                 self.open(at, true);
             }
-            Fact::WorkEnded { .. } => self.take_end(known, at),
+            Fact::WorkEnded { .. } => self.apply_end(known, at),
             Fact::WorkOutcome { ran, failure, .. } => {
-                self.take_outcome(at, *ran, failure.clone().map_or(End::Finished, End::Failed));
+                self.apply_outcome(at, *ran, failure.clone().map_or(End::Finished, End::Failed));
             }
             Fact::WorkStalled { silent_for, holds: true, .. } => self.stall(at.before(*silent_for)),
             Fact::WorkStalled { silent_for, .. } if self.is_masked => {
@@ -89,7 +89,9 @@ impl Runs {
             {
                 return self.idle.push((at, false));
             }
-            Fact::Alive(sign) if sign.role == Role::Leader => self.take_sign(known, at, sign),
+            Fact::Alive(sign) if sign.role == Role::Leader => {
+                self.apply_sign_of_life(known, at, sign)
+            }
             _ => return,
         }
         self.known = Some(at);
@@ -103,7 +105,7 @@ impl Runs {
         Some((fence.parse().ok()?, how.replace(':', "")))
     }
 
-    pub(super) fn take_status(&mut self, at: Moment, status: &str) {
+    pub(super) fn apply_status(&mut self, at: Moment, status: &str) {
         if status == "the command exited with 0 and is not running" {
             self.close(at, End::Finished);
             self.is_masked = true;
@@ -111,7 +113,7 @@ impl Runs {
         }
     }
 
-    pub(super) fn take_outcome(&mut self, at: Moment, ran: Duration, end: End) {
+    pub(super) fn apply_outcome(&mut self, at: Moment, ran: Duration, end: End) {
         let began = at.before(ran);
         match self.all.last_mut().filter(|run| run.end == End::Open || began <= run.until) {
             Some(run) if run.end == End::Open => (run.until, run.end) = (at, end),
@@ -122,7 +124,7 @@ impl Runs {
         }
     }
 
-    fn take_end(&mut self, known: Moment, at: Moment) {
+    fn apply_end(&mut self, known: Moment, at: Moment) {
         let has_ended = self.all.last().is_some_and(|run| at.since(run.until) <= SAME_END);
         if !(self.is_open() || has_ended || self.is_masked) {
             self.unrecorded.push((known, at));
@@ -132,7 +134,7 @@ impl Runs {
         self.is_masked = false;
     }
 
-    fn take_sign(&mut self, known: Moment, at: Moment, sign: &SignOfLife) {
+    fn apply_sign_of_life(&mut self, known: Moment, at: Moment, sign: &SignOfLife) {
         let holds = |code: &str| sign.conditions.iter().any(|condition| **condition == *code);
         self.idle.extend(
             holds("leads_without_work").then(|| (at, sign.idle.as_deref() == Some("finished"))),

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use toml::de::{DeTable, DeValue};
 
 use super::moment::{duration, spoken};
-use super::spread::{Doubt, Spread};
+use super::spread::{Spread, Uncertainty};
 use super::stats::Stats;
 use crate::trace::agents::TaskStats;
 use crate::trace::printable;
@@ -155,7 +155,7 @@ impl Objective {
     pub fn judge(&self, stats: &Stats) -> Judged {
         let (name, asked) =
             (self.name.clone(), format!("the target is {} %", (self.share * 1e6).round() / 1e4));
-        let Share { least, most, is_final, told } = match self.measure.take(stats) {
+        let Share { least, most, is_final, told } = match self.measure.evaluate(stats) {
             Ok(share) => share,
             Err(told) => {
                 return Judged {
@@ -228,7 +228,7 @@ impl Measure {
     }
 
     /// Fails with the reason if there is no data.
-    fn take(&self, stats: &Stats) -> Result<Share, String> {
+    fn evaluate(&self, stats: &Stats) -> Result<Share, String> {
         let tasks = &stats.tasks;
         match self {
             Measure::Each(of, limit) if of(stats).1.is_some() => outages(of(stats), *limit),
@@ -257,25 +257,25 @@ fn within<T: Copy + PartialOrd>(spread: &Spread<T>, limit: T, told: &str) -> Res
 }
 
 fn outages(spread: &Spread, limit: Duration) -> Result<Share, String> {
-    let doubt = spread
+    let bounds = spread
         .1
         .as_deref()
-        .filter(|doubt| !doubt.at_least.is_empty())
+        .filter(|bounds| !bounds.at_least.is_empty())
         .ok_or("no failover was measured")?;
-    let (good, all) = (spread.within(limit), doubt.at_least.len());
-    let perhaps = doubt.at_least.iter().filter(|least| **least <= limit).count();
+    let (good, all) = (spread.within(limit), bounds.at_least.len());
+    let perhaps = bounds.at_least.iter().filter(|least| **least <= limit).count();
     let mut told = format!("{good} of {all} within {}", spoken(limit));
     told.extend(
-        doubt.ongoing.map(|lasted| format!(", the last still ongoing after {}", spoken(lasted))),
+        bounds.ongoing.map(|lasted| format!(", the last still ongoing after {}", spoken(lasted))),
     );
     let (least, most) = (good as f64 / all as f64, perhaps as f64 / all as f64);
-    Ok(Share { least, most, is_final: doubt.ongoing.is_none(), told })
+    Ok(Share { least, most, is_final: bounds.ongoing.is_none(), told })
 }
 
 fn available(stats: &Stats, of: Available) -> Result<Share, String> {
-    let doubt = stats.leaderless.1.as_deref().filter(|doubt| !doubt.is_start_only);
-    let doubt = doubt.ok_or("the evidence ends right after the first election")?;
-    let Doubt { unobserved, perhaps_led, unrecorded, opening, ongoing, .. } = *doubt;
+    let bounds = stats.leaderless.1.as_deref().filter(|bounds| !bounds.is_start_only);
+    let bounds = bounds.ok_or("the evidence ends right after the first election")?;
+    let Uncertainty { unobserved, perhaps_led, unrecorded, opening, ongoing, .. } = *bounds;
     let (good, unobserved, perhaps, opening, ongoing) = match of {
         Available::Leader => (stats.led, unobserved, perhaps_led, Duration::ZERO, ongoing),
         Available::Exclusive => {
@@ -283,10 +283,10 @@ fn available(stats: &Stats, of: Available) -> Result<Share, String> {
         }
         Available::Work => (
             stats.worked,
-            doubt.work_unobserved,
-            doubt.perhaps_worked,
+            bounds.work_unobserved,
+            bounds.perhaps_worked,
             opening,
-            ongoing.or(doubt.workless),
+            ongoing.or(bounds.workless),
         ),
     };
     // The objective is judged from the leader's first sign of life on.

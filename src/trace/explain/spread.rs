@@ -7,11 +7,11 @@ use serde_json::{Value, json};
 
 /// Durations that were measured, or shares, or prices.
 #[derive(Debug, Clone)]
-pub struct Spread<T = Duration>(pub(super) Vec<T>, pub(super) Option<Box<Doubt>>);
+pub struct Spread<T = Duration>(pub(super) Vec<T>, pub(super) Option<Box<Uncertainty>>);
 
 /// What the evidence leaves open about the times without a leader.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Doubt {
+pub(super) struct Uncertainty {
     /// The least that each of them lasted, also one that is not over.
     pub(super) at_least: Vec<Duration>,
     /// For how long the last one has lasted, if it is not over.

@@ -43,9 +43,9 @@ pub struct MemberState {
 pub fn states(history: &History, at: Moment) -> Vec<MemberState> {
     let mut members: BTreeMap<&Name, MemberState> = BTreeMap::new();
     for event in history.during(Moment(0), at) {
-        let Some(life) = history.roster.life(event.node(), at).0 else { continue };
-        if event.at >= life.first {
-            members.entry(event.node()).or_insert_with(|| MemberState::new(event)).take(event);
+        let Some(process) = history.members.process_at(event.node(), at).0 else { continue };
+        if event.at >= process.first {
+            members.entry(event.node()).or_insert_with(|| MemberState::new(event)).apply(event);
         }
     }
     members.values_mut().for_each(|state| state.expire(history, at));
@@ -71,15 +71,15 @@ impl MemberState {
 
     /// Forgets a role that the timeline no longer confirms.
     fn expire(&mut self, history: &History, at: Moment) {
-        let (Some(life), next) = history.roster.life(&self.node, at) else { return };
+        let (Some(process), next) = history.members.process_at(&self.node, at) else { return };
         let is_absent =
             history.absent.iter().any(|(node, since)| *node == self.node && *since <= at);
 
         // Without signs of life, silence shows nothing.
-        let is_overdue = life.interval.is_some() && life.is_overdue(at.min(history.span().1));
-        let has_left = at > life.last && (next.is_some() || is_absent || is_overdue);
+        let is_overdue = process.interval.is_some() && process.is_overdue(at.min(history.span().1));
+        let has_left = at > process.last && (next.is_some() || is_absent || is_overdue);
         let is_unobserved =
-            has_left || at > life.last && (life.is_overdue(at) || at > history.span().1);
+            has_left || at > process.last && (process.is_overdue(at) || at > history.span().1);
         let era = history
             .eras()
             .iter()
@@ -92,7 +92,7 @@ impl MemberState {
             era.runs.all.last().is_none_or(|run| run.end != End::Finished || at < run.until)
         });
         let is_stopped = self.role == Some(Role::Stopped);
-        if !is_stopped && life.refused_at.is_some_and(|refused| refused <= at) {
+        if !is_stopped && process.refused_at.is_some_and(|refused| refused <= at) {
             (self.is_gone, self.is_working) = (true, false);
         } else if !is_stopped && (is_unobserved && !leads || is_deposed) {
             (self.role, self.leader, self.is_working) = (None, None, false);
@@ -103,13 +103,13 @@ impl MemberState {
         }
     }
 
-    fn take(&mut self, event: &Event) {
+    fn apply(&mut self, event: &Event) {
         let record = &event.record;
         self.last = event.at;
         if let Some(term) = record.term.filter(|term| self.term.is_none_or(|known| known < *term)) {
             (self.term, self.voted_for) = (Some(term), None);
         }
-        self.take_fact(&record.fact);
+        self.apply_fact(&record.fact);
         if let Some(state) = &record.state {
             self.role = Some(state.role);
             self.leader.clone_from(&state.leader);
@@ -117,7 +117,7 @@ impl MemberState {
         }
     }
 
-    fn take_fact(&mut self, fact: &Fact) {
+    fn apply_fact(&mut self, fact: &Fact) {
         match fact {
             Fact::RoleChanged { to, .. } => self.role = Some(*to),
             Fact::Started { .. } => self.role = Some(Role::Follower),

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::context::PendingRequests;
 use super::eras::Era;
 use super::event::Event;
 use super::history::History;
 use super::incident::IncidentKind;
 use super::intervals::{Interval, IntervalKind};
 use super::moment::{Moment, iso, spoken};
-use super::scene::Sent;
-use super::spread::{Doubt, Spread};
+use super::spread::{Spread, Uncertainty};
 use super::work::{Stretch, Work};
 use super::{Ballot, Fact, Name};
 use crate::trace::agents::TaskStats;
@@ -93,16 +93,16 @@ pub fn stats(history: &History) -> Stats {
         tasks: TaskStats::default(),
     };
     let mut sent = BTreeMap::new();
-    history.events.iter().for_each(|event| stats.take(event, &mut sent));
-    eras.iter().filter(|era| era.is_established()).for_each(|era| stats.take_era(era));
-    stats.take_changes(history);
-    stats.take_intervals(history);
+    history.events.iter().for_each(|event| stats.apply(event, &mut sent));
+    eras.iter().filter(|era| era.is_established()).for_each(|era| stats.add_era(era));
+    stats.add_changes(history);
+    stats.add_intervals(history);
     stats.sort();
     stats
 }
 
 impl Stats {
-    fn take<'h>(&mut self, event: &'h Event, sent: &mut Sent<'h>) {
+    fn apply<'h>(&mut self, event: &'h Event, sent: &mut PendingRequests<'h>) {
         let me = event.node();
         event.round_trips(sent, |peer, took| {
             self.latency.entry((me.clone(), peer.clone())).or_default().add(took);
@@ -144,12 +144,12 @@ impl Stats {
         }
     }
 
-    fn take_era(&mut self, era: &Era) {
+    fn add_era(&mut self, era: &Era) {
         self.exclusive += era.exclusive.map_or(Duration::ZERO, |at| era.led_until().since(at));
         era.lasted().into_iter().for_each(|lasted| self.tenure.add(lasted));
     }
 
-    fn take_changes(&mut self, history: &History) {
+    fn add_changes(&mut self, history: &History) {
         for incident in history.incidents() {
             let (IncidentKind::Change { before: Some(before), .. }, Some(until)) =
                 (&incident.kind, incident.until)
@@ -159,24 +159,24 @@ impl Stats {
             self.changes += 1;
             self.leaderless.add(until.since(incident.from));
             let era = &history.eras()[*before];
-            let gave_up = era.is_given_up() || era.end.as_deref() == Some("storage_stalled");
-            let life = history.roster.life(&era.leader, era.since).0;
+            let gave_up = era.ended_voluntarily() || era.end.as_deref() == Some("storage_stalled");
+            let process = history.members.process_at(&era.leader, era.since).0;
             self.false_elections +=
-                u64::from(!gave_up && life.is_some_and(|life| life.last > until));
+                u64::from(!gave_up && process.is_some_and(|process| process.last > until));
         }
     }
 
-    fn take_intervals(&mut self, history: &History) {
+    fn add_intervals(&mut self, history: &History) {
         const START: Duration = Duration::from_secs(4);
         let of =
             |kind| history.intervals().iter().filter(move |i| i.kind == kind).map(Interval::lasted);
         // If the records of all members are there, one that ran would have left a sign of life.
-        let interval = history.roster.interval().filter(|_| history.silent().is_empty());
+        let interval = history.members.interval().filter(|_| history.silent().is_empty());
         let perhaps_led = |unobserved: Duration| interval.map_or(unobserved, |i| unobserved.min(i));
-        let mut doubt = Doubt {
+        let mut bounds = Uncertainty {
             unobserved: of(IntervalKind::Unobserved).sum(),
             perhaps_led: of(IntervalKind::Unobserved).map(perhaps_led).sum(),
-            ..Doubt::default()
+            ..Uncertainty::default()
         };
         for incident in history.incidents() {
             let Some(outage) = history.outage(incident) else { continue };
@@ -184,43 +184,43 @@ impl Stats {
                 IncidentKind::Change { before: None, after: Some(_) } => continue,
                 _ if outage.is_over => {}
                 _ if history.is_stopped() => continue,
-                _ => doubt.ongoing = Some(outage.at_most),
+                _ => bounds.ongoing = Some(outage.at_most),
             }
-            doubt.at_least.push(outage.at_most.saturating_sub(perhaps_led(outage.unobserved)));
+            bounds.at_least.push(outage.at_most.saturating_sub(perhaps_led(outage.unobserved)));
         }
         self.led = of(IntervalKind::Led).sum();
-        doubt.is_start_only =
-            doubt.at_least.is_empty() && self.led < START && !history.is_stopped();
-        self.take_work(history, &mut doubt);
-        self.leaderless.1 = Some(Box::new(doubt));
+        bounds.is_start_only =
+            bounds.at_least.is_empty() && self.led < START && !history.is_stopped();
+        self.add_work(history, &mut bounds);
+        self.leaderless.1 = Some(Box::new(bounds));
     }
 
-    fn take_work(&mut self, history: &History, doubt: &mut Doubt) {
+    fn add_work(&mut self, history: &History, bounds: &mut Uncertainty) {
         let of =
             |work| history.work.iter().filter(|one| one.work == work).map(Stretch::lasted).sum();
-        (self.worked, doubt.unrecorded) = (of(Work::Running), of(Work::Unrecorded));
-        doubt.work_unobserved = doubt.unrecorded + of(Work::Unobserved);
+        (self.worked, bounds.unrecorded) = (of(Work::Running), of(Work::Unrecorded));
+        bounds.work_unobserved = bounds.unrecorded + of(Work::Unobserved);
         let tails = history.eras().iter().map(|era| era.may_work_until.since(era.led_until()));
-        doubt.perhaps_worked = doubt
+        bounds.perhaps_worked = bounds
             .work_unobserved
-            .min(doubt.unrecorded + doubt.perhaps_led + tails.sum::<Duration>());
+            .min(bounds.unrecorded + bounds.perhaps_led + tails.sum::<Duration>());
         let opening = history
             .work
             .iter()
             .take_while(|one| matches!(one.work, Work::Unrecorded | Work::Unobserved));
         let opening: Duration = opening.map(Stretch::lasted).sum();
-        if history.roster.interval().is_some_and(|interval| opening <= interval) {
-            doubt.opening = opening;
+        if history.members.interval().is_some_and(|interval| opening <= interval) {
+            bounds.opening = opening;
         }
         let open = history.gaps.last().filter(|gap| gap.after.is_none() && !history.is_stopped());
-        doubt.workless = open.map(|gap| gap.at_most);
+        bounds.workless = open.map(|gap| gap.at_most);
     }
 
     /// For how long the evidence does not show whether work ran. A leader whose own records are
     /// missing counts here.
     #[must_use]
     pub fn work_unobserved(&self) -> Duration {
-        self.leaderless.1.as_ref().map_or(Duration::ZERO, |doubt| doubt.work_unobserved)
+        self.leaderless.1.as_ref().map_or(Duration::ZERO, |bounds| bounds.work_unobserved)
     }
 
     fn sort(&mut self) {
@@ -238,7 +238,7 @@ impl Stats {
     /// For how long the evidence does not show whether somebody led.
     #[must_use]
     pub fn unobserved(&self) -> Duration {
-        self.leaderless.1.as_ref().map_or(Duration::ZERO, |doubt| doubt.unobserved)
+        self.leaderless.1.as_ref().map_or(Duration::ZERO, |bounds| bounds.unobserved)
     }
 
     /// For how long there had been no leader at the end of the evidence, if there was none.

@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::cause::Finding;
 use super::history::History;
 use super::incident::{self, NEAR, RECENT};
+use super::members::CLOCK_ERROR;
 use super::moment::Moment;
-use super::roster::CLOCK_ERROR;
 use super::work::Gap;
 
 #[derive(Debug, Default)]
@@ -39,7 +39,8 @@ impl<'h> Subject<'h> {
         let prevails = match incident.weight(history) {
             // The evidence may end during a handover.
             4 => {
-                is_open && history.span().1.since(incident.from) < history.roster.timeout(gap.until)
+                is_open
+                    && history.span().1.since(incident.from) < history.members.timeout(gap.until)
             }
             3 if !is_open => {
                 incident.from <= gap.until.after(NEAR * u32::from(!incident.is_change()))

@@ -150,7 +150,7 @@ impl Stretch {
 
 /// The state of the work at the end of the evidence. Its `Display` is a clause.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct WorkNow {
+pub(super) struct WorkStatus {
     /// `running`, `failing`, `none` or `unknown`.
     pub(super) state: &'static str,
     /// Where it runs.
@@ -168,8 +168,8 @@ pub(super) struct WorkNow {
     finished: usize,
 }
 
-impl WorkNow {
-    pub(super) fn of(history: &History) -> WorkNow {
+impl WorkStatus {
+    pub(super) fn of(history: &History) -> WorkStatus {
         let (end, gap) = (history.span().1, history.gaps.last());
         let era = history.eras().last().filter(|era| era.until.is_none() && era.runs.is_open());
         let run =
@@ -186,7 +186,7 @@ impl WorkNow {
         let leading = history.eras().last().filter(|era| era.until.is_none());
         let runs = leading.iter().flat_map(|era| &era.runs.all);
         let asked = era.and_then(|era| era.revoked.as_ref()).filter(|_| state == "running");
-        WorkNow {
+        WorkStatus {
             stopping: asked.map(|(at, _)| (*at, end.since(*at))),
             finished: runs.filter(|run| run.end == End::Finished).count(),
             state,
@@ -232,7 +232,7 @@ impl WorkNow {
     }
 }
 
-impl fmt::Display for WorkNow {
+impl fmt::Display for WorkStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(since) = self.since else { return f.write_str("whether work runs is unknown") };
         match (self.state, &self.node) {

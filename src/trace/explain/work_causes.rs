@@ -42,7 +42,7 @@ impl History {
             reports.any(|(_, has_finished)| *has_finished || !needs_finished)
         };
         let era = within.find(|era| {
-            let is_standby = self.roster.standby(&era.leader, idle_until(era)).is_some();
+            let is_standby = self.members.standby(&era.leader, idle_until(era)).is_some();
             let lasts = idle_until(era).since(era.since.max(since)) >= PASSING;
             reports(era, false) || is_standby && (lasts || era.until.is_none())
         })?;
@@ -54,7 +54,7 @@ impl History {
             .rev()
             .find_map(|era| Some((era, era.runs.all.iter().rfind(|run| run.until <= at)?)));
         let finished = ran.filter(|(_, run)| run.end == End::Finished);
-        let standby = self.roster.standby(leader, at);
+        let standby = self.members.standby(leader, at);
         if standby.is_none() && (reports(era, true) || finished.is_some()) {
             let (by, when) = finished.map_or((leader, String::new()), |(era, run)| {
                 (&era.leader, format!(" at {}", run.until.clock()))
@@ -68,8 +68,8 @@ impl History {
         if standby.is_none() && !gap.failures.is_empty() {
             return None;
         }
-        let is_drained = |node: &&Name| self.roster.standby(node, at) == Some("drained");
-        let drained: Vec<&Name> = self.roster.voters(at).iter().filter(is_drained).collect();
+        let is_drained = |node: &&Name| self.members.standby(node, at) == Some("drained");
+        let drained: Vec<&Name> = self.members.voters(at).iter().filter(is_drained).collect();
         let leads = match standby {
             Some("drained") => format!("{leader} leads but is drained"),
             Some(_) => format!("{leader} leads but is a witness"),
@@ -79,7 +79,7 @@ impl History {
             // At a first start, a service may load for a while before it asks for leadership.
             let is_starting =
                 gap.before.is_none() && gap.after.is_some() && self.eras()[0].term == 1;
-            if is_starting && self.lives().all(|life| life.has_start) {
+            if is_starting && self.processes().all(|process| process.has_start) {
                 return None;
             }
             return Some(Finding::new(Cause::NoWorker, &[], gap.from, leads));

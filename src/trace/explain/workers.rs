@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::Name;
 use super::agent_state::AgentState;
 use super::history::History;
-use super::impasse::{self, Impasse, Words};
+use super::impasse::{self, Impasse, StateHistory};
 use super::moment::Moment;
 use crate::trace::name::Names;
 use crate::trace::span::Span;
@@ -32,7 +32,7 @@ pub struct WorkerState {
     pub state: Option<AgentState>,
     /// Its last record up to that moment.
     pub last: Moment,
-    history: Words,
+    history: StateHistory,
 }
 
 impl WorkerStates {
@@ -70,7 +70,7 @@ impl WorkerStates {
             let is_current = at == last || silent_until.since(last) <= interval.saturating_mul(2);
             let parse = |status: &Option<Name>| AgentState::parse(status.as_ref()?);
             let past = records.range(..=at).filter_map(|(at, (it, _))| Some((*at, parse(it)?)));
-            let mut history: Words = past.collect();
+            let mut history: StateHistory = past.collect();
             history.dedup_by(|next, before| next.1 == before.1);
             let state = parse(status).filter(|_| is_current);
             let worker = WorkerState { name: name.clone(), state, last, history };
@@ -82,10 +82,11 @@ impl WorkerStates {
     /// Like [`impasses`](super::impasses), for these workers together with a group's members.
     #[must_use]
     pub fn impasses(&self, members: Option<&History>, at: Moment, end: Moment) -> Vec<Impasse> {
-        let mut words = members.map(|history| impasse::words(history, at)).unwrap_or_default();
+        let mut histories =
+            members.map(|history| impasse::state_histories(history, at)).unwrap_or_default();
         let running = self.at(at, end).into_iter().filter(|worker| worker.state.is_some());
-        words.extend(running.map(|worker| (worker.name, worker.history)));
-        impasse::among(&words, at)
+        histories.extend(running.map(|worker| (worker.name, worker.history)));
+        impasse::detect(&histories, at)
     }
 }
 

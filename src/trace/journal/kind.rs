@@ -3,27 +3,27 @@
 use std::time::Duration;
 
 use super::super::fact::{Ballot, Fact, Role, Timeout};
-use super::super::lives::{Asked, Life};
 use super::super::name::{Name, Names};
+use super::super::processes::{PendingVote, Process};
 use super::super::value::{Fields, Value};
-use super::{ASKED_MAX, Event};
+use super::{Event, PENDING_VOTES_MAX};
 
 /// The part of an event that says what happened.
-pub(super) struct Kind<'k> {
+pub(super) struct KindReader<'k> {
     pub(super) event: &'k Event<'k>,
     pub(super) fields: &'k Fields<'k>,
     pub(super) names: &'k mut Names,
-    pub(super) life: &'k mut Life,
+    pub(super) process: &'k mut Process,
 }
 
-impl Kind<'_> {
+impl KindReader<'_> {
     pub(super) fn fact(&mut self) -> Fact {
         let name = self.fields.text("event").unwrap_or_default();
-        self.named(name).unwrap_or_else(|| Fact::Other { name: self.names.get(name) })
+        self.event_fact(name).unwrap_or_else(|| Fact::Other { name: self.names.get(name) })
     }
 
     // tidy: a table, one arm each
-    fn named(&mut self, name: &str) -> Option<Fact> {
+    fn event_fact(&mut self, name: &str) -> Option<Fact> {
         let (fields, term) = (self.fields, self.event.term);
         Some(match name {
             "request_sent" | "request_received" | "request_answered" | "reply_received"
@@ -193,29 +193,33 @@ impl Kind<'_> {
         let Some(call) = fields.number("call") else { return };
         let from = fields.get("from").and_then(Value::fields);
         let incarnation = from.and_then(|from| from.number("incarnation"));
-        if self.life.asked.len() >= ASKED_MAX {
-            self.life.asked.pop_front();
+        if self.process.pending.len() >= PENDING_VOTES_MAX {
+            self.process.pending.pop_front();
         }
-        self.life.asked.push_back(Asked { call, incarnation, last: fields.entry("last") });
+        self.process.pending.push_back(PendingVote {
+            call,
+            incarnation,
+            last: fields.entry("last"),
+        });
     }
 
     fn vote_cast(&mut self, ballot: Ballot) -> Option<Fact> {
         let fields = self.fields;
         let call = fields.number("call")?;
-        let asked = self.life.asked.iter().position(|asked| asked.call == call);
-        let asked = asked.and_then(|at| self.life.asked.remove(at));
+        let pending = self.process.pending.iter().position(|pending| pending.call == call);
+        let pending = pending.and_then(|at| self.process.pending.remove(at));
         let (granted, reason) = self.verdict()?;
         let vote = self.event.voted_for.filter(|_| reason == "already_voted");
         Some(Fact::VoteCast {
             ballot,
             candidate: self.name("to")?,
-            candidate_incarnation: asked.as_ref().and_then(|asked| asked.incarnation),
+            candidate_incarnation: pending.as_ref().and_then(|pending| pending.incarnation),
             term: fields.number("asked_term")?,
             granted,
             reason,
             remaining: fields.duration("remainder"),
             took: fields.duration("processing_time"),
-            candidate_last: asked.and_then(|asked| asked.last),
+            candidate_last: pending.and_then(|pending| pending.last),
             last: fields.entry("durable"),
             voted_for: vote.map(|vote| self.names.get(vote)),
         })

@@ -33,13 +33,13 @@ struct Scanner<'a>(&'a str);
 /// spoke last.
 pub(super) fn event<'a>(
     line: &'a str,
-    speaker: Option<&str>,
+    previous_who: Option<&str>,
 ) -> Option<(&'a str, Event<'a>, Fields<'a>)> {
     let mut scanner = Scanner(line);
     let at = scanner.field("{\"v\":2,\"event\":{\"at\":")?;
     let sequence = scanner.field(",\"sequence\":")?;
     scanner.take(",\"who\":")?;
-    let who = scanner.who(speaker)?;
+    let who = scanner.who(previous_who)?;
     let term = scanner.field(",\"term\":")?;
     scanner.take(",\"role\":\"")?;
     let role = scanner.text()?;
@@ -75,9 +75,9 @@ impl<'a> Scanner<'a> {
     }
 
     /// Nearly always the same as before.
-    fn who(&mut self, speaker: Option<&str>) -> Option<&'a str> {
+    fn who(&mut self, previous_who: Option<&str>) -> Option<&'a str> {
         let line = self.0;
-        match speaker.and_then(|speaker| line.strip_prefix(speaker)) {
+        match previous_who.and_then(|previous_who| line.strip_prefix(previous_who)) {
             Some(rest) => self.0 = rest,
             None => drop(self.value(DEPTH_MAX)?),
         }

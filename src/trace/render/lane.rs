@@ -55,14 +55,15 @@ pub(super) const OUTAGES: [Mark; 2] =
 
 pub(super) fn lane(history: &History, node: &Name) -> Lane {
     let (mut lane, (first, last)) = (Lane::new(), history.span());
-    let mut lives = history.lives().filter(|life| life.node == *node).peekable();
-    while let Some(life) = lives.next() {
-        let mut open = Open { lane: &mut lane, role: None, from: life.first.0, open: Vec::new() };
-        let events = history.during(life.first, life.last).iter();
-        events.filter(|event| event.node() == node).for_each(|event| open.take(event));
-        open.end(life.last.0);
-        let next = lives.peek().map_or(last, |next| next.first);
-        let stopped = life.is_stopped.then_some(Band::new(life.last.0, next.0));
+    let mut processes = history.processes().filter(|process| process.node == *node).peekable();
+    while let Some(process) = processes.next() {
+        let mut open =
+            LaneBuilder { lane: &mut lane, role: None, from: process.first.0, open: Vec::new() };
+        let events = history.during(process.first, process.last).iter();
+        events.filter(|event| event.node() == node).for_each(|event| open.apply(event));
+        open.end(process.last.0);
+        let next = processes.peek().map_or(last, |next| next.first);
+        let stopped = process.is_stopped.then_some(Band::new(process.last.0, next.0));
         lane.entry("stopped").or_default().extend(stopped);
     }
     // Followers prove a leadership also where the leader has no records.
@@ -98,7 +99,7 @@ pub(super) fn joined(mut bands: Vec<Band>) -> Vec<Band> {
 }
 
 /// The life of a process that is being drawn.
-struct Open<'l> {
+struct LaneBuilder<'l> {
     lane: &'l mut Lane,
     /// Its role, once a record shows it, and since when.
     role: Option<Role>,
@@ -107,8 +108,8 @@ struct Open<'l> {
     open: Vec<(&'static str, u64)>,
 }
 
-impl Open<'_> {
-    fn take(&mut self, event: &Event) {
+impl LaneBuilder<'_> {
+    fn apply(&mut self, event: &Event) {
         let (at, record) = (event.at.0, &event.record);
         let mut role = record.state.as_ref().map(|state| state.role);
         match &record.fact {

@@ -3,15 +3,15 @@
 use std::fmt::Write;
 
 use super::election::Election;
-use super::{Story, words};
+use super::{GroupChart, describe};
 use crate::trace::explain::{Round, Vote, spoken};
 use crate::trace::time::length;
 use crate::trace::{Name, printable};
 
-pub(super) fn diagram(stories: &[Story]) -> String {
+pub(super) fn diagram(groups: &[GroupChart]) -> String {
     let mut text = "sequenceDiagram\n".to_owned();
-    for (number, story) in stories.iter().enumerate() {
-        Diagram { number, story, text: &mut text }.write();
+    for (number, group) in groups.iter().enumerate() {
+        Diagram { number, group, text: &mut text }.write();
     }
     text
 }
@@ -19,14 +19,14 @@ pub(super) fn diagram(stories: &[Story]) -> String {
 struct Diagram<'d> {
     /// Which group it is: members of two may have the same name.
     number: usize,
-    story: &'d Story,
+    group: &'d GroupChart,
     text: &'d mut String,
 }
 
 impl Diagram<'_> {
     fn write(&mut self) {
-        let (elections, rest) = self.story.first();
-        for name in &self.story.nodes {
+        let (elections, rest) = self.group.first();
+        for name in &self.group.nodes {
             self.line(&format!("participant {} as {}", self.id(name), plain(name)));
         }
         for election in elections {
@@ -43,17 +43,17 @@ impl Diagram<'_> {
 
     /// Members without a lane share one more.
     fn id(&self, node: &Name) -> String {
-        format!("g{}n{}", self.number, self.story.node(node).unwrap_or(self.story.nodes.len()))
+        format!("g{}n{}", self.number, self.group.node(node).unwrap_or(self.group.nodes.len()))
     }
 
     /// Across all lanes.
     fn note(&mut self, text: &str) {
-        let (group, last) = (self.number, self.story.nodes.len().saturating_sub(1));
+        let (group, last) = (self.number, self.group.nodes.len().saturating_sub(1));
         self.line(&format!("Note over g{group}n0,g{group}n{last}: {}", plain(text)));
     }
 
     fn election(&mut self, election: &Election) {
-        self.note(&words::title(election));
+        self.note(&describe::title(election));
         for (round, times) in election.rows() {
             if times > 1 {
                 self.line(&format!("loop {times} times"));
@@ -71,7 +71,7 @@ impl Diagram<'_> {
 
     /// Questions first, then the answers in the order of their arrival.
     fn round(&mut self, round: &Round) {
-        let (candidate, ballot) = (self.id(&round.candidate), words::ballot(round.ballot));
+        let (candidate, ballot) = (self.id(&round.candidate), describe::ballot(round.ballot));
         for vote in &round.votes {
             let (arrow, voter) = (vote.handled.map_or("-x", |_| "->>"), self.id(&vote.voter));
             self.line(&format!("{candidate}{arrow}{voter}: {ballot} T{}?", round.term));
@@ -79,7 +79,7 @@ impl Diagram<'_> {
         let mut votes: Vec<&Vote> = round.votes.iter().collect();
         votes.sort_by_key(|vote| vote.returned.or(vote.handled.map(|(_, answered)| answered)));
         for vote in votes {
-            let (voter, text) = (self.id(&vote.voter), plain(&words::answer(&vote.answer).1));
+            let (voter, text) = (self.id(&vote.voter), plain(&describe::answer(&vote.answer).1));
             let took = vote.took().map(|took| format!(", {}", spoken(took))).unwrap_or_default();
             self.line(&match vote.handled {
                 Some(_) => format!("{voter}-->>{candidate}: {text}{took}"),

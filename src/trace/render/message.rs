@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::election::Election;
-use super::{Story, words};
+use super::{GroupChart, describe};
 use crate::trace::Fact;
 use crate::trace::explain::{Answer, Moment};
 
@@ -22,17 +22,17 @@ pub(super) struct Message {
 }
 
 /// The messages of an election, in the order in which they were sent.
-pub(super) fn messages(story: &Story, election: &Election) -> Vec<Message> {
+pub(super) fn messages(group: &GroupChart, election: &Election) -> Vec<Message> {
     let mut found = Vec::new();
     let mut add = |from, to, sent: Moment, arrived: Option<Moment>, class, note: &str| {
-        let (Some(from), Some(to)) = (story.node(from), story.node(to)) else { return };
+        let (Some(from), Some(to)) = (group.node(from), group.node(to)) else { return };
         let (arrived, note) = (arrived.map(|at| at.max(sent).0), note.to_owned());
         found.push(Message { from, to, sent: sent.0, arrived, class, note });
     };
     for round in election.rounds() {
         for vote in &round.votes {
             let (received, (_, why)) =
-                (vote.handled.map(|(at, _)| at), words::answer(&vote.answer));
+                (vote.handled.map(|(at, _)| at), describe::answer(&vote.answer));
             if let Some(asked) = vote.asked {
                 let note = if received.is_none() { &why } else { "" };
                 add(&round.candidate, &vote.voter, asked, received, "ask", note);
@@ -46,7 +46,7 @@ pub(super) fn messages(story: &Story, election: &Election) -> Vec<Message> {
     }
     // A hand-over, the first call of the new leader, and its acknowledgements.
     let (mut called, mut acknowledged, mut handed) = (HashMap::new(), HashMap::new(), None);
-    for event in story.events(election.whole().widened()) {
+    for event in group.events(election.whole().widened()) {
         let (me, at) = (event.node(), event.at);
         let mut sent = None;
         match &event.record.fact {

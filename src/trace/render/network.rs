@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use super::sketch::{Sketch, width};
+use super::svg::{Svg, width};
 use crate::trace::agents::{Edge, Graph};
 use crate::trace::{Name, printable};
 
@@ -31,21 +31,21 @@ fn network(graph: &Graph) -> String {
     let left_out = order.len().saturating_sub(NODES_MAX);
     order.truncate(NODES_MAX);
     let numbers: BTreeMap<&Name, usize> = order.iter().copied().zip(0..).collect();
-    let (mut arrows, mut told) = (Vec::new(), Vec::new());
+    let (mut arrows, mut edges) = (Vec::new(), Vec::new());
     for (ends, edge) in &graph.edges {
         let Some((from, to)) = numbers.get(&ends.0).zip(numbers.get(&ends.1)) else { continue };
         arrows.push(Arrow::new(*from, *to, width(&edge.label()) + 14.0));
-        told.push((edge, ends));
+        edges.push((edge, ends));
     }
     let boxes = order.iter().map(|name| width(&printable(name)).max(width(&below(graph, name))));
     let layout = Layout::of(&boxes.map(|text| text + 26.0).collect::<Vec<_>>(), arrows);
     let mut picture = Picture {
         graph,
-        sketch: Sketch::default(),
+        svg: Svg::default(),
         single: graph.single_points().collect(),
         longest: graph.edges.values().map(|edge| edge.cost.took.as_secs_f64()).fold(0.0, f64::max),
     };
-    for (arrow, (edge, ends)) in layout.arrows.iter().zip(&told) {
+    for (arrow, (edge, ends)) in layout.arrows.iter().zip(&edges) {
         picture.arrow(arrow, edge, ends);
     }
     for (place, name) in layout.places.iter().zip(&order) {
@@ -54,10 +54,10 @@ fn network(graph: &Graph) -> String {
     let (mut wide, mut y) = (layout.width, layout.height + 14.0);
     let more = (left_out > 0).then(|| format!("{left_out} more with fewer requests are not shown"));
     for line in graph.findings().into_iter().chain(more) {
-        picture.sketch.text("ink", 20.0, y, f64::MAX, &line);
+        picture.svg.text("ink", 20.0, y, f64::MAX, &line);
         (wide, y) = (wide.max(width(&line) + 40.0), y + 18.0);
     }
-    picture.sketch.svg(&format!("Call graph of {} requests", graph.requests), wide, y, STYLE)
+    picture.svg.svg(&format!("Call graph of {} requests", graph.requests), wide, y, STYLE)
 }
 
 /// The second line of a box.
@@ -74,7 +74,7 @@ fn below(graph: &Graph, name: &Name) -> String {
 
 struct Picture<'g> {
     graph: &'g Graph,
-    sketch: Sketch,
+    svg: Svg,
     /// Without whom nothing is done.
     single: BTreeSet<&'g Name>,
     /// The most time that one pair has taken, in seconds.
@@ -94,13 +94,13 @@ impl Picture<'_> {
         let wide = 1.0 + 4.0 * share.sqrt();
         let (x, y) = arrow.end;
         let _ = writeln!(
-            self.sketch.0,
+            self.svg.0,
             "<path class=\"{class}\" stroke-width=\"{wide:.1}\" d=\"{}\"/>\
              <path class=\"{class} tip\" d=\"M{x:.1} {y:.1}l-9 -5v10z\"/>",
             arrow.path
         );
         let class = if edge.cost.failed > 0 { "alarm" } else { "ink" };
-        self.sketch.text(class, arrow.label.0, arrow.label.1, f64::MAX, &edge.label());
+        self.svg.text(class, arrow.label.0, arrow.label.1, f64::MAX, &edge.label());
     }
 
     fn place(&mut self, place: &Place, name: &Name) {
@@ -114,11 +114,11 @@ impl Picture<'_> {
         let round = if node.is_asked { 18 } else { 4 };
         let Place { x, y, width, height, .. } = place;
         let _ = writeln!(
-            self.sketch.0,
+            self.svg.0,
             r#"<rect class="{class}{single}" x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{height:.1}" rx="{round}"/>"#
         );
         let (middle, half) = (x + width / 2.0, y + height / 2.0);
-        self.sketch.text("ink name middle", middle, half - 3.0, *width, &printable(name));
-        self.sketch.text("soft middle", middle, half + 12.0, *width, &below(self.graph, name));
+        self.svg.text("ink name middle", middle, half - 3.0, *width, &printable(name));
+        self.svg.text("soft middle", middle, half + 12.0, *width, &below(self.graph, name));
     }
 }

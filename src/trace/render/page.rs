@@ -10,8 +10,8 @@ use super::election::Election;
 use super::lane::{DETAILS, Mark, OUTAGES, ROLES, WORK, joined};
 use super::message::{Message, messages};
 use super::picture::picture;
-use super::sketch::{MARKS, escape};
-use super::{Chart, Story, words};
+use super::svg::{MARKS, escape};
+use super::{Chart, GroupChart, describe};
 use crate::trace::explain::{
     Event, Finding, History, Moment, Round, Vote, Wanted, Work, phases, review,
 };
@@ -30,16 +30,16 @@ const EVENTS_MAX: usize = 40_000;
 const REVIEWS_MAX: usize = 50;
 
 pub(super) fn page(chart: &Chart) -> String {
-    let groups: Vec<GroupData> = chart.stories.iter().map(GroupData::of).collect();
+    let groups: Vec<GroupData> = chart.groups.iter().map(GroupData::of).collect();
     let data = Data { groups, remarks: &chart.remarks, marks: [&ROLES, &OUTAGES, &DETAILS, &WORK] };
     let data = serde_json::to_string(&data).unwrap_or_default();
-    let title = chart.stories.first().map_or(String::new(), |story| {
-        format!("{}: elections of {}", story.name, date(story.shown.from))
+    let title = chart.groups.first().map_or(String::new(), |group| {
+        format!("{}: elections of {}", group.name, date(group.shown.from))
     });
     // Nothing in the data can end the element that it stands in.
     let data = data.replace('<', "\\u003c");
     // Where scripts may not run, as in many previews of mail.
-    let still = picture(&chart.stories);
+    let still = picture(&chart.groups);
     let parts = [
         ("{{title}}", escape(&title)),
         ("{{marks}}", MARKS.to_owned()),
@@ -95,9 +95,9 @@ type MessageData = (usize, usize, u64, Option<u64>, &'static str, usize);
 
 /// Counts from the beginning of what is shown.
 #[derive(Clone, Copy)]
-struct Since(Band);
+struct Viewport(Band);
 
-impl Since {
+impl Viewport {
     fn at(self, at: u64) -> u64 {
         at.clamp(self.0.from, self.0.to).saturating_sub(self.0.from) / 1000
     }
@@ -125,25 +125,25 @@ impl Texts {
 }
 
 impl GroupData {
-    fn of(story: &Story) -> GroupData {
-        let (history, since) = (&story.history, Since(story.shown));
+    fn of(group: &GroupChart) -> GroupData {
+        let (history, since) = (&group.history, Viewport(group.shown));
         let (mut texts, mut files) = (Texts::default(), Texts::default());
         let (mut elections, mut arrows, mut whole) = (Vec::new(), Vec::new(), Vec::new());
-        for (election, (is_whole, is_reviewed)) in story.elections.iter().zip(detailed(story)) {
-            let mut data = listed(story, election, since);
+        for (election, (is_whole, is_reviewed)) in group.elections.iter().zip(detailed(group)) {
+            let mut data = listed(group, election, since);
             if is_whole {
                 data["rounds"] =
-                    election.rows().iter().map(|row| round(story, row.0, row.1)).collect();
-                arrows.extend(messages(story, election));
+                    election.rows().iter().map(|row| round(group, row.0, row.1)).collect();
+                arrows.extend(messages(group, election));
                 whole.push(election.time.widened());
             }
             if is_reviewed {
-                data["review"] = reviewed(story, election).into();
+                data["review"] = reviewed(group, election).into();
             }
             elections.push(data);
         }
         arrows.sort_by_key(|message| message.sent);
-        let (whole, is_short) = (joined(whole), story.events(story.shown).len() <= EVENTS_MAX);
+        let (whole, is_short) = (joined(whole), group.events(group.shown).len() <= EVENTS_MAX);
         let is_whole = |at: u64| {
             let next = whole.get(whole.partition_point(|time| time.to < at));
             is_short || next.is_some_and(|time| time.has(at))
@@ -152,10 +152,10 @@ impl GroupData {
             let is_few = !matches!(*class, "write" | "promise");
             (*class, since.bands(all.iter().filter(|band| is_few || is_whole(band.from))))
         };
-        let events = story.events(story.shown).iter().filter_map(|event| {
+        let events = group.events(group.shown).iter().filter_map(|event| {
             let Event { at, record } = event;
             let is_listed = !is_noise(event) && (is_whole(at.0) || is_rare(&record.fact));
-            let node = story.node(event.node()).filter(|_| is_listed)?;
+            let node = group.node(event.node()).filter(|_| is_listed)?;
             let text = texts.number(record.fact.told(record.term));
             let file = files.number(record.source.file.to_string());
             let trace = record.source.span.map(|(trace, _)| format!("{trace:032x}"));
@@ -168,21 +168,21 @@ impl GroupData {
         let leaders = history.eras().iter().filter_map(|era| {
             let led = Band::new(era.since.0, era.led_until().0);
             let (from, to) = (since.at(led.from), since.at(led.to));
-            led.meets(story.shown).then(|| (story.node(&era.leader), era.term, from, to))
+            led.meets(group.shown).then(|| (group.node(&era.leader), era.term, from, to))
         });
         GroupData {
-            name: story.name.clone(),
-            nodes: story.nodes.iter().map(ToString::to_string).collect(),
-            start: story.shown.from / 1000,
-            length: story.shown.len() / 1000,
+            name: group.name.clone(),
+            nodes: group.nodes.iter().map(ToString::to_string).collect(),
+            start: group.shown.from / 1000,
+            length: group.shown.len() / 1000,
             state: printable(&history.health().to_string()).into_owned(),
-            lanes: story.lanes.iter().map(|lane| lane.iter().map(bands).collect()).collect(),
+            lanes: group.lanes.iter().map(|lane| lane.iter().map(bands).collect()).collect(),
             leaders: leaders.collect(),
-            outages: story.outages.each_ref().map(|bands| since.bands(bands.iter())),
+            outages: group.outages.each_ref().map(|bands| since.bands(bands.iter())),
             work: work(history).map(|bands| since.bands(bands.iter())),
             elections,
             messages: arrows.into_iter().map(arrow).collect(),
-            tasks: TasksData::of(story, since, &mut texts),
+            tasks: TasksData::of(group, since, &mut texts),
             events,
             texts: texts.all,
             files: without_folder(&files.all),
@@ -244,14 +244,14 @@ fn is_noise(event: &Event) -> bool {
 
 /// Of each election: whether all its events are in the page, and whether its cause is. The newest
 /// comes first, and then those that left the group without a leader for longest.
-fn detailed(story: &Story) -> Vec<(bool, bool)> {
-    let mut order: Vec<(usize, &Election)> = story.elections.iter().enumerate().collect();
+fn detailed(group: &GroupChart) -> Vec<(bool, bool)> {
+    let mut order: Vec<(usize, &Election)> = group.elections.iter().enumerate().collect();
     let (mut detailed, mut listed) = (vec![(false, false); order.len()], 0);
     order.sort_by_key(|(at, election)| {
         Reverse((at + 1 == detailed.len(), election.outage.as_ref().map(|(time, _)| time.len())))
     });
     for (rank, (at, election)) in order.into_iter().enumerate() {
-        let events = story.events(election.time.widened()).len();
+        let events = group.events(election.time.widened()).len();
         let fits = listed + events <= EVENTS_MAX;
         listed += if fits { events } else { 0 };
         detailed[at] = (fits, rank < REVIEWS_MAX);
@@ -260,9 +260,9 @@ fn detailed(story: &Story) -> Vec<(bool, bool)> {
 }
 
 /// What the page has of every election.
-fn listed(story: &Story, election: &Election, since: Since) -> Value {
+fn listed(group: &GroupChart, election: &Election, since: Viewport) -> Value {
     let incident = election.incident.as_ref();
-    let phases = incident.map(|incident| phases(&story.history, incident)).unwrap_or_default();
+    let phases = incident.map(|incident| phases(&group.history, incident)).unwrap_or_default();
     let phases: Vec<_> = phases.iter().map(|(name, took)| (name, nanos(*took) / 1000)).collect();
     let began = election.won.as_ref().map(|era| era.since).or(incident.map(|one| one.from));
     let outage = election.outage.as_ref();
@@ -271,8 +271,8 @@ fn listed(story: &Story, election: &Election, since: Since) -> Value {
         "at": began.unwrap_or(Moment(election.time.from)).clock(),
         "from": since.at(election.time.from),
         "to": since.at(election.time.to),
-        "headline": words::headline(election),
-        "summary": words::summary(election),
+        "headline": describe::headline(election),
+        "summary": describe::summary(election),
         "first": election.won.is_some() && election.previous.is_none(),
         "open": election.is_open(),
         // It may begin before what is shown.
@@ -282,8 +282,8 @@ fn listed(story: &Story, election: &Election, since: Since) -> Value {
 }
 
 /// Cause and advice as `hustings why` states them: a label and a text for each line.
-fn reviewed(story: &Story, election: &Election) -> Option<Value> {
-    let review = review(&story.history, Wanted::At(election.incident.as_ref()?.from)).ok()?;
+fn reviewed(group: &GroupChart, election: &Election) -> Option<Value> {
+    let review = review(&group.history, Wanted::At(election.incident.as_ref()?.from)).ok()?;
     let explanation = review.explanation.as_ref()?;
     let mut lines = vec![("Cause", explanation.cause.summary())];
     lines.extend(explanation.trigger.iter().map(|trigger| ("Trigger", trigger.summary())));
@@ -295,15 +295,15 @@ fn reviewed(story: &Story, election: &Election) -> Option<Value> {
 }
 
 /// Its title, its candidate, its result, and of each vote: voter, class, answer and duration.
-fn round(story: &Story, round: &Round, times: usize) -> Value {
+fn round(group: &GroupChart, round: &Round, times: usize) -> Value {
     let vote = |vote: &Vote| {
-        let (class, text) = words::answer(&vote.answer);
-        (story.node(&vote.voter), class, text, vote.took().map(|took| nanos(took) / 1000))
+        let (class, text) = describe::answer(&vote.answer);
+        (group.node(&vote.voter), class, text, vote.took().map(|took| nanos(took) / 1000))
     };
     let result = round.won.map_or("", |won| if won { "won" } else { "not won" });
     let counted = round.granted.zip(round.quorum);
     let counted = counted.map(|(yes, (needed, all))| format!(": {yes} of {all}, {needed} needed"));
     let result = result.to_owned() + &counted.unwrap_or_default();
     let votes: Vec<_> = round.votes.iter().map(vote).collect();
-    json!([words::round(round, times), story.node(&round.candidate), result, votes])
+    json!([describe::round(round, times), group.node(&round.candidate), result, votes])
 }

@@ -46,8 +46,9 @@ pub(super) fn corrected(mut acts: Vec<Act>, histories: &[History]) -> Vec<Reques
 
 impl Tasks {
     /// Of one group. `is_alone` says that it also has what no leader took on.
-    pub(super) fn take(requests: &mut Vec<Request>, group: &str, is_alone: bool) -> Tasks {
-        let is_of = |request: &mut Request| request.group().map_or(is_alone, |name| name == group);
+    pub(super) fn take(requests: &mut Vec<Request>, group: &str, is_only_group: bool) -> Tasks {
+        let is_of =
+            |request: &mut Request| request.group().map_or(is_only_group, |name| name == group);
         let mut listed: Vec<Request> = requests.extract_if(.., is_of).collect();
         let mut worked: BTreeMap<Name, Vec<Band>> = BTreeMap::new();
         let (mut open, mut waits) = (Vec::new(), Vec::new());

@@ -4,11 +4,11 @@ use std::collections::HashMap;
 
 use serde::Serialize;
 
-use super::super::Story;
+use super::super::GroupChart;
 use super::super::tasks::time;
-use super::{Since, Texts};
+use super::{Texts, Viewport};
 use crate::trace::Name;
-use crate::trace::agents::{Above, Act, Kind, Request};
+use crate::trace::agents::{Act, Ancestors, Kind, Request};
 use crate::trace::time::Band;
 
 /// Of a task with more acts the first ones are told.
@@ -61,15 +61,15 @@ type ActData = (u64, u64, &'static str, usize, usize, String, bool);
 type LinkData = (usize, u64, usize, u64, &'static str, Option<usize>);
 
 struct Lanes<'s> {
-    story: &'s Story,
-    since: Since,
+    group: &'s GroupChart,
+    since: Viewport,
     /// The listed request of each span, by trace and id. An act's parent counts as its request's.
     places: HashMap<(u128, u64), usize>,
 }
 
 impl TasksData {
-    pub(super) fn of(story: &Story, since: Since, texts: &mut Texts) -> TasksData {
-        let tasks = &story.tasks;
+    pub(super) fn of(group: &GroupChart, since: Viewport, texts: &mut Texts) -> TasksData {
+        let tasks = &group.tasks;
         let spans = |id: fn(&Act) -> u64| {
             let listed = tasks.listed.iter().enumerate();
             listed.flat_map(move |(at, task)| {
@@ -77,7 +77,7 @@ impl TasksData {
             })
         };
         let places = spans(|act| act.parent).chain(spans(|act| act.id)).collect();
-        let lanes = Lanes { story, since, places };
+        let lanes = Lanes { group, since, places };
         TasksData {
             agents: tasks.agents.iter().map(|(name, _)| name.to_string()).collect(),
             works: tasks.agents.iter().map(|(_, worked)| load(worked, since)).collect(),
@@ -91,7 +91,7 @@ impl TasksData {
 
 impl Lanes<'_> {
     fn task(&self, task: &Request, texts: &mut Texts) -> TaskData {
-        let (above, time) = (Above::of(&task.acts), time(task));
+        let (above, time) = (Ancestors::of(&task.acts), time(task));
         let first = task.acts.first().and_then(|act| act.about.clone());
         let (from, links) = (self.since.at(time.from), self.links(task, &above));
         let causes = links.iter().filter(|link| link.5.is_some()).map(|link| link.1);
@@ -113,7 +113,7 @@ impl Lanes<'_> {
         }
     }
 
-    fn act(&self, act: &Act, above: &Above<'_>, texts: &mut Texts) -> ActData {
+    fn act(&self, act: &Act, above: &Ancestors<'_>, texts: &mut Texts) -> ActData {
         let (kind, note) = match act.kind {
             Kind::Announced => ("point", None),
             Kind::Awarded => ("point", act.detail.as_ref()),
@@ -130,22 +130,22 @@ impl Lanes<'_> {
     }
 
     /// Where an act is drawn: with whoever did it, or else with the tasks.
-    fn lane(&self, act: &Act, above: &Above<'_>) -> usize {
+    fn lane(&self, act: &Act, above: &Ancestors<'_>) -> usize {
         let by = match act.kind {
             Kind::Worked => act.about.clone(),
             _ => above.find(act, |act| act.by.clone()),
         };
-        by.and_then(|by| self.named(&by)).unwrap_or(self.story.nodes.len())
+        by.and_then(|by| self.named(&by)).unwrap_or(self.group.nodes.len())
     }
 
     fn named(&self, name: &Name) -> Option<usize> {
-        let agents = &self.story.tasks.agents;
+        let agents = &self.group.tasks.agents;
         let agent = || agents.iter().position(|(agent, _)| agent == name);
-        let members = self.story.nodes.len();
-        self.story.node(name).or_else(|| agent().map(|at| members + 1 + at))
+        let members = self.group.nodes.len();
+        self.group.node(name).or_else(|| agent().map(|at| members + 1 + at))
     }
 
-    fn links(&self, task: &Request, above: &Above<'_>) -> Vec<LinkData> {
+    fn links(&self, task: &Request, above: &Ancestors<'_>) -> Vec<LinkData> {
         let acts = || task.acts.iter().take(ACTS_MAX);
         let mut links: Vec<LinkData> = Vec::new();
         let mut works: Vec<&Act> = acts().filter(|act| act.kind == Kind::Worked).collect();
@@ -163,15 +163,15 @@ impl Lanes<'_> {
                 Kind::Resumed => links.extend(self.resumption(task, act, above)),
                 _ => {}
             }
-            links.extend(self.authority(act, lane, at, &links));
-            links.extend(self.told(act, lane, at));
+            links.extend(self.election_link(act, lane, at, &links));
+            links.extend(self.span_links(act, lane, at));
         }
         links
     }
 
     /// From the last sign of the leader that had the task before: what it did for it, or else the
     /// beginning of the stall.
-    fn resumption(&self, task: &Request, act: &Act, above: &Above<'_>) -> Option<LinkData> {
+    fn resumption(&self, task: &Request, act: &Act, above: &Ancestors<'_>) -> Option<LinkData> {
         let former = Name::from(act.detail.as_ref()?.split('/').next()?);
         let before = || task.acts.iter().take_while(|other| other.start < act.start);
         let did = before().filter(|other| other.by.as_ref() == Some(&former)).last();
@@ -182,9 +182,15 @@ impl Lanes<'_> {
     }
 
     /// From the election of a leader to the first thing that it did for the task.
-    fn authority(&self, act: &Act, lane: usize, at: u64, known: &[LinkData]) -> Option<LinkData> {
+    fn election_link(
+        &self,
+        act: &Act,
+        lane: usize,
+        at: u64,
+        known: &[LinkData],
+    ) -> Option<LinkData> {
         let term = act.term()?.parse::<u64>().ok()?;
-        let (mut eras, leader) = (self.story.history.eras().iter(), self.story.nodes.get(lane)?);
+        let (mut eras, leader) = (self.group.history.eras().iter(), self.group.nodes.get(lane)?);
         let from =
             self.since.at(eras.find(|era| era.term == term && era.leader == *leader)?.since.0);
         let is_known =
@@ -193,11 +199,11 @@ impl Lanes<'_> {
     }
 
     /// What the span itself says of tasks that are listed.
-    fn told(&self, act: &Act, lane: usize, at: u64) -> Vec<LinkData> {
+    fn span_links(&self, act: &Act, lane: usize, at: u64) -> Vec<LinkData> {
         let link = |link: &crate::trace::agents::Link| {
             let place = *self.places.get(&(link.trace, link.id))?;
-            let other = self.story.tasks.listed.get(place)?;
-            let above = Above::of(&other.acts);
+            let other = self.group.tasks.listed.get(place)?;
+            let above = Ancestors::of(&other.acts);
             let cause = other.acts.iter().find(|act| act.id == link.id);
             let cause = cause.or_else(|| other.acts.iter().find(|act| act.parent == link.id))?;
             let relation = match &*link.relation {
@@ -213,7 +219,7 @@ impl Lanes<'_> {
     }
 }
 
-fn load(bands: &[Band], since: Since) -> Load {
+fn load(bands: &[Band], since: Viewport) -> Load {
     let shown = since.0;
     let bands = || bands.iter().filter(|band| band.meets(shown));
     if bands().count() <= BANDS_MAX {

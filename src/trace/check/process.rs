@@ -14,17 +14,17 @@ const ADOPTED_MAX: usize = 1024;
 
 /// A start of a node, as journals tell it or as spans do: never both, since their clocks differ.
 #[derive(Debug)]
-pub(super) struct Life {
+pub(super) struct Process {
     pub(super) who: Arc<Who>,
     /// Which events were seen: journals tell all of them.
     seen: Ranges,
     /// The same, with those that `repeated` lines count: known when all is read.
-    told: Ranges,
+    accounted: Ranges,
     /// How many events each `repeated` line counts, by the time of the last one.
     repeated: BTreeMap<u64, u64>,
     is_journal: bool,
     /// Rising by term.
-    eras: Vec<Era>,
+    terms_seen: Vec<TermState>,
     writes: VecDeque<Write>,
     /// Log entries that were learned from refusals.
     pub(super) adopted: BTreeSet<LogId>,
@@ -38,7 +38,7 @@ pub(super) struct Life {
 
 /// What happened in one term.
 #[derive(Debug, Default)]
-struct Era {
+struct TermState {
     term: u64,
     first: u64,
     last: u64,
@@ -99,22 +99,22 @@ impl When {
             return Some(own < other);
         }
         // Jaeger has no more than microseconds, for the start and for the duration.
-        const ROUNDED: u64 = 2_000;
+        const ROUNDING_ERROR: u64 = 2_000;
         let (own, later) = (self.time?, other.time?);
-        (self.trace == other.trace).then(|| own <= later.saturating_add(ROUNDED))
+        (self.trace == other.trace).then(|| own <= later.saturating_add(ROUNDING_ERROR))
     }
 }
 
-impl Life {
-    pub(super) fn new(record: &Record) -> Life {
-        Life {
+impl Process {
+    pub(super) fn new(record: &Record) -> Process {
+        Process {
             who: Arc::clone(&record.who),
             source: record.source.clone(),
             seen: Ranges::default(),
-            told: Ranges::default(),
+            accounted: Ranges::default(),
             repeated: BTreeMap::new(),
             is_journal: record.source.span.is_none(),
-            eras: Vec::new(),
+            terms_seen: Vec::new(),
             writes: VecDeque::new(),
             adopted: BTreeSet::new(),
             starts: 0,
@@ -141,9 +141,9 @@ impl Life {
                 // All that is held, once more. Spans would not tell that it was there before.
                 let again = self.is_journal && causes.iter().any(|it| *it == "storage_restart");
                 let term = record.term.filter(|_| first || again);
-                let is_of_vote = |era: &&mut Era| Some(era.term) == term;
-                if first && let Some(era) = self.eras.iter_mut().rfind(is_of_vote) {
-                    era.vote_write = era.vote_write.into_iter().chain(record.sequence).min();
+                let is_vote_term = |entry: &&mut TermState| Some(entry.term) == term;
+                if first && let Some(entry) = self.terms_seen.iter_mut().rfind(is_vote_term) {
+                    entry.vote_write = entry.vote_write.into_iter().chain(record.sequence).min();
                 }
                 self.write(*write, When::of(record).trace, Part::Started(term));
             }
@@ -160,18 +160,21 @@ impl Life {
         let begins = matches!(record.fact, Fact::Started { .. } | Fact::TermAdvanced { .. });
         let vote = record.state.as_ref().map(|state| state.voted_for.as_ref());
         let is_unvoted = vote == Some(None);
-        let at = match self.eras.last() {
-            Some(last) if last.term == term => self.eras.len() - 1,
-            _ => self.eras.partition_point(|era| era.term < term),
+        let at = match self.terms_seen.last() {
+            Some(last) if last.term == term => self.terms_seen.len() - 1,
+            _ => self.terms_seen.partition_point(|entry| entry.term < term),
         };
-        if self.eras.get(at).is_none_or(|era| era.term != term) {
-            self.eras.insert(at, Era { term, first: sequence, ..Era::default() });
+        if self.terms_seen.get(at).is_none_or(|entry| entry.term != term) {
+            self.terms_seen.insert(at, TermState { term, first: sequence, ..TermState::default() });
         }
         let who = &self.who;
-        let former = at.checked_sub(1).and_then(|at| self.eras.get(at));
-        let fallen = former.filter(|era| era.last > sequence).map(|era| (era.term, era.last));
-        let later = self.eras.get(at + 1).filter(|later| later.first < sequence);
-        for (other, number) in fallen.into_iter().chain(later.map(|era| (era.term, era.first))) {
+        let former = at.checked_sub(1).and_then(|at| self.terms_seen.get(at));
+        let fallen =
+            former.filter(|entry| entry.last > sequence).map(|entry| (entry.term, entry.last));
+        let later = self.terms_seen.get(at + 1).filter(|later| later.first < sequence);
+        for (other, number) in
+            fallen.into_iter().chain(later.map(|entry| (entry.term, entry.first)))
+        {
             // A disk that takes the place of a lost one counts its starts anew.
             if who.disk.is_none() {
                 let what = format!("the disks of {}, which these spans do not name", who.node);
@@ -183,13 +186,13 @@ impl Life {
             );
             findings.violate("S4", says, [&record.source]);
         }
-        let era = &mut self.eras[at];
-        if sequence <= era.first {
-            (era.first, era.from_start, era.is_unvoted) = (sequence, begins, is_unvoted);
+        let entry = &mut self.terms_seen[at];
+        if sequence <= entry.first {
+            (entry.first, entry.from_start, entry.is_unvoted) = (sequence, begins, is_unvoted);
         }
-        era.last = era.last.max(sequence);
-        match (&era.vote, vote.flatten()) {
-            (None, Some(vote)) => era.vote = Some((vote.clone(), record.source.clone().into())),
+        entry.last = entry.last.max(sequence);
+        match (&entry.vote, vote.flatten()) {
+            (None, Some(vote)) => entry.vote = Some((vote.clone(), record.source.clone().into())),
             (Some((known, source)), Some(vote)) if known != vote => {
                 let says =
                     format!("in T{term} the vote of {who} changed between {known} and {vote}");
@@ -216,52 +219,60 @@ impl Life {
         };
         known.and_then(|at| self.writes.remove(at));
         let (Some(term), Some(durable)) = (term, durable) else { return };
-        let era = self.eras.iter_mut().rev().find(|era| era.term == term);
-        if let Some(era) = era.filter(|era| era.durable.iter().all(|known| known.trace != trace)) {
-            era.durable.reserve_exact(1);
-            era.durable.push(durable);
+        let entry = self.terms_seen.iter_mut().rev().find(|entry| entry.term == term);
+        if let Some(entry) =
+            entry.filter(|entry| entry.durable.iter().all(|known| known.trace != trace))
+        {
+            entry.durable.reserve_exact(1);
+            entry.durable.push(durable);
         }
     }
 
     /// S3: whether this node's vote of that term was on its disk at a moment. A later term on the
     /// disk is as good: no vote of an earlier one counts any more. `None` if the trace does not tell.
     pub(super) fn has_durable_vote(&self, term: u64, at: When) -> Option<bool> {
-        let from = self.eras.partition_point(|era| era.term < term);
-        let mut told = false;
-        for era in &self.eras[from..] {
-            for durable in &era.durable {
+        let from = self.terms_seen.partition_point(|entry| entry.term < term);
+        let mut is_proven = false;
+        for entry in &self.terms_seen[from..] {
+            for durable in &entry.durable {
                 match durable.is_before(at) {
                     Some(true) => return Some(true),
                     // By time, within one trace. By sequence it is only told if nothing is missing.
-                    Some(false) => told |= era.term == term && durable.sequence.is_none(),
+                    Some(false) => is_proven |= entry.term == term && durable.sequence.is_none(),
                     None => {}
                 }
             }
         }
-        let era = self.eras.get(from).filter(|era| era.term == term);
-        let written = era.and_then(|era| era.vote_write);
-        told |= written.zip(at.sequence).is_some_and(|(written, at)| written > at);
-        let whole = |(era, at): (&Era, u64)| era.from_start && self.seen.cover(era.first, at);
-        (told || era.zip(at.sequence).is_some_and(whole)).then_some(false)
+        let entry = self.terms_seen.get(from).filter(|entry| entry.term == term);
+        let written = entry.and_then(|entry| entry.vote_write);
+        is_proven |= written.zip(at.sequence).is_some_and(|(written, at)| written > at);
+        let whole =
+            |(entry, at): (&TermState, u64)| entry.from_start && self.seen.cover(entry.first, at);
+        (is_proven || entry.zip(at.sequence).is_some_and(whole)).then_some(false)
     }
 
     /// Whether no event of that term is missing from the journal. Spans do not tell every event.
     pub(super) fn is_whole_journal_in(&self, term: u64) -> bool {
-        let at = self.eras.partition_point(|era| era.term < term);
-        let era = self.eras.get(at).filter(|era| era.term == term && self.is_journal);
-        let Some(era) = era else { return self.is_journal };
-        let begins = era.from_start || era.first <= 1 || self.told.cover(era.first - 1, era.first);
-        let ends = self.told.last() == Some(era.last) || self.told.cover(era.last, era.last + 1);
-        begins && ends && self.told.cover(era.first, era.last)
+        let at = self.terms_seen.partition_point(|entry| entry.term < term);
+        let entry = self.terms_seen.get(at).filter(|entry| entry.term == term && self.is_journal);
+        let Some(entry) = entry else { return self.is_journal };
+        let begins = entry.from_start
+            || entry.first <= 1
+            || self.accounted.cover(entry.first - 1, entry.first);
+        let ends = self.accounted.last() == Some(entry.last)
+            || self.accounted.cover(entry.last, entry.last + 1);
+        begins && ends && self.accounted.cover(entry.first, entry.last)
     }
 
     /// The terms in which something that the node did is missing, as ranges. Call it when all is read.
     pub(super) fn find_gaps(&mut self) -> Vec<(u64, u64)> {
         self.seen.join();
-        self.told = self.seen.bridged(&self.repeated);
+        self.accounted = self.seen.bridged(&self.repeated);
         // Events between two terms may be of any between them.
-        let between = |pair: &[Era]| match pair {
-            [one, next] if next.term - one.term > 1 && !self.told.cover(one.last, next.first) => {
+        let between = |pair: &[TermState]| match pair {
+            [one, next]
+                if next.term - one.term > 1 && !self.accounted.cover(one.last, next.first) =>
+            {
                 Some((one.term + 1, next.term - 1))
             }
             _ => None,
@@ -269,10 +280,10 @@ impl Life {
         if !self.is_journal {
             return Vec::new();
         }
-        let broken = self.eras.iter().filter(|era| !self.is_whole_journal_in(era.term));
+        let broken = self.terms_seen.iter().filter(|entry| !self.is_whole_journal_in(entry.term));
         broken
-            .map(|era| (era.term, era.term))
-            .chain(self.eras.windows(2).filter_map(between))
+            .map(|entry| (entry.term, entry.term))
+            .chain(self.terms_seen.windows(2).filter_map(between))
             .collect()
     }
 
@@ -283,21 +294,21 @@ impl Life {
 
     /// The term of its first event.
     pub(super) fn first_term(&self) -> Option<u64> {
-        self.eras.first().map(|era| era.term)
+        self.terms_seen.first().map(|entry| entry.term)
     }
 
     /// Whether it had no vote in its first term when it started.
     pub(super) fn starts_unvoted(&self) -> bool {
-        self.eras.first().is_some_and(|era| era.is_unvoted)
+        self.terms_seen.first().is_some_and(|entry| entry.is_unvoted)
     }
 
     /// Whether the votes of its terms are known from its own state.
-    pub(super) fn tells_votes(&self) -> bool {
-        self.eras.iter().any(|era| era.vote.is_some())
+    pub(super) fn has_recorded_vote(&self) -> bool {
+        self.terms_seen.iter().any(|entry| entry.vote.is_some())
     }
 
     /// Whether both are starts on one disk; `None` where that is not told.
-    pub(super) fn shares_disk_with(&self, other: &Life) -> Option<bool> {
+    pub(super) fn shares_disk_with(&self, other: &Process) -> Option<bool> {
         match (self.who.disk, other.who.disk) {
             // Storage that is empty after each start is no disk.
             (Some(0), Some(0)) => Some(self.who == other.who),

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use super::cause::{Cause, Finding, HANDOVER_CAUSES};
+use super::context::IncidentContext;
+use super::members::{CLOCK_ERROR, Process, REFUSED};
 use super::moment::spoken;
-use super::roster::{CLOCK_ERROR, Life, REFUSED};
-use super::scene::Scene;
 use super::work_causes::failed;
 use super::{Fact, Name, plain};
 
@@ -16,38 +16,44 @@ pub(super) const REPEATED: usize = 3;
 const RESTARTS_WITHIN: Duration = Duration::from_secs(900);
 const STALLS_WITHIN: Duration = Duration::from_secs(60);
 
-impl<'h> Scene<'h> {
+impl<'h> IncidentContext<'h> {
     /// What happened to a member; nothing if it ran without a fault of its own.
-    pub(super) fn fate(&self, node: &Name) -> Vec<Finding> {
-        let found = [self.gave_up(node), self.disk(node), self.stalled(node), self.ended(node)];
+    pub(super) fn member_faults(&self, node: &Name) -> Vec<Finding> {
+        let found = [
+            self.handover_finding(node),
+            self.disk_finding(node),
+            self.stall_finding(node),
+            self.exit_finding(node),
+        ];
         let mut found: Vec<Finding> = found.into_iter().flatten().collect();
         if found.is_empty() {
-            found.extend(self.silent(node));
+            found.extend(self.silence_finding(node));
         }
         found
     }
 
     /// The process that ran when the incident began, or else the first one in it; and the next.
-    fn process(&self, node: &Name) -> Option<(&'h Life, Option<&'h Life>)> {
-        let lives = self.roster.lives(node);
-        let at = lives.partition_point(|life| life.first < self.from).saturating_sub(1);
-        let life = lives.get(at).filter(|life| life.first <= self.until.after(self.timeout))?;
-        Some((life, lives.get(at + 1)))
+    fn process(&self, node: &Name) -> Option<(&'h Process, Option<&'h Process>)> {
+        let processes = self.members.processes(node);
+        let at = processes.partition_point(|process| process.first < self.from).saturating_sub(1);
+        let process =
+            processes.get(at).filter(|process| process.first <= self.until.after(self.timeout))?;
+        Some((process, processes.get(at + 1)))
     }
 
     /// Whether nothing listened at its address after its last record.
     pub(super) fn is_refusing(&self, node: &Name) -> bool {
-        let refusals = || self.misses_of(node).filter(|miss| miss.cause == REFUSED);
+        let refusals = || self.failures_to_reach(node).filter(|miss| miss.cause == REFUSED);
         match self.process(node) {
-            Some((life, _)) => {
-                life.refused_at.is_some_and(|at| refusals().any(|miss| miss.at >= at))
+            Some((process, _)) => {
+                process.refused_at.is_some_and(|at| refusals().any(|miss| miss.at >= at))
             }
             None => refusals().next().is_some(),
         }
     }
 
-    fn gave_up(&self, node: &Name) -> Option<Finding> {
-        let era = self.before.filter(|era| era.leader == *node && era.is_given_up())?;
+    fn handover_finding(&self, node: &Name) -> Option<Finding> {
+        let era = self.before.filter(|era| era.leader == *node && era.ended_voluntarily())?;
         if let Some(run) = era.runs.all.last().filter(|run| run.has_failed()) {
             return failed(&[(node, run)]);
         }
@@ -61,7 +67,7 @@ impl<'h> Scene<'h> {
         let revoked = era.revoked.as_ref().map(|(_, cause)| &**cause);
         let (to, cause) = era.transfer.as_ref().map(|(to, cause)| (to, cause.as_deref())).unzip();
         // Releases up to b7a8ccd record a drain as a transfer on request.
-        let standby = self.roster.standby(node, era.led_until());
+        let standby = self.members.standby(node, era.led_until());
         let reason = era.handover.as_deref().or(standby).or(cause.flatten()).or(revoked);
         let reason = reason.or(era.end.as_deref())?;
         let why = match reason {
@@ -90,50 +96,51 @@ impl<'h> Scene<'h> {
     }
 
     /// The process ended: it recorded its stop, another one followed, or its address refuses.
-    fn ended(&self, node: &Name) -> Option<Finding> {
+    fn exit_finding(&self, node: &Name) -> Option<Finding> {
         let horizon = self.until.after(self.timeout);
         let is_refusing = self.is_refusing(node);
         let refused = is_refusing.then(|| format!("connections to {node} were refused"));
-        let Some((life, next)) = self.process(node) else {
+        let Some((process, next)) = self.process(node) else {
             // In a recording without signs of life, an idle leader leaves no record.
             let is_evident = self.is_lost_leader(node)
-                && self.roster.interval().is_none()
+                && self.members.interval().is_none()
                 && !self.has_resigned();
             let finding = self.finding(Cause::Crash, &[node], refused.filter(|_| is_evident)?);
             return Some(finding.and(format!("{node} did not resign")));
         };
-        let was_missed =
-            self.is_lost_leader(node) || self.misses_of(node).any(|miss| miss.at >= life.last);
+        let was_missed = self.is_lost_leader(node)
+            || self.failures_to_reach(node).any(|miss| miss.at >= process.last);
         let was_replaced = next.is_some_and(|next| next.first <= horizon || was_missed);
-        let has_ended = life.last <= self.until.after(CLOCK_ERROR)
-            && (life.is_stopped || is_refusing || was_replaced);
-        let at = life.last.max(self.from);
+        let has_ended = process.last <= self.until.after(CLOCK_ERROR)
+            && (process.is_stopped || is_refusing || was_replaced);
+        let at = process.last.max(self.from);
         if let Some(new) = next.filter(|next| has_ended && next.has_lost_disk) {
             let text =
                 format!("{node} restarted at {} without its stored state", new.first.clock());
             return Some(Finding::new(Cause::LostDisk, &[node], at, text));
         }
         if !has_ended {
-            let text = format!("{node} started at {} without its stored state", life.first.clock());
-            let is_news = life.first >= self.from
+            let text =
+                format!("{node} started at {} without its stored state", process.first.clock());
+            let is_relevant = process.first >= self.from
                 || self.alarms().any(|(_, alarm, _)| alarm == "disk_admission_impossible");
-            return (life.has_lost_disk && is_news)
-                .then(|| Finding::new(Cause::LostDisk, &[node], life.first, text));
+            return (process.has_lost_disk && is_relevant)
+                .then(|| Finding::new(Cause::LostDisk, &[node], process.first, text));
         }
         let back = next
             .map(|next| format!(", and restarted at {}", next.first.clock()))
             .unwrap_or_default();
-        if life.is_stopped {
+        if process.is_stopped {
             let text = format!("{node} shut down cleanly{back}");
             return Some(Finding::new(Cause::Planned, &[node], at, text));
         }
         // The record of a stop may be among those that are missing.
         let may_have_stopped =
-            if self.is_lost_leader(node) { self.has_resigned() } else { life.is_incomplete };
+            if self.is_lost_leader(node) { self.has_resigned() } else { process.is_incomplete };
         if may_have_stopped {
             let text = format!(
                 "{node} exited{back}, but its records end earlier, at {}",
-                life.last.clock()
+                process.last.clock()
             );
             let finding = Finding::new(Cause::Unknown, &[node], at, text);
             let decides = "to find out, add its complete journal";
@@ -159,9 +166,10 @@ impl<'h> Scene<'h> {
     }
 
     fn restart_loop(&self, node: &Name) -> Option<Finding> {
-        let lives = self.roster.lives(node);
-        let first = lives.partition_point(|life| life.last < self.from.before(RESTARTS_WITHIN));
-        let near = lives[first..]
+        let processes = self.members.processes(node);
+        let first =
+            processes.partition_point(|process| process.last < self.from.before(RESTARTS_WITHIN));
+        let near = processes[first..]
             .windows(2)
             .take_while(|pair| pair[1].first <= self.until.after(RESTARTS_WITHIN));
         let starts: Vec<_> =
@@ -174,7 +182,7 @@ impl<'h> Scene<'h> {
         (starts.len() >= REPEATED).then(|| self.finding(Cause::RestartLoop, &[node], text))
     }
 
-    fn disk(&self, node: &Name) -> Option<Finding> {
+    fn disk_finding(&self, node: &Name) -> Option<Finding> {
         let own = || self.events.iter().filter(|event| event.node() == node);
         let failure = own().find_map(|event| match &event.record.fact {
             Fact::PersistEnded { error: Some(error), .. } => {
@@ -194,7 +202,7 @@ impl<'h> Scene<'h> {
             .remove(node)
             .filter(|took| stall.is_some() || *took >= self.timeout)?;
         // A write also takes long while its process stalls.
-        let stalls = self.roster.stalls(node, self.from, self.until);
+        let stalls = self.members.stalls(node, self.from, self.until);
         let text = format!("a disk write on {node} was pending for {}", spoken(took));
         stalls
             .iter()
@@ -202,14 +210,14 @@ impl<'h> Scene<'h> {
             .then(|| self.finding(Cause::SlowDisk, &[node], text))
     }
 
-    fn stalled(&self, node: &Name) -> Option<Finding> {
+    fn stall_finding(&self, node: &Name) -> Option<Finding> {
         // A follower's timers are late only once its election timeout has run out.
-        let stalls = self.roster.stalls(node, self.from, self.until.after(self.timeout));
-        let is_involved = self.misses_of(node).next().is_some()
+        let stalls = self.members.stalls(node, self.from, self.until.after(self.timeout));
+        let is_involved = self.failures_to_reach(node).next().is_some()
             || self.before.is_some_and(|era| era.leader == *node);
         let stalls = stalls.iter().filter(|stall| stall.is_exact || is_involved);
         let stall = stalls.max_by_key(|stall| stall.lag)?;
-        let near = self.roster.stalls(
+        let near = self.members.stalls(
             node,
             self.from.before(STALLS_WITHIN),
             self.until.after(STALLS_WITHIN),
@@ -229,35 +237,35 @@ impl<'h> Scene<'h> {
     }
 
     /// Others miss it, and it records nothing.
-    fn silent(&self, node: &Name) -> Option<Finding> {
-        let life = self.process(node).map(|(life, _)| life);
-        let mut missed = self.misses_of(node).map(|miss| miss.at);
+    fn silence_finding(&self, node: &Name) -> Option<Finding> {
+        let process = self.process(node).map(|(process, _)| process);
+        let mut missed = self.failures_to_reach(node).map(|miss| miss.at);
         let first = missed.next().or(self.is_lost_leader(node).then_some(self.until))?;
-        let is_silent = life.is_none_or(|life| match life.interval {
-            Some(_) => life.last < first || missed.any(|at| life.is_overdue(at)),
+        let is_silent = process.is_none_or(|process| match process.interval {
+            Some(_) => process.last < first || missed.any(|at| process.is_overdue(at)),
             // Under a leader, such a recording has nothing of members that are well.
-            None => life.last < first && self.is_change(),
+            None => process.last < first && self.is_change(),
         });
         // Members never start at the same moment.
         let is_absent = self.history.absent.iter().any(|(absent, _)| absent == node);
         let is_start = self.is_change() && self.before.is_none() && self.after.is_some();
-        if is_start && life.is_none() && !is_absent && self.was_reached(node) {
+        if is_start && process.is_none() && !is_absent && self.was_reached(node) {
             return None;
         }
         let has_left = self.is_lost_leader(node) && self.has_resigned();
-        let records = match self.roster.lives(node).first() {
+        let records = match self.members.processes(node).first() {
             Some(later) if later.has_lost_disk => {
                 format!("its records begin at {}, without its stored state", later.first.clock())
             }
             Some(later) => format!("its records begin only at {}", later.first.clock()),
             None => "there are no records from it".to_owned(),
         };
-        let text = match life {
+        let text = match process {
             None if has_left => {
                 format!("{node} gave up leadership, and {records}")
             }
-            Some(life) => {
-                format!("{node} does not answer, and its records end at {}", life.last.clock())
+            Some(process) => {
+                format!("{node} does not answer, and its records end at {}", process.last.clock())
             }
             None if self.is_refusing(node) => {
                 format!("connections to {node} were refused, and {records}")
@@ -268,14 +276,14 @@ impl<'h> Scene<'h> {
         // A paused process still accepts connections, and a leader that stops in order resigns.
         let is_lost = self.is_lost_leader(node) && !has_left;
         let after_handover = [&HANDOVER_CAUSES[..], &[Cause::Crash, Cause::Cut]].concat();
-        let candidates: &[Cause] = match life {
+        let candidates: &[Cause] = match process {
             _ if is_lost && self.is_refusing(node) => &[Cause::Crash, Cause::Cut],
             _ if is_lost => &[Cause::Crash, Cause::Paused, Cause::Cut],
             None if has_left => &after_handover,
             None if self.is_refusing(node) && self.was_reached(node) => {
                 &[Cause::Crash, Cause::Planned, Cause::Cut]
             }
-            Some(life) if !life.is_incomplete => &[Cause::Crash, Cause::Paused, Cause::Cut],
+            Some(process) if !process.is_incomplete => &[Cause::Crash, Cause::Paused, Cause::Cut],
             _ => &[Cause::Crash, Cause::Planned, Cause::Paused, Cause::Cut, Cause::Misconfigured],
         };
         let mut finding = self.finding(Cause::Unknown, &[node], text);
@@ -290,8 +298,8 @@ impl<'h> Scene<'h> {
 
     /// Whether another member has been in contact with it.
     fn was_reached(&self, node: &Name) -> bool {
-        let lives = self.voters().iter().filter_map(|other| Some(self.process(other)?.0));
-        lives.into_iter().any(|life| life.reached.contains(node))
+        let processes = self.voters().iter().filter_map(|other| Some(self.process(other)?.0));
+        processes.into_iter().any(|process| process.reached.contains(node))
     }
 
     /// Who raised which alarm or condition, and about whom.

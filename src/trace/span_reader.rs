@@ -4,38 +4,39 @@ use std::time::Duration;
 
 use super::agents::Collector;
 use super::fact::{Ballot, Fact, Role, Timeout};
-use super::lives::{Lives, Resource};
 use super::name::{Name, Names};
 use super::place::Place;
+use super::processes::{Processes, Resource};
 use super::span::{Attributes, Span, SpanEvent};
 use super::value::Fields;
 use super::{Each, Record, Who, report};
 
 /// What is remembered from one span to the next.
 #[derive(Debug, Default)]
-pub(super) struct Teller {
+pub(super) struct SpanReader {
     resource: Resource,
     /// What agents did, if somebody asks for it.
     pub(super) acts: Option<Collector>,
 }
 
-impl Teller {
+impl SpanReader {
     /// Takes the resource of the spans that follow.
-    pub(super) fn enter(&mut self, names: &mut Names, resource: &Fields<'_>) {
-        const PLACES: [&str; 4] =
+    pub(super) fn set_resource(&mut self, names: &mut Names, resource: &Fields<'_>) {
+        const INSTANCE_KEYS: [&str; 4] =
             ["service.instance.id", "service.namespace", "k8s.namespace.name", "k8s.cluster.name"];
         let attributes = Attributes::of(resource.list("attributes"));
         let environment = attributes.text("deployment.environment.name");
         let environment = environment.or_else(|| attributes.text("deployment.environment"));
-        let process = format!("{environment:?} {:?}", PLACES.map(|key| attributes.text(key)));
+        let process =
+            format!("{environment:?} {:?}", INSTANCE_KEYS.map(|key| attributes.text(key)));
         self.resource = (Some(names.get(&process)), environment.map(|name| names.get(name)));
     }
 
     /// Gives the records of a span away.
-    pub(super) fn tell(
+    pub(super) fn read(
         &mut self,
         names: &mut Names,
-        lives: &mut Lives,
+        processes: &mut Processes,
         place: &Place,
         fields: &Fields<'_>,
         each: Each<'_>,
@@ -45,21 +46,21 @@ impl Teller {
             each(Err(place.flaw(warning)));
         }
         let Some((who, hash)) = who(names, &span) else { return };
-        lives.select(who, hash, self.resource.clone(), each);
+        processes.select(who, hash, self.resource.clone(), each);
         let source = place.source(Some((span.trace, span.id)));
-        let mut give = |wall: u64, sequence: Option<u64>, term: Option<u64>, fact: Fact| {
-            let record = lives.record(Some(wall), fact, source.clone());
-            lives.give(Record { sequence, term, ..record }, each);
+        let mut emit = |wall: u64, sequence: Option<u64>, term: Option<u64>, fact: Fact| {
+            let record = processes.record(Some(wall), fact, source.clone());
+            processes.emit(Record { sequence, term, ..record }, each);
         };
         if let Some(report) = report::of_span(&span, names) {
-            return give(span.start, None, span.attributes.number(TERM), report);
+            return emit(span.start, None, span.attributes.number(TERM), report);
         }
         let sequence = span.attributes.number(SEQUENCE);
-        if let Some(opening) = Telling::of(&span, &span.attributes, names).opening() {
+        if let Some(start_fact) = FactReader::of(&span, &span.attributes, names).start_fact() {
             // Of the other spans the term may be one that was asked for.
-            let is_write = matches!(opening, Fact::PersistStarted { .. });
+            let is_write = matches!(start_fact, Fact::PersistStarted { .. });
             let term = span.attributes.number(TERM).filter(|_| is_write);
-            give(span.start, sequence, term, opening);
+            emit(span.start, sequence, term, start_fact);
         }
         let mut answered = None;
         for event in &span.events {
@@ -69,20 +70,20 @@ impl Teller {
                 answered = Some((sequence, term));
                 continue;
             }
-            if let Some(fact) = Telling::of(&span, &event.attributes, names).event(event.name) {
-                let term = term.or_else(|| leads_in(&span, event));
-                give(event.at, sequence, term, fact);
+            if let Some(fact) = FactReader::of(&span, &event.attributes, names).event(event.name) {
+                let term = term.or_else(|| implied_term(&span, event));
+                emit(event.at, sequence, term, fact);
             }
         }
-        let mut telling = Telling::of(&span, &span.attributes, names);
-        for closing in [telling.established(), telling.closing()].into_iter().flatten() {
+        let mut reader = FactReader::of(&span, &span.attributes, names);
+        for end_fact in [reader.established(), reader.end_fact()].into_iter().flatten() {
             let (sequence, term) = answered.unwrap_or_default();
             let is_in_term = matches!(
-                closing,
+                end_fact,
                 Fact::Established { .. } | Fact::RoundEnded { ballot: Ballot::Vote, .. }
             );
             let own = span.attributes.number(TERM).filter(|_| is_in_term);
-            give(span.end, sequence, term.or(own), closing);
+            emit(span.end, sequence, term.or(own), end_fact);
         }
     }
 }
@@ -107,32 +108,32 @@ const SEQUENCE: &str = "raft.event.sequence";
 const TERM: &str = "raft.term";
 
 /// Reads the attributes of a span, or of one of its events.
-struct Telling<'t> {
+struct FactReader<'t> {
     span: &'t Span<'t>,
     attributes: &'t Attributes<'t>,
     names: &'t mut Names,
 }
 
 /// The name of a span without the outcome that it ends with.
-fn base(name: &str) -> &str {
+fn base_name(name: &str) -> &str {
     const NAMED_BY_OUTCOME: [&str; 4] =
         ["raft.election", "raft.leaderless", "raft.leadership", "raft.transfer"];
-    NAMED_BY_OUTCOME.into_iter().find(|base| name.starts_with(base)).unwrap_or(name)
+    NAMED_BY_OUTCOME.into_iter().find(|base_name| name.starts_with(base_name)).unwrap_or(name)
 }
 
 fn ballot(name: &str) -> Ballot {
     if name.starts_with("raft.pre_vote") { Ballot::PreVote } else { Ballot::Vote }
 }
 
-impl<'t> Telling<'t> {
+impl<'t> FactReader<'t> {
     fn of(span: &'t Span<'t>, attributes: &'t Attributes<'t>, names: &'t mut Names) -> Self {
-        Telling { span, attributes, names }
+        FactReader { span, attributes, names }
     }
 
     /// What began with the span.
-    fn opening(&mut self) -> Option<Fact> {
+    fn start_fact(&mut self) -> Option<Fact> {
         let Span { name, attributes, is_server, .. } = self.span;
-        Some(match base(name) {
+        Some(match base_name(name) {
             "raft.election" => Fact::ElectionStarted {
                 attempt: attributes.number("raft.election.attempt")?,
                 trigger: self.name("raft.election.trigger")?,
@@ -146,7 +147,7 @@ impl<'t> Telling<'t> {
             "raft.pre_vote.request" | "raft.vote.request" => Fact::VoteRequested {
                 ballot: ballot(name),
                 voter: self.name("raft.peer.id")?,
-                term: asked(attributes)?,
+                term: requested_term(attributes)?,
                 request: None,
             },
             "raft.hard_state.persist" => Fact::PersistStarted {
@@ -162,9 +163,9 @@ impl<'t> Telling<'t> {
     }
 
     /// What was known when the span ended.
-    fn closing(&mut self) -> Option<Fact> {
+    fn end_fact(&mut self) -> Option<Fact> {
         let Span { name, attributes, is_server, start, end, .. } = self.span;
-        Some(match base(name) {
+        Some(match base_name(name) {
             "raft.election" => self.election_ended()?,
             "raft.pre_vote" | "raft.vote" if !is_server => self.round_ended()?,
             "raft.pre_vote.request" | "raft.vote.request" => self.vote_counted()?,
@@ -224,7 +225,7 @@ impl<'t> Telling<'t> {
         Some(Fact::VoteCounted {
             ballot,
             voter,
-            term: asked(attributes),
+            term: requested_term(attributes),
             granted,
             reason: self.name("raft.vote.reason")?,
             counted: None,
@@ -240,7 +241,7 @@ impl<'t> Telling<'t> {
             ballot: ballot(name),
             candidate: self.name("raft.candidate.id")?,
             candidate_incarnation: attributes.number("raft.peer.incarnation"),
-            term: asked(attributes)?,
+            term: requested_term(attributes)?,
             granted: attributes.flag("raft.vote.granted")?,
             reason: self.name("raft.vote.reason")?,
             remaining: attributes.seconds("raft.vote.lease_remaining"),
@@ -254,7 +255,7 @@ impl<'t> Telling<'t> {
     /// Only an election whose no-op was committed has that duration.
     fn established(&mut self) -> Option<Fact> {
         let attributes =
-            Some(self.attributes).filter(|_| base(self.span.name) == "raft.election")?;
+            Some(self.attributes).filter(|_| base_name(self.span.name) == "raft.election")?;
         Some(Fact::Established {
             time_to_election: attributes.seconds("raft.time_to_election"),
             time_to_leadership: Some(attributes.seconds("raft.time_to_leadership")?),
@@ -297,7 +298,7 @@ impl<'t> Telling<'t> {
         Some(Fact::RoundStarted {
             ballot: if is_pre_vote { Ballot::PreVote } else { Ballot::Vote },
             round: self.attributes.number("raft.round")?,
-            term: asked(self.attributes)?,
+            term: requested_term(self.attributes)?,
             quorum: self.attributes.number("raft.quorum.required")?,
             voters: self.attributes.number("raft.voters")?,
             last: self.attributes.entry("raft.log"),
@@ -310,12 +311,12 @@ impl<'t> Telling<'t> {
 
     /// What an event tells. Its name is that of the registry.
     fn event(&mut self, name: &str) -> Option<Fact> {
-        let fact = name.starts_with("raft.").then(|| self.named(name))?;
+        let fact = name.starts_with("raft.").then(|| self.event_fact(name))?;
         Some(fact.unwrap_or_else(|| Fact::Other { name: self.names.get(name) }))
     }
 
     // tidy: a table, one arm each
-    fn named(&mut self, name: &str) -> Option<Fact> {
+    fn event_fact(&mut self, name: &str) -> Option<Fact> {
         let attributes = self.attributes;
         let entry = || attributes.entry("raft.log");
         Some(match name {
@@ -413,14 +414,14 @@ impl<'t> Telling<'t> {
 }
 
 /// The term of events that belong to a leadership and do not name it.
-fn leads_in(span: &Span<'_>, event: &SpanEvent<'_>) -> Option<u64> {
-    const UNTOLD: [&str; 3] =
+fn implied_term(span: &Span<'_>, event: &SpanEvent<'_>) -> Option<u64> {
+    const WITHOUT_TERM: [&str; 3] =
         ["raft.guard.revoked", "raft.record.committed", "raft.record.appended"];
-    span.attributes.number("raft.term").filter(|_| UNTOLD.contains(&event.name))
+    span.attributes.number("raft.term").filter(|_| WITHOUT_TERM.contains(&event.name))
 }
 
 /// The term that a request names: a pre-vote has an attribute of its own for it.
-fn asked(attributes: &Attributes<'_>) -> Option<u64> {
+fn requested_term(attributes: &Attributes<'_>) -> Option<u64> {
     attributes.number("raft.term.asked").or_else(|| attributes.number(TERM))
 }
 

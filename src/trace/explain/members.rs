@@ -19,7 +19,7 @@ pub(super) const CLOCK_ERROR: Duration = Duration::from_millis(50);
 
 /// One process of a member, from its first record to its last.
 #[derive(Debug, Clone)]
-pub(in crate::trace) struct Life {
+pub(in crate::trace) struct Process {
     pub(in crate::trace) node: Name,
     pub(in crate::trace) incarnation: u64,
     pub(in crate::trace) first: Moment,
@@ -57,8 +57,8 @@ pub(super) struct Stall {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Roster {
-    lives: BTreeMap<Name, Vec<Life>>,
+pub(super) struct Members {
+    processes: BTreeMap<Name, Vec<Process>>,
     stalls: BTreeMap<Name, Vec<Stall>>,
     voters: Vec<(Moment, BTreeSet<Name>)>,
     /// When a certificate of each member expired, and when it was replaced.
@@ -72,23 +72,23 @@ pub(super) struct Roster {
     standby: BTreeMap<Name, Vec<(Moment, Option<&'static str>)>>,
 }
 
-impl Roster {
-    pub(super) fn of(events: &[Event]) -> Roster {
-        let mut roster = Roster::default();
+impl Members {
+    pub(super) fn of(events: &[Event]) -> Members {
+        let mut members = Members::default();
         for event in events {
-            roster.take_life(event);
-            roster.take(event);
+            members.add_to_process(event);
+            members.apply(event);
         }
-        roster.named.extend(roster.lives.keys().cloned());
-        events.iter().for_each(|event| roster.take_contact(event));
-        roster.take_refusals(events);
-        roster
+        members.named.extend(members.processes.keys().cloned());
+        events.iter().for_each(|event| members.apply_contact(event));
+        members.apply_refusals(events);
+        members
     }
 
-    fn take_contact(&mut self, event: &Event) {
+    fn apply_contact(&mut self, event: &Event) {
         let mut heard = |peer: &Name, at: Moment, within: Duration| {
-            if let Some(life) = self.life_mut(peer, at) {
-                life.is_incomplete |= life.is_overdue(at.before(within));
+            if let Some(process) = self.process_mut(peer, at) {
+                process.is_incomplete |= process.is_overdue(at.before(within));
             }
         };
         match &event.record.fact {
@@ -106,63 +106,66 @@ impl Roster {
         }
     }
 
-    fn life_mut(&mut self, node: &Name, at: Moment) -> Option<&mut Life> {
-        let lives = self.lives.get_mut(node)?;
-        let begun = lives.partition_point(|life| life.first <= at);
+    fn process_mut(&mut self, node: &Name, at: Moment) -> Option<&mut Process> {
+        let processes = self.processes.get_mut(node)?;
+        let begun = processes.partition_point(|process| process.first <= at);
         // A process whose start is not in the evidence may have run long before its first record.
-        lives[..begun.max(1)].last_mut().filter(|life| begun > 0 || !life.has_start)
+        processes[..begun.max(1)].last_mut().filter(|process| begun > 0 || !process.has_start)
     }
 
     /// A refused connection shows that a process is gone, unless the same peer was also refused
     /// while it ran: then the peer's address is wrong, or a firewall rejects it.
-    fn take_refusals(&mut self, events: &[Event]) {
-        let mut misled: BTreeMap<(&Name, &Name), Moment> = BTreeMap::new();
+    fn apply_refusals(&mut self, events: &[Event]) {
+        let mut refused_while_up: BTreeMap<(&Name, &Name), Moment> = BTreeMap::new();
         for event in events {
             let (by, at, timeout) = (event.node(), event.at, self.timeout(event.at));
             event.record.fact.misses(|peer, cause| {
-                let Some(life) = self.life_mut(peer, at).filter(|_| cause == REFUSED) else {
+                let Some(process) = self.process_mut(peer, at).filter(|_| cause == REFUSED) else {
                     return;
                 };
                 // A sign of life repeats the outcome of an earlier attempt.
-                let is_new = !matches!(event.record.fact, Fact::Alive(_)) || life.is_overdue(at);
-                let was_misled =
-                    misled.get(&(by, peer)).filter(|when| **when >= life.first || !life.has_start);
-                if at.after(CLOCK_ERROR) < life.last {
-                    let listens = !life.has_start || at > life.first.after(2 * timeout);
-                    misled.extend(listens.then_some(((by, peer), at)));
+                let is_new = !matches!(event.record.fact, Fact::Alive(_)) || process.is_overdue(at);
+                let was_refused = refused_while_up
+                    .get(&(by, peer))
+                    .filter(|when| **when >= process.first || !process.has_start);
+                if at.after(CLOCK_ERROR) < process.last {
+                    let listens = !process.has_start || at > process.first.after(2 * timeout);
+                    refused_while_up.extend(listens.then_some(((by, peer), at)));
                 } else if is_new
-                    && !life.is_incomplete
-                    && was_misled.is_none_or(|when| life.last.since(*when) > SILENCE_MAX)
+                    && !process.is_incomplete
+                    && was_refused.is_none_or(|when| process.last.since(*when) > SILENCE_MAX)
                 {
-                    life.refused_at.get_or_insert(at);
+                    process.refused_at.get_or_insert(at);
                 }
             });
         }
     }
 
-    fn take_life(&mut self, event: &Event) {
+    fn add_to_process(&mut self, event: &Event) {
         let (who, fact, at) = (&event.record.who, &event.record.fact, event.at);
-        let lives = self.lives.entry(who.node.clone()).or_default();
+        let processes = self.processes.entry(who.node.clone()).or_default();
         let is_start = matches!(fact, Fact::Started { .. });
         // Older spans identify a process by its incarnation alone, which an empty disk resets.
-        let is_same = |life: &Life| match life.start.zip(who.start) {
+        let is_same = |process: &Process| match process.start.zip(who.start) {
             Some((one, other)) => one == other,
-            None => life.incarnation == who.incarnation && !(is_start && life.began_before(at)),
+            None => {
+                process.incarnation == who.incarnation && !(is_start && process.began_before(at))
+            }
         };
-        let recent = lives.len().saturating_sub(2);
-        let known = lives[recent..].iter().rposition(is_same).map(|at| recent + at);
+        let recent = processes.len().saturating_sub(2);
+        let known = processes[recent..].iter().rposition(is_same).map(|at| recent + at);
         let place = known.unwrap_or_else(|| {
-            let has_lost_disk = lives.last().is_some_and(|l| l.incarnation >= who.incarnation);
-            lives.push(Life { has_lost_disk, ..Life::new(event) });
-            lives.len() - 1
+            let has_lost_disk = processes.last().is_some_and(|l| l.incarnation >= who.incarnation);
+            processes.push(Process { has_lost_disk, ..Process::new(event) });
+            processes.len() - 1
         });
-        lives[place].take(event);
+        processes[place].apply(event);
     }
 
-    fn take(&mut self, event: &Event) {
+    fn apply(&mut self, event: &Event) {
         let (me, at) = (event.node(), event.at);
         match &event.record.fact {
-            Fact::Alive(sign) => self.take_sign(me, at, sign),
+            Fact::Alive(sign) => self.apply_sign_of_life(me, at, sign),
             Fact::Condition { condition, holds, text, .. }
                 if *condition == "certificate_expiring" =>
             {
@@ -171,8 +174,8 @@ impl Roster {
             }
             Fact::WillingnessChanged { willingness, why } => {
                 // Release b7a8ccd records `idle`, with the reason as text.
-                let said = why.as_ref().filter(|_| *willingness == "idle").unwrap_or(willingness);
-                self.take_standby(me, at, said);
+                let reason = why.as_ref().filter(|_| *willingness == "idle").unwrap_or(willingness);
+                self.apply_standby(me, at, reason);
             }
             Fact::Paused { lag } => {
                 let stall = Stall { from: at.before(*lag), until: at, lag: *lag, is_exact: true };
@@ -199,13 +202,13 @@ impl Roster {
         }
     }
 
-    fn take_standby(&mut self, me: &Name, at: Moment, said: &str) {
-        let standby = ["drained", "witness"].into_iter().find(|code| *code == said);
+    fn apply_standby(&mut self, me: &Name, at: Moment, reason: &str) {
+        let standby = ["drained", "witness"].into_iter().find(|code| *code == reason);
         change(self.standby.entry(me.clone()).or_default(), at, standby);
     }
 
-    fn take_sign(&mut self, me: &Name, at: Moment, sign: &SignOfLife) {
-        sign.idle.iter().for_each(|idle| self.take_standby(me, at, idle));
+    fn apply_sign_of_life(&mut self, me: &Name, at: Moment, sign: &SignOfLife) {
+        sign.idle.iter().for_each(|idle| self.apply_standby(me, at, idle));
         change(&mut self.timeouts, at, sign.election_timeout);
         if sign.role == Role::Leader || self.voters.is_empty() && !sign.peers.is_empty() {
             let others = sign.peers.iter().filter(|peer| peer.votes).map(|peer| &peer.node);
@@ -222,24 +225,29 @@ impl Roster {
 
     /// The members that record something.
     pub(super) fn nodes(&self) -> impl Iterator<Item = &Name> {
-        self.lives.keys()
+        self.processes.keys()
     }
 
-    pub(super) fn lives(&self, node: &Name) -> &[Life] {
-        self.lives.get(node).map_or(&[], Vec::as_slice)
+    pub(super) fn processes(&self, node: &Name) -> &[Process] {
+        self.processes.get(node).map_or(&[], Vec::as_slice)
     }
 
     /// The newest process of a member that had begun by then, and the one after it.
-    pub(super) fn life(&self, node: &Name, at: Moment) -> (Option<&Life>, Option<&Life>) {
-        let lives = self.lives(node);
-        let (before, after) = lives.split_at(lives.partition_point(|life| life.first <= at));
+    pub(super) fn process_at(
+        &self,
+        node: &Name,
+        at: Moment,
+    ) -> (Option<&Process>, Option<&Process>) {
+        let processes = self.processes(node);
+        let (before, after) =
+            processes.split_at(processes.partition_point(|process| process.first <= at));
         (before.last(), after.first())
     }
 
     /// The process of a member before its newest one.
-    pub(super) fn former(&self, node: &Name, at: Moment) -> Option<&Life> {
-        let lives = self.lives(node);
-        lives.get(lives.partition_point(|life| life.first <= at).checked_sub(2)?)
+    pub(super) fn former(&self, node: &Name, at: Moment) -> Option<&Process> {
+        let processes = self.processes(node);
+        processes.get(processes.partition_point(|process| process.first <= at).checked_sub(2)?)
     }
 
     /// The stalls of a member that touch a stretch of time.
@@ -277,7 +285,7 @@ impl Roster {
             for ((_, old), (at, new)) in changes.iter().zip(changes.iter().skip(1)) {
                 let what = if *new == Some("drained") { "drained" } else { "undrained" };
                 let is_start =
-                    self.life(node, *at).0.is_some_and(|it| at.since(it.first).as_secs() < 1);
+                    self.process_at(node, *at).0.is_some_and(|it| at.since(it.first).as_secs() < 1);
                 let is_drain = [*old, *new].contains(&Some("drained")) && !is_start;
                 found.extend(is_drain.then(|| (*at, format!("{node} was {what}"))));
             }
@@ -299,14 +307,14 @@ impl Roster {
 
     /// The longest interval between signs of life; `None` in a recording without them.
     pub(super) fn interval(&self) -> Option<Duration> {
-        self.lives.values().filter_map(|lives| lives.last()?.interval).max()
+        self.processes.values().filter_map(|processes| processes.last()?.interval).max()
     }
 }
 
-impl Life {
-    fn new(event: &Event) -> Life {
+impl Process {
+    fn new(event: &Event) -> Process {
         let who = &event.record.who;
-        Life {
+        Process {
             node: who.node.clone(),
             incarnation: who.incarnation,
             first: event.at,
@@ -334,7 +342,7 @@ impl Life {
         self.has_start || at.since(self.first) > Duration::from_secs(1)
     }
 
-    fn take(&mut self, event: &Event) {
+    fn apply(&mut self, event: &Event) {
         let (record, at) = (&event.record, event.at);
         let mut since = at;
         match &record.fact {

@@ -8,19 +8,19 @@ use super::eras::Era;
 use super::event::Event;
 use super::history::History;
 use super::incident::{Incident, IncidentKind};
+use super::members::{CLOCK_ERROR, Members, REFUSED};
 use super::moment::Moment;
-use super::roster::{CLOCK_ERROR, REFUSED, Roster};
 use super::{Ballot, Fact, Name};
 
 /// How long after an incident its traces may come in.
 const MARGIN: Duration = Duration::from_millis(100);
 /// The cause of a member's trouble shows within this time.
-const TROUBLE_MAX: Duration = Duration::from_secs(30);
+const MEMBER_FAULT_WINDOW: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
-pub(super) struct Scene<'h> {
+pub(super) struct IncidentContext<'h> {
     pub(super) history: &'h History,
-    pub(super) roster: &'h Roster,
+    pub(super) members: &'h Members,
     pub(super) incident: &'h Incident,
     /// The leaderships before and after, if it is a change of leader.
     pub(super) before: Option<&'h Era>,
@@ -32,12 +32,12 @@ pub(super) struct Scene<'h> {
     /// The smallest election timeout of the members.
     pub(super) timeout: Duration,
     /// In order. A new leader takes a while to find out whom it lacks, so these go on for longer.
-    pub(super) misses: Vec<Miss<'h>>,
+    pub(super) misses: Vec<ContactFailure<'h>>,
 }
 
 /// A member did not reach another, or did not hear it.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Miss<'h> {
+pub(super) struct ContactFailure<'h> {
     pub(super) by: &'h Name,
     pub(super) peer: &'h Name,
     pub(super) at: Moment,
@@ -79,13 +79,13 @@ impl Fact {
 }
 
 /// The requests for votes that wait for their answers, and when each was sent.
-pub(super) type Sent<'h> = BTreeMap<(&'h Name, &'h Name, Ballot, Option<u64>), Moment>;
+pub(super) type PendingRequests<'h> = BTreeMap<(&'h Name, &'h Name, Ballot, Option<u64>), Moment>;
 
 impl Event {
     /// Calls `each` with every round trip that this completes or reports, less the peer's own time.
     pub(super) fn round_trips<'h>(
         &'h self,
-        sent: &mut Sent<'h>,
+        sent: &mut PendingRequests<'h>,
         mut each: impl FnMut(&'h Name, Duration),
     ) {
         match &self.record.fact {
@@ -107,14 +107,14 @@ impl Event {
     }
 }
 
-impl<'h> Scene<'h> {
-    pub(super) fn new(history: &'h History, incident: &'h Incident) -> Scene<'h> {
-        let (roster, end) = (&history.roster, history.span().1);
-        let timeout = roster.timeout(incident.from);
+impl<'h> IncidentContext<'h> {
+    pub(super) fn new(history: &'h History, incident: &'h Incident) -> IncidentContext<'h> {
+        let (members, end) = (&history.members, history.span().1);
+        let timeout = members.timeout(incident.from);
         let era = |at: Option<usize>| at.map(|at| &history.eras()[at]);
         let (before, after, until) = match incident.kind {
             IncidentKind::Change { before, after } => (era(before), era(after), incident.end()),
-            _ => (None, None, incident.end().min(incident.from.after(TROUBLE_MAX))),
+            _ => (None, None, incident.end().min(incident.from.after(MEMBER_FAULT_WINDOW))),
         };
         let began = before.and_then(|era| {
             era.last_contact.into_iter().chain(era.revoked.as_ref().map(|r| r.0)).min()
@@ -125,24 +125,38 @@ impl<'h> Scene<'h> {
         let mut misses = Vec::new();
         for event in history.during(from, until.after(2 * timeout)) {
             let (by, at) = (event.node(), event.at);
-            event.record.fact.misses(|peer, cause| misses.push(Miss { by, peer, at, cause }));
+            event
+                .record
+                .fact
+                .misses(|peer, cause| misses.push(ContactFailure { by, peer, at, cause }));
         }
         // A process that wakes from a stall finds that nobody answered it.
         misses.retain(|miss| {
-            let stalls = roster.stalls(miss.by, miss.at.before(timeout), miss.at);
+            let stalls = members.stalls(miss.by, miss.at.before(timeout), miss.at);
             miss.cause == REFUSED || !stalls.iter().any(|stall| stall.is_exact)
         });
         // A process that ends after the incident is another incident, as in a rolling restart.
         misses.retain(|miss| {
-            roster.life(miss.peer, until).0.is_none_or(|life| {
-                let has_ended = life.is_stopped || life.refused_at.is_some();
+            members.process_at(miss.peer, until).0.is_none_or(|process| {
+                let has_ended = process.is_stopped || process.refused_at.is_some();
                 !has_ended
-                    || life.last <= until.after(CLOCK_ERROR)
-                    || miss.at.after(CLOCK_ERROR) < life.last
+                    || process.last <= until.after(CLOCK_ERROR)
+                    || miss.at.after(CLOCK_ERROR) < process.last
             })
         });
         let events = history.during(from, until.after(MARGIN));
-        Scene { history, roster, incident, before, after, from, until, events, timeout, misses }
+        IncidentContext {
+            history,
+            members,
+            incident,
+            before,
+            after,
+            from,
+            until,
+            events,
+            timeout,
+            misses,
+        }
     }
 
     pub(super) fn is_change(&self) -> bool {
@@ -155,11 +169,14 @@ impl<'h> Scene<'h> {
     }
 
     pub(super) fn voters(&self) -> &'h BTreeSet<Name> {
-        self.roster.voters(self.from)
+        self.members.voters(self.from)
     }
 
     /// The failed attempts to reach a member.
-    pub(super) fn misses_of(&self, peer: &Name) -> impl Iterator<Item = &Miss<'h>> {
+    pub(super) fn failures_to_reach(
+        &self,
+        peer: &Name,
+    ) -> impl Iterator<Item = &ContactFailure<'h>> {
         self.misses.iter().filter(move |miss| miss.peer == peer)
     }
 
@@ -169,7 +186,7 @@ impl<'h> Scene<'h> {
     }
 
     /// Half of the shortest round trip, if at least two links were measured.
-    pub(super) fn quickest(&self) -> Option<Duration> {
+    pub(super) fn min_latency(&self) -> Option<Duration> {
         let mut sent = BTreeMap::new();
         let mut took: BTreeMap<(&Name, &Name), Duration> = BTreeMap::new();
         for event in self.events {

@@ -39,7 +39,7 @@ impl Axis {
 
     /// With more bands than there is room for: what took most of each place. Else a state of a moment
     /// would fill everything.
-    pub(super) fn mostly(&self, bands: &[Band]) -> Vec<Band> {
+    pub(super) fn downsample(&self, bands: &[Band]) -> Vec<Band> {
         const PLACES: u64 = 800;
         let wide = self.time.len() / PLACES;
         if bands.len() < PLACES as usize || wide == 0 {
@@ -93,9 +93,9 @@ impl Axis {
 
 /// Where labels are, so that none covers another: from, to and baseline.
 #[derive(Default)]
-pub(super) struct Taken(Vec<(f64, f64, f64)>);
+pub(super) struct LabelSpace(Vec<(f64, f64, f64)>);
 
-impl Taken {
+impl LabelSpace {
     /// Takes the place for a text that starts there, if it is free.
     pub(super) fn claim(&mut self, x: f64, y: f64, text: &str) -> bool {
         let end = x + width(text) + 6.0;
@@ -108,9 +108,9 @@ impl Taken {
 
 /// A picture in the making. Texts are escaped here, and nowhere else.
 #[derive(Debug, Default)]
-pub(super) struct Sketch(pub(super) String);
+pub(super) struct Svg(pub(super) String);
 
-impl Sketch {
+impl Svg {
     pub(super) fn rect(&mut self, class: &str, (from, to): (f64, f64), y: f64, height: f64) {
         if height == 0.0 {
             return self.line(class, (from, y), (to, y));

@@ -7,17 +7,17 @@ use serde_json::{Value, json};
 
 use super::campaign::{Campaign, campaigns};
 use super::cause::{Cause, Diagnosis, list};
+use super::context::IncidentContext;
 use super::eras::Era;
 use super::history::History;
 use super::incident::IncidentKind;
 use super::intervals::Outage;
 use super::moment::{Moment, iso, spoken};
 use super::phases::{FORMER_LEASE, phases};
-use super::scene::Scene;
 use super::{Fact, Name, plain};
 
 /// How many failed elections are told one by one.
-const TOLD_MAX: usize = 3;
+const LISTED_MAX: usize = 3;
 
 /// Which incident to explain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub struct Explanation {
     pub trace: Option<u128>,
 }
 
-impl Scene<'_> {
+impl IncidentContext<'_> {
     fn trace(&self) -> Option<u128> {
         let mut elections = self.events.iter().rev().filter(|event| {
             matches!(event.record.fact, Fact::Elected { .. } | Fact::ElectionEnded { .. })
@@ -84,18 +84,22 @@ impl Scene<'_> {
         let in_time = |campaign: &&Campaign| {
             campaign.at <= self.until && winner.is_none_or(|winner| winner.at != campaign.at)
         };
-        let vain: Vec<&Campaign> = campaigns.iter().filter(in_time).collect();
+        let unsuccessful: Vec<&Campaign> = campaigns.iter().filter(in_time).collect();
         let how = |campaign: &Campaign| match &campaign.outcome {
-            Some(outcome) => format!("{}; {}", campaign.told(), plain(outcome)),
-            None => campaign.told(),
+            Some(outcome) => format!("{}; {}", campaign.describe(), plain(outcome)),
+            None => campaign.describe(),
         };
         let failed: u64 = self.failures().values().sum();
-        let told = if vain.len().max(failed as usize) <= TOLD_MAX { vain.len() } else { 1 };
-        story.extend(vain.iter().take(told).map(|campaign| (campaign.at, how(campaign))));
-        if let Some(next) = vain.get(told) {
-            story.push((next.at, self.failed(vain.len() - told)));
+        let listed = if unsuccessful.len().max(failed as usize) <= LISTED_MAX {
+            unsuccessful.len()
+        } else {
+            1
+        };
+        story.extend(unsuccessful.iter().take(listed).map(|campaign| (campaign.at, how(campaign))));
+        if let Some(next) = unsuccessful.get(listed) {
+            story.push((next.at, self.failed(unsuccessful.len() - listed)));
         }
-        story.extend(winner.map(|winner| (winner.at, winner.told())));
+        story.extend(winner.map(|winner| (winner.at, winner.describe())));
         story.extend(self.ending());
         story[1..].sort_by_key(|(at, _)| *at);
         // A hand-over begins while its leader still leads.
@@ -203,15 +207,15 @@ impl History {
     fn notes(&self, at: Moment, outage: Option<Outage>) -> Vec<String> {
         let (history, mut notes) = (self, Vec::new());
         let outage = outage.filter(|outage| !outage.unobserved.is_zero());
-        for node in self.roster.nodes().filter(|_| outage.is_some()) {
-            let first = self.roster.lives(node).first();
-            notes.extend(first.filter(|life| !life.has_start && life.first > at).map(|life| {
-                let begin = life.first.clock();
+        for node in self.members.nodes().filter(|_| outage.is_some()) {
+            let first = self.members.processes(node).first();
+            notes.extend(first.filter(|process| !process.has_start && process.first > at).map(|process| {
+                let begin = process.first.clock();
                 format!("the records of {node} begin at {begin}: older ones were rotated away or not read")
             }));
         }
         notes.extend(outage.map(|outage| {
-            let signs = self.roster.interval().map(|interval| {
+            let signs = self.members.interval().map(|interval| {
                 format!(
                     ", though a running member records a sign of life every {}",
                     spoken(interval)
@@ -252,23 +256,24 @@ impl Explanation {
     /// A gap in the work under one leader has no scene.
     pub(super) fn of(
         history: &History,
-        scene: Option<&Scene<'_>>,
+        context: Option<&IncidentContext<'_>>,
         cause: Diagnosis,
     ) -> Explanation {
-        let from = scene.map_or(history.span().1, |scene| scene.incident.from);
+        let from = context.map_or(history.span().1, |context| context.incident.from);
         Explanation {
             cluster: history.cluster.clone(),
             group: history.group.clone(),
             from,
-            until: scene.and_then(|scene| scene.incident.until),
-            story: scene.map(Scene::story).unwrap_or_default(),
+            until: context.and_then(|context| context.incident.until),
+            story: context.map(IncidentContext::story).unwrap_or_default(),
             cause,
             trigger: None,
-            is_leaderless: scene.is_some_and(Scene::is_change),
-            phases: scene.map(|scene| phases(history, scene.incident)).unwrap_or_default(),
+            is_leaderless: context.is_some_and(IncidentContext::is_change),
+            phases: context.map(|context| phases(history, context.incident)).unwrap_or_default(),
             workless: None,
-            notes: history.notes(from, scene.and_then(|scene| history.outage(scene.incident))),
-            trace: scene.and_then(Scene::trace),
+            notes: history
+                .notes(from, context.and_then(|context| history.outage(context.incident))),
+            trace: context.and_then(IncidentContext::trace),
         }
     }
 

@@ -18,14 +18,14 @@ const AMBIGUOUS: &str = "has spans from before a bootstrap that fit two clusters
                          left out. Read the spans of each cluster separately";
 
 #[derive(Debug, Default)]
-pub(super) struct Lives {
+pub(super) struct Processes {
     /// By what they say of themselves; spans that name no start also by their resource.
     known: HashMap<(Who, Option<Name>), usize>,
-    lives: Vec<Life>,
+    processes: Vec<Process>,
     /// The start that speaks, and its place among the bootstraps of that start.
     current: (usize, Option<usize>),
     /// How a journal wrote that start: nearly always its next line says the same.
-    pub(super) written: Option<Box<str>>,
+    pub(super) raw_who: Option<Box<str>>,
     /// By cluster and group, in the order in which they were read.
     clusters: HashMap<(Name, Name), Vec<Cluster>>,
     ids: BTreeSet<u64>,
@@ -46,47 +46,47 @@ struct Cluster {
 }
 
 #[derive(Debug)]
-pub(super) struct Life {
+pub(super) struct Process {
     /// With the plain name of the group.
     pub(super) who: Arc<Who>,
     /// Its wall clock minus its own clock.
     pub(super) offset: Option<i128>,
     /// Who asked it for votes and was not answered yet.
-    pub(super) asked: VecDeque<Asked>,
+    pub(super) pending: VecDeque<PendingVote>,
     environment: Option<Name>,
     /// Each with the first and last time in it. Several if spans do not tell starts apart.
     bootstraps: Vec<(u64, Arc<Who>, u64, u64)>,
     waiting: Vec<Record>,
 }
 
-impl Lives {
+impl Processes {
     /// Makes a start the speaker. `hash` is 0 if it does not know its bootstrap.
     pub(super) fn select(&mut self, mut who: Who, hash: u64, resource: Resource, each: Each<'_>) {
-        if self.lives.len().max(self.ids.len()) >= KEPT_MAX {
+        if self.processes.len().max(self.ids.len()) >= KEPT_MAX {
             self.end(each);
-            *self = Lives::default();
+            *self = Processes::default();
         }
         // An earlier release says 0.
-        who.start = who.start.filter(|start| *start != 0).map(|start| self.id(start));
-        let (hash, (process, environment)) = (self.id(hash), resource);
-        let process = process.filter(|_| who.start.is_none());
-        let at = *self.known.entry((who, process)).or_insert_with_key(|(who, _)| {
-            let (who, offset, asked) = (Arc::new(who.clone()), None, VecDeque::new());
+        who.start = who.start.filter(|start| *start != 0).map(|start| self.canonical_id(start));
+        let (hash, (instance, environment)) = (self.canonical_id(hash), resource);
+        let instance = instance.filter(|_| who.start.is_none());
+        let at = *self.known.entry((who, instance)).or_insert_with_key(|(who, _)| {
+            let (who, offset, pending) = (Arc::new(who.clone()), None, VecDeque::new());
             let (bootstraps, waiting) = (Vec::new(), Vec::new());
-            self.lives.push(Life { who, offset, asked, environment, bootstraps, waiting });
-            self.lives.len() - 1
+            self.processes.push(Process { who, offset, pending, environment, bootstraps, waiting });
+            self.processes.len() - 1
         });
-        let mut bootstrap = self.lives[at].bootstraps.iter().position(|known| known.0 == hash);
+        let mut bootstrap = self.processes[at].bootstraps.iter().position(|known| known.0 == hash);
         if bootstrap.is_none() && hash != 0 {
             let who = self.in_cluster(at, hash);
-            bootstrap = Some(self.lives[at].bootstraps.len());
-            self.lives[at].bootstraps.push((hash, who, u64::MAX, 0));
+            bootstrap = Some(self.processes[at].bootstraps.len());
+            self.processes[at].bootstraps.push((hash, who, u64::MAX, 0));
         }
-        (self.current, self.written) = ((at, bootstrap), None);
+        (self.current, self.raw_who) = ((at, bootstrap), None);
     }
 
     /// The first number that was read of those that `jq` makes alike.
-    fn id(&mut self, id: u64) -> u64 {
+    fn canonical_id(&mut self, id: u64) -> u64 {
         let slack = if id >> f64::MANTISSA_DIGITS == 0 { 0 } else { ROUNDING_MAX };
         let known = self.ids.range(id - slack..=id.saturating_add(slack)).next().copied();
         self.ids.extend(known.is_none().then_some(id));
@@ -94,8 +94,8 @@ impl Lives {
     }
 
     /// The first cluster of a name keeps the plain name of its group, and later ones get a suffix.
-    fn in_cluster(&mut self, life: usize, hash: u64) -> Arc<Who> {
-        let Life { who, environment, .. } = &self.lives[life];
+    fn in_cluster(&mut self, process: usize, hash: u64) -> Arc<Who> {
+        let Process { who, environment, .. } = &self.processes[process];
         let clusters = self.clusters.entry((who.cluster.clone(), who.group.clone())).or_default();
         let fits =
             |other: &Option<Name>| other.is_none() || environment.is_none() || other == environment;
@@ -127,62 +127,64 @@ impl Lives {
     }
 
     /// The start that speaks; `None` before the first.
-    pub(super) fn current(&mut self) -> Option<&mut Life> {
-        self.lives.get_mut(self.current.0)
+    pub(super) fn current(&mut self) -> Option<&mut Process> {
+        self.processes.get_mut(self.current.0)
     }
 
     /// A record of the start that speaks.
     pub(super) fn record(&self, wall: Option<u64>, fact: Fact, source: Source) -> Record {
-        let life = &self.lives[self.current.0];
-        let who = Arc::clone(self.current.1.map_or(&life.who, |at| &life.bootstraps[at].1));
+        let process = &self.processes[self.current.0];
+        let who = Arc::clone(self.current.1.map_or(&process.who, |at| &process.bootstraps[at].1));
         Record { who, wall, local: None, sequence: None, term: None, state: None, fact, source }
     }
 
     /// Gives that record away, once its cluster and its time are known.
-    pub(super) fn give(&mut self, mut record: Record, each: Each<'_>) {
+    pub(super) fn emit(&mut self, mut record: Record, each: Each<'_>) {
         let (at, bootstrap) = self.current;
-        let life = &mut self.lives[at];
-        let is_timed = life.time(&mut record);
-        if let Some((.., first, last)) = bootstrap.map(|at| &mut life.bootstraps[at])
+        let process = &mut self.processes[at];
+        let is_timed = process.fill_wall_time(&mut record);
+        if let Some((.., first, last)) = bootstrap.map(|at| &mut process.bootstraps[at])
             && let Some(wall) = record.wall.filter(|_| is_timed)
         {
             (*first, *last) = (wall.min(*first), wall.max(*last));
-            if !life.waiting.is_empty() && (record.local.is_some() || life.who.start.is_some()) {
+            if !process.waiting.is_empty()
+                && (record.local.is_some() || process.who.start.is_some())
+            {
                 self.release(at, Some(&record.who), each);
             }
             return each(Ok(record));
         }
         // A count of dropped events has no time of its own.
-        if bootstrap.is_some() && is_timed && life.waiting.is_empty() {
+        if bootstrap.is_some() && is_timed && process.waiting.is_empty() {
             return each(Ok(record));
         }
-        life.waiting.push(record);
+        process.waiting.push(record);
         self.waiting += 1;
         if self.waiting >= KEPT_MAX {
-            (0..self.lives.len()).for_each(|life| self.release(life, None, each));
+            (0..self.processes.len()).for_each(|process| self.release(process, None, each));
         }
     }
 
     /// Gives away what still waits at the end of an input.
     pub(super) fn end(&mut self, each: Each<'_>) {
-        (0..self.lives.len()).for_each(|life| self.release(life, None, each));
+        (0..self.processes.len()).for_each(|process| self.release(process, None, each));
         self.reported.clear();
     }
 
     fn release(&mut self, at: usize, who: Option<&Arc<Who>>, each: Each<'_>) {
-        let mut stray = None;
-        for mut record in std::mem::take(&mut self.lives[at].waiting) {
+        let mut guess_cluster = None;
+        for mut record in std::mem::take(&mut self.processes[at].waiting) {
             self.waiting -= 1;
-            if !self.lives[at].time(&mut record) {
+            if !self.processes[at].fill_wall_time(&mut record) {
                 self.report(&record.source, UNTIMED, each);
             }
-            let life = &self.lives[at];
+            let process = &self.processes[at];
             let who = match who {
-                _ if !Arc::ptr_eq(&record.who, &life.who) => Some(&record.who),
-                None if life.bootstraps.is_empty() => {
-                    Some(&*stray.get_or_insert_with(|| self.stray(at, &record)))
+                _ if !Arc::ptr_eq(&record.who, &process.who) => Some(&record.who),
+                None if process.bootstraps.is_empty() => {
+                    Some(&*guess_cluster.get_or_insert_with(|| self.guess_cluster(at, &record)))
                 }
-                None => life.bootstrap_after(record.wall.unwrap_or(0)),
+                None => process.bootstrap_after(record.wall.unwrap_or(0)),
                 known => known,
             };
             match who.cloned() {
@@ -194,13 +196,16 @@ impl Lives {
 
     /// A start that never knew its bootstrap, as on a wiped disk, is of the only cluster that fits.
     /// Among several, a journal stays with the start of that node before it.
-    fn stray(&mut self, at: usize, record: &Record) -> Arc<Who> {
+    fn guess_cluster(&mut self, at: usize, record: &Record) -> Arc<Who> {
         let Who { cluster, group, node, .. } = &*record.who;
         let known = self.clusters.get(&(cluster.clone(), group.clone())).map_or(0, Vec::len);
-        let earlier = if known > 1 && record.local.is_some() { &self.lives[..at] } else { &[] };
+        let earlier = if known > 1 && record.local.is_some() { &self.processes[..at] } else { &[] };
         let is_same = |who: &Who| (&who.node, &who.group, &who.cluster) == (node, group, cluster);
-        let mut before = earlier.iter().rev().filter(|life| is_same(&life.who));
-        self.in_cluster(at, before.find_map(|life| life.bootstraps.last()).map_or(0, |it| it.0))
+        let mut before = earlier.iter().rev().filter(|process| is_same(&process.who));
+        self.in_cluster(
+            at,
+            before.find_map(|process| process.bootstraps.last()).map_or(0, |it| it.0),
+        )
     }
 
     fn report(&mut self, source: &Source, reason: &'static str, each: Each<'_>) {
@@ -212,9 +217,9 @@ impl Lives {
     }
 }
 
-impl Life {
+impl Process {
     /// Adds the wall time. Returns `false` if the record needs one and there is none yet.
-    fn time(&self, record: &mut Record) -> bool {
+    fn fill_wall_time(&self, record: &mut Record) -> bool {
         let wall = || u64::try_from(self.offset? + i128::from(record.local?)).ok();
         record.wall = record.wall.or_else(wall);
         record.local.is_none() || record.wall.is_some() || self.offset.is_some()
@@ -234,7 +239,7 @@ impl Life {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Asked {
+pub(super) struct PendingVote {
     pub(super) call: u64,
     pub(super) incarnation: Option<u64>,
     pub(super) last: Option<LogId>,

@@ -97,7 +97,7 @@ fn outcome(code: &str) -> String {
 pub(super) fn summary(election: &Election) -> String {
     let mut all: Vec<&Campaign> = election.campaigns.iter().collect();
     all.sort_by_key(|campaign| &campaign.candidate);
-    let mut fates: Vec<String> = Vec::new();
+    let mut results: Vec<String> = Vec::new();
     for own in all.chunk_by(|one, other| one.candidate == other.candidate) {
         let (first, last) = (own[0], own[own.len() - 1]);
         let unended = if last.elected.is_some() { "won" } else { "campaigned" };
@@ -112,12 +112,12 @@ pub(super) fn summary(election: &Election) -> String {
         let tries = tries.max(own.len() as u64);
         let tries = if tries > 1 { format!(" ({tries} tries)") } else { String::new() };
         let (name, votes) = (&last.candidate, votes.unwrap_or_default());
-        let place = if code == "won" { 0 } else { fates.len() };
-        fates.insert(place, format!("{name} {}{votes}{tries}", outcome(code)));
+        let place = if code == "won" { 0 } else { results.len() };
+        results.insert(place, format!("{name} {}{votes}{tries}", outcome(code)));
     }
     let first = election.campaigns.iter().find_map(|campaign| campaign.trigger.as_ref());
     let why = first.map(|code| format!("{}: ", trigger(code))).unwrap_or_default();
-    why + &fates.join("; ")
+    why + &results.join("; ")
 }
 
 impl Fact {
