@@ -253,13 +253,8 @@ impl Reader {
             }
             Found::Span(span) => {
                 self.recognised += 1;
-                return self.span_reader.read(
-                    &mut self.names,
-                    &mut self.processes,
-                    place,
-                    span,
-                    each,
-                );
+                let (names, processes) = (&mut self.names, &mut self.processes);
+                return self.span_reader.read(names, processes, place, span, each);
             }
         };
         let text = |name: &str| serde_json::from_str::<String>(fields.get(name)?.get()).ok();
@@ -270,22 +265,15 @@ impl Reader {
             self.read_journal(place, line().as_bytes(), each)
                 .unwrap_or_else(|error| each(Err(error)));
         } else if fields.contains_key("endTimeUnixNano") || fields.contains_key("operationName") {
-            self.read_found(
-                place,
-                Found::Span(&serde_json::from_str(&line()).unwrap_or_default()),
-                each,
-            );
+            let line = line();
+            let span = serde_json::from_str(&line).unwrap_or_default();
+            self.read_found(place, Found::Span(&span), each);
         } else if let Some(part) = logged().filter(|_| !self.is_unwrapped) {
             // Docker splits lines at 16 KiB. Log shippers and journald drop the line feed.
             let is_whole = text("stream").is_none() || (part.ends_with('}') && part.len() < 16_000);
             let stream = usize::from(text("stream").is_some_and(|stream| stream == "stderr"));
-            self.append_log_part(
-                place,
-                stream,
-                part.as_bytes(),
-                is_whole || part.ends_with('\n'),
-                each,
-            );
+            let is_last = is_whole || part.ends_with('\n');
+            self.append_log_part(place, stream, part.as_bytes(), is_last, each);
         } else {
             self.skip_foreign(place);
         }

@@ -127,9 +127,8 @@ impl LineParser<'_> {
     }
 
     fn event(&mut self, event: &Event<'_>, fields: &Fields<'_>) -> Option<()> {
-        let fact =
-            KindReader { event, fields, names: self.names, process: self.processes.current()? }
-                .fact();
+        let process = self.processes.current()?;
+        let fact = KindReader { event, fields, names: self.names, process }.fact();
         let state = Role::of(event.role).map(|role| State {
             role,
             leader: event.leader.map(|name| self.names.get(name)),

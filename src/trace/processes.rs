@@ -115,11 +115,8 @@ impl Processes {
                 }
                 _ => format!("{} (founding {digits})", who.group),
             };
-            clusters.push(Cluster {
-                hash,
-                environment: environment.clone(),
-                group: (*group).into(),
-            });
+            let (environment, group) = (environment.clone(), (*group).into());
+            clusters.push(Cluster { hash, environment, group });
             clusters.len() - 1
         });
         clusters[at].hash = clusters[at].hash.max(hash);
@@ -202,10 +199,8 @@ impl Processes {
         let earlier = if known > 1 && record.local.is_some() { &self.processes[..at] } else { &[] };
         let is_same = |who: &Who| (&who.node, &who.group, &who.cluster) == (node, group, cluster);
         let mut before = earlier.iter().rev().filter(|process| is_same(&process.who));
-        self.in_cluster(
-            at,
-            before.find_map(|process| process.bootstraps.last()).map_or(0, |it| it.0),
-        )
+        let bootstrap = before.find_map(|process| process.bootstraps.last());
+        self.in_cluster(at, bootstrap.map_or(0, |it| it.0))
     }
 
     fn report(&mut self, source: &Source, reason: &'static str, each: Each<'_>) {

@@ -23,11 +23,8 @@ pub(super) fn of_line(line: &Fields<'_>, state: &State, names: &mut Names) -> Op
     let millis = |key| line.number(key).map(|ms| Duration::from_millis(ms.min(1 << 42)));
     let mut name = |key| Some(names.get(line.text(key)?));
     if let Some(peer) = name("peer_lost") {
-        return Some(Fact::PeerLost {
-            peer,
-            cause: name("cause")?,
-            silent_for: millis("silent_ms"),
-        });
+        let (cause, silent_for) = (name("cause")?, millis("silent_ms"));
+        return Some(Fact::PeerLost { peer, cause, silent_for });
     } else if let Some(peer) = name("peer_regained") {
         return Some(Fact::PeerRegained { peer });
     } else if let Some(cause) = name("work_dropped") {

@@ -51,11 +51,9 @@ impl Graph {
     pub fn of(acts: &[Act]) -> Graph {
         let above = Ancestors::of(acts);
         // Whoever gives steps away leads: its name is in no span of the worker.
-        let leaders: BTreeMap<&Name, &Name> = acts
-            .iter()
-            .filter(|act| act.kind == Kind::Awarded)
-            .filter_map(|act| Some((act.election.as_ref()?, act.by.as_ref()?)))
-            .collect();
+        let awards = acts.iter().filter(|act| act.kind == Kind::Awarded);
+        let leaders: BTreeMap<&Name, &Name> =
+            awards.clone().filter_map(|act| act.election.as_ref().zip(act.by.as_ref())).collect();
         let causes = causes(acts);
         let mut graph = Graph::default();
         let mut seen = HashSet::new();
@@ -98,7 +96,6 @@ impl Graph {
             }
         }
         graph.edges.values_mut().for_each(|edge| edge.took.sort());
-        let awards = acts.iter().filter(|act| act.kind == Kind::Awarded);
         graph.leader = awards.max_by_key(|act| act.start).and_then(|act| act.by.clone());
         for leader in leaders.values() {
             graph.nodes.entry((*leader).clone()).or_default().led += 1;

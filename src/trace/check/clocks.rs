@@ -47,17 +47,17 @@ impl Clocks {
         let mut exchanges = Vec::new();
         for (number, term) in terms.iter().filter_map(|term| group.terms.get_key_value(term)) {
             for cast in &term.casts {
-                let voter = &group.processes[cast.voter].who.node;
+                let voter = &group.who(cast.voter).node;
                 let mut asked_by =
                     term.candidacies_of(&cast.candidate, &group.processes).filter(|it| {
-                        let incarnation = group.processes[it.process].who.incarnation;
+                        let incarnation = group.who(it.process).incarnation;
                         cast.candidate_incarnation.is_none_or(|named| named == incarnation)
                     });
                 // Two starts of a candidate in one term would be confused, and two of a voter: one may
                 // answer, and the next get the same request once more.
                 let (Some(candidacy), None) = (asked_by.next(), asked_by.next()) else { continue };
                 let is_other_start = |other: &Cast| {
-                    other.voter != cast.voter && group.processes[other.voter].who.node == *voter
+                    other.voter != cast.voter && group.who(other.voter).node == *voter
                 };
                 if term.casts.iter().any(is_other_start) || !group.has_all_events(voter, *number) {
                     continue;

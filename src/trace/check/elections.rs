@@ -55,11 +55,8 @@ impl fmt::Display for Ballots {
         match (&elected[..], &claimed[..]) {
             ([], []) => writeln!(f, "no candidate has a quorum of the votes")?,
             ([], [leader, ..]) => {
-                writeln!(
-                    f,
-                    "{leader} led, but the evidence lacks some of its votes: {}{of}",
-                    count(leader)
-                )?;
+                let count = count(leader);
+                writeln!(f, "{leader} led, but the evidence lacks some of its votes: {count}{of}")?;
             }
             ([leader], _) => writeln!(f, "{leader} leads by {}{of} votes", count(leader))?,
             (several, _) => {
@@ -115,7 +112,7 @@ impl Term {
             votes.insert(answer.voter.clone(), (false, Some(answer.source.clone())));
         }
         for given in self.granted_votes(group).iter().filter(|given| given.candidate == candidate) {
-            let voter = group.processes[given.voter].who.node.clone();
+            let voter = group.who(given.voter).node.clone();
             votes.insert(voter, (true, given.source.cloned()));
         }
         votes
@@ -150,7 +147,7 @@ impl Group {
 
     /// S7 by the candidate's own account, if that is complete: it cannot have counted more.
     fn check_counted_quorum(&self, term: u64, candidacy: &Candidacy, findings: &mut Findings) {
-        let who = &self.processes[candidacy.process].who;
+        let who = self.who(candidacy.process);
         let (Some(voters), Some(quorum), Some(elected)) =
             (candidacy.voters, candidacy.quorum, candidacy.elected.first())
         else {

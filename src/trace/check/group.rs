@@ -185,6 +185,10 @@ impl Group {
         }
     }
 
+    pub(super) fn who(&self, process: usize) -> &Who {
+        &self.processes[process].who
+    }
+
     fn candidacy(&mut self, term: u64, process: usize) -> &mut Candidacy {
         let candidacies = &mut self.terms.entry(term).or_default().candidacies;
         let at =

@@ -21,7 +21,7 @@ impl Group {
         let mut before: Vec<ExclusiveLeader<'_>> = Vec::new();
         for (number, term) in &self.terms {
             for candidacy in &term.candidacies {
-                let who = &self.processes[candidacy.process].who;
+                let who = self.who(candidacy.process);
                 if candidacy.elected.len() > 1 {
                     let says = format!(
                         "{who} was elected twice in T{number}: two leaderships have one token"
@@ -45,7 +45,7 @@ impl Group {
     /// common with every quorum on which a former leader counts. That is why tokens rise with it, too.
     fn check_lease_grants(&self, leader: &ExclusiveLeader<'_>, findings: &mut Findings) {
         let ExclusiveLeader { term, candidacy, exclusive } = leader;
-        let who = &self.processes[candidacy.process].who;
+        let who = self.who(candidacy.process);
         let lack = |findings: &mut Findings, what: String| {
             findings.lack("E1", what.clone(), *term);
             findings.lack("F1", what, *term);
@@ -95,8 +95,7 @@ impl Group {
         later: &ExclusiveLeader<'_>,
         findings: &mut Findings,
     ) {
-        let [one, other] =
-            [former, later].map(|leader| &self.processes[leader.candidacy.process].who);
+        let [one, other] = [former, later].map(|leader| self.who(leader.candidacy.process));
         if former.term == later.term || one.node == other.node {
             return;
         }
@@ -116,10 +115,9 @@ impl Group {
         }
         let Some((held, source)) = former.candidacy.held() else { return };
         if clocks.is_later(moment(former, *held), began) {
-            let says = format!(
-                "{one} was still exclusive in T{} when {other} was in T{}",
-                former.term, later.term
-            );
+            let (first, second) = (former.term, later.term);
+            let says =
+                format!("{one} was still exclusive in T{first} when {other} was in T{second}");
             findings.violate("E1", says, [&later.exclusive.source, source]);
         }
     }

@@ -12,7 +12,7 @@ impl Group {
         let mut committed: Option<(LogId, &Source)> = None;
         for (number, term) in &self.terms {
             for candidacy in term.candidacies.iter().filter(|c| !c.elected.is_empty()) {
-                let who = &self.processes[candidacy.process].who;
+                let who = self.who(candidacy.process);
                 match (candidacy.elected_with(), committed) {
                     (_, None) => {}
                     (Some(last), Some((entry, _))) if last >= entry => findings.prove("L3"),
@@ -31,7 +31,7 @@ impl Group {
             for candidacy in &term.candidacies {
                 let works = candidacy.exclusive.as_ref().map(|exclusive| &exclusive.source);
                 let Some(source) = candidacy.established.as_ref().or(works) else { continue };
-                let who = &self.processes[candidacy.process].who;
+                let who = self.who(candidacy.process);
                 if term.committed.is_some() {
                     findings.prove("E8");
                 } else if self.processes[candidacy.process].is_whole_journal_in(*number) {
@@ -54,8 +54,7 @@ impl Group {
         let mut voted: BTreeMap<usize, Vote<'_>> = BTreeMap::new();
         for (number, term) in &self.terms {
             for given in term.granted_votes(self).iter().filter(|given| given.is_counted) {
-                voted
-                    .insert(given.voter, (*number, &self.processes[given.voter].who, given.source));
+                voted.insert(given.voter, (*number, self.who(given.voter), given.source));
             }
         }
         // In the order of their starts, on each disk. Journal and spans may tell the same start.

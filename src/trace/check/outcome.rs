@@ -268,11 +268,8 @@ impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Report { nodes, terms: (first, last), leaderships, .. } = self;
         let (name, nodes) = (self.name(), nodes.join(" "));
-        writeln!(
-            f,
-            "{name}: {}, T{first} to T{last}, {leaderships} with a leader",
-            printable(&nodes)
-        )?;
+        let nodes = printable(&nodes);
+        writeln!(f, "{name}: {nodes}, T{first} to T{last}, {leaderships} with a leader")?;
         for judgement in &self.judgements {
             let Judgement { rule, says, verdict, proven, cases } = judgement;
             let verdict = match verdict {

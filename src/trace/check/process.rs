@@ -281,10 +281,8 @@ impl Process {
             return Vec::new();
         }
         let broken = self.terms_seen.iter().filter(|entry| !self.is_whole_journal_in(entry.term));
-        broken
-            .map(|entry| (entry.term, entry.term))
-            .chain(self.terms_seen.windows(2).filter_map(between))
-            .collect()
+        let broken = broken.map(|entry| (entry.term, entry.term));
+        broken.chain(self.terms_seen.windows(2).filter_map(between)).collect()
     }
 
     /// Whether every event between two of them was seen.

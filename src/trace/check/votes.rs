@@ -27,14 +27,13 @@ impl Term {
             is_counted: true,
             source: Some(&cast.source),
         });
-        let own = self.candidacies.iter().filter(|candidacy| candidacy.has_campaigned()).map(
-            |candidacy| GrantedVote {
-                voter: candidacy.process,
-                candidate: &group.processes[candidacy.process].who.node,
-                is_counted: !candidacy.elected.is_empty(),
-                source: candidacy.source(),
-            },
-        );
+        let candidacies = self.candidacies.iter().filter(|candidacy| candidacy.has_campaigned());
+        let own = candidacies.map(|candidacy| GrantedVote {
+            voter: candidacy.process,
+            candidate: &group.who(candidacy.process).node,
+            is_counted: !candidacy.elected.is_empty(),
+            source: candidacy.source(),
+        });
         cast.chain(own).collect()
     }
 }
@@ -56,13 +55,8 @@ impl Group {
         for (number, term) in &self.terms {
             self.check_single_vote(*number, term, findings);
             for cast in term.casts.iter().filter(|cast| cast.granted) {
-                check_durable_vote(
-                    &self.processes[cast.voter],
-                    *number,
-                    cast.at,
-                    &cast.source,
-                    findings,
-                );
+                let voter = &self.processes[cast.voter];
+                check_durable_vote(voter, *number, cast.at, &cast.source, findings);
                 self.check_candidate_log(*number, term, cast, findings);
             }
             for Candidacy { process, elected, .. } in &term.candidacies {
@@ -77,11 +71,11 @@ impl Group {
     fn check_single_vote(&self, number: u64, term: &Term, findings: &mut Findings) {
         let mut by_node: BTreeMap<&Name, Vec<GrantedVote<'_>>> = BTreeMap::new();
         for given in term.granted_votes(self) {
-            by_node.entry(&self.processes[given.voter].who.node).or_default().push(given);
+            by_node.entry(&self.who(given.voter).node).or_default().push(given);
         }
         // Whoever does not tell its vote may have given others.
         for candidacy in &term.candidacies {
-            let candidate = &self.processes[candidacy.process].who.node;
+            let candidate = &self.who(candidacy.process).node;
             for Answer { voter, .. } in candidacy.grants() {
                 let votes = by_node.get(voter).into_iter().flatten();
                 if !votes.map(|vote| vote.candidate).any(|voted_for| voted_for == candidate) {

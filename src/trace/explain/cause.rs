@@ -203,12 +203,8 @@ pub struct Finding {
 impl Finding {
     pub(super) fn new(cause: Cause, about: &[&Name], at: Moment, support: String) -> Finding {
         let members: Vec<Name> = about.iter().map(|name| (*name).clone()).collect();
-        let diagnosis = Diagnosis {
-            cause,
-            about: members.clone(),
-            support: vec![support],
-            against: Vec::new(),
-        };
+        let (about, support) = (members.clone(), vec![support]);
+        let diagnosis = Diagnosis { cause, about, support, against: Vec::new() };
         Finding { advice: diagnosis.advice(), diagnosis, at, candidates: Vec::new(), members }
     }
 
@@ -292,7 +288,7 @@ impl Diagnosis {
     /// `SLOW DISK of c`
     #[must_use]
     pub fn headline(&self) -> String {
-        let who = list(&self.about);
+        let (who, label) = (list(&self.about), self.cause.label().to_uppercase());
         match (self.cause, &*self.about) {
             (Cause::OneWayCut, [from, to]) => format!("ONE-WAY CUT from {from} to {to}"),
             (Cause::Cut, [one]) => format!("{one} CUT OFF"),
@@ -308,14 +304,12 @@ impl Diagnosis {
                 | Cause::CertificateExpired,
                 [_, ..],
             ) => {
-                format!("{} on {who}", self.cause.label().to_uppercase())
+                format!("{label} on {who}")
             }
             (Cause::Drained, [_, ..]) => format!("{who} DRAINED"),
             (Cause::NoQuorum, [_, ..]) => format!("NO QUORUM without {who}"),
-            (Cause::ColdStart | Cause::SplitVote | Cause::ShortTimeouts, _) | (_, []) => {
-                self.cause.label().to_uppercase()
-            }
-            (cause, _) => format!("{} of {who}", cause.label().to_uppercase()),
+            (Cause::ColdStart | Cause::SplitVote | Cause::ShortTimeouts, _) | (_, []) => label,
+            _ => format!("{label} of {who}"),
         }
     }
 

@@ -125,10 +125,8 @@ impl<'h> IncidentContext<'h> {
         let mut misses = Vec::new();
         for event in history.during(from, until.after(2 * timeout)) {
             let (by, at) = (event.node(), event.at);
-            event
-                .record
-                .fact
-                .misses(|peer, cause| misses.push(ContactFailure { by, peer, at, cause }));
+            let fact = &event.record.fact;
+            fact.misses(|peer, cause| misses.push(ContactFailure { by, peer, at, cause }));
         }
         // A process that wakes from a stall finds that nobody answered it.
         misses.retain(|miss| {
@@ -137,7 +135,7 @@ impl<'h> IncidentContext<'h> {
         });
         // A process that ends after the incident is another incident, as in a rolling restart.
         misses.retain(|miss| {
-            members.process_at(miss.peer, until).0.is_none_or(|process| {
+            members.process(miss.peer, until).is_none_or(|process| {
                 let has_ended = process.is_stopped || process.refused_at.is_some();
                 !has_ended
                     || process.last <= until.after(CLOCK_ERROR)

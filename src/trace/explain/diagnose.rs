@@ -61,14 +61,9 @@ impl IncidentContext<'_> {
         }
         // These make calls fail while their process runs.
         let hinders = |finding: &&Finding| {
-            matches!(
-                finding.cause(),
-                Cause::Misconfigured
-                    | Cause::CertificateExpired
-                    | Cause::SlowDisk
-                    | Cause::FailedDisk
-                    | Cause::StarvedCpu
-            )
+            use Cause::{CertificateExpired, FailedDisk, Misconfigured, SlowDisk, StarvedCpu};
+            let cause = finding.cause();
+            matches!(cause, Misconfigured | CertificateExpired | SlowDisk | FailedDisk | StarvedCpu)
         };
         let slow = self.slow_writes();
         let faulty: Vec<&Name> =
@@ -97,9 +92,8 @@ impl IncidentContext<'_> {
             let text =
                 format!("{leader} handed leadership to {candidate}, and its records are missing");
             let finding = self.finding(Cause::Unknown, &[leader], text);
-            return Some(
-                finding.one_of(&HANDOVER_CAUSES, "to find out, add its journal or read its log"),
-            );
+            let decides = "to find out, add its journal or read its log";
+            return Some(finding.one_of(&HANDOVER_CAUSES, decides));
         }
         Some(self.finding(Cause::Planned, &[&before.leader], text))
     }
@@ -169,7 +163,7 @@ impl IncidentContext<'_> {
                 found.iter().any(|f| ends.contains(&f.cause()) && f.members.contains(node));
             // A member that left no record refuses connections also if its address is wrong.
             has_finding
-                || is_first_start && self.members.process_at(node, self.from).0.is_none()
+                || is_first_start && self.members.process(node, self.from).is_none()
                 || starts_later(node)
         };
         // The moments at which somebody found a voter gone.
@@ -178,7 +172,7 @@ impl IncidentContext<'_> {
         let is_bootstrap = is_first_start && !outage.is_over;
         let gone: Vec<&Name> = refusals.find_map(|miss| {
             let is_down = |node: &&Name| {
-                let process = self.members.process_at(node, miss.at).0;
+                let process = self.members.process(node, miss.at);
                 process.is_none_or(|process| process.last <= miss.at)
                     && has_ended(node)
                     && *node != miss.by
@@ -233,19 +227,15 @@ impl IncidentContext<'_> {
         }
         let count =
             |outcomes: [&str; 2]| -> u64 { outcomes.iter().filter_map(|o| failures.get(o)).sum() };
-        let slow = self
-            .slow_writes()
-            .into_iter()
-            .filter(|(node, _)| self.members.stalls(node, self.from, self.until).is_empty());
-        if let Some((node, took)) = slow.max_by_key(|(_, took)| *took)
+        let mut slow = self.slow_writes();
+        slow.retain(|node, _| self.members.stalls(node, self.from, self.until).is_empty());
+        if let Some((node, took)) = slow.into_iter().max_by_key(|(_, took)| *took)
             && first.is_none_or(|first| first.cause() != Cause::SlowDisk)
             && (failed == 0 && took * 2 >= whole
                 || is_prolonged && count(["votes_late", "not_established"]) > 0)
         {
-            let text = format!(
-                "the election waited for a disk write on {node} that took {}",
-                spoken(took)
-            );
+            let took = spoken(took);
+            let text = format!("the election waited for a disk write on {node} that took {took}");
             let finding = Finding::new(Cause::SlowDisk, &[node], began, text);
             return take(found, |f| f.cause() == Cause::SlowDisk).or(Some(finding));
         }

@@ -114,10 +114,8 @@ impl Era {
 
     /// How long it led, if its beginning and its end are known.
     pub(super) fn lasted(&self) -> Option<Duration> {
-        self.until
-            .filter(|_| self.has_beginning)
-            .map(|until| until.since(self.since))
-            .or(self.lasted)
+        let until = self.until.filter(|_| self.has_beginning);
+        until.map(|until| until.since(self.since)).or(self.lasted)
     }
 
     pub(super) fn has_failed(&self) -> bool {
@@ -150,11 +148,8 @@ impl Era {
                     || self.end.is_some()
                     || self.until.is_none())
         });
-        self.runs.finish(
-            self.since,
-            if is_complete { self.led_until } else { own },
-            self.led_until,
-        );
+        let recorded = if is_complete { self.led_until } else { own };
+        self.runs.finish(self.since, recorded, self.led_until);
         let is_unasked = self.handover.is_none()
             && self.revoked.as_ref().is_some_and(|(_, cause)| *cause == "work_ended")
             && process.is_some_and(|process| {
@@ -267,17 +262,12 @@ pub(super) fn reconstruct(events: &[Event], members: &Members) -> Vec<Era> {
 impl<'h> EraBuilders<'h> {
     fn apply(&mut self, event: &'h Event) {
         let (me, at, fact) = (event.node(), event.at, &event.record.fact);
-        let process = self.members.process_at(me, at).0.map_or(at, |process| process.first);
+        let process = self.members.process(me, at).map_or(at, |process| process.first);
         let leader = match fact {
             Fact::LeaderLost { leader, term, contact_age, cause } if leader != me => {
                 self.present.remove(me);
-                return self.apply_leader_loss(
-                    event,
-                    leader,
-                    *term,
-                    at.before(*contact_age),
-                    cause,
-                );
+                let contact = at.before(*contact_age);
+                return self.apply_leader_loss(event, leader, *term, contact, cause);
             }
             // Sampled spans may lack the record of the loss itself.
             Fact::ElectionStarted {
@@ -352,16 +342,11 @@ impl<'h> EraBuilders<'h> {
             }
             Fact::CollectiveState { status: Some(status), .. } => {
                 let Some((term, failure)) = Runs::failure_in_status(status) else { return };
-                if let Some(builder) = self
-                    .by_term
-                    .get_mut(&term)
-                    .filter(|it| it.era.leader == *event.node() && !it.era.runs.all.is_empty())
-                {
-                    builder.era.runs.apply_outcome(
-                        event.at,
-                        Duration::MAX,
-                        End::Failed(failure.into()),
-                    );
+                let builder =
+                    self.by_term.get_mut(&term).filter(|it| it.era.leader == *event.node());
+                if let Some(builder) = builder.filter(|it| !it.era.runs.all.is_empty()) {
+                    let end = End::Failed(failure.into());
+                    builder.era.runs.apply_outcome(event.at, Duration::MAX, end);
                 }
             }
             _ => {}
@@ -489,11 +474,8 @@ impl EraBuilder<'_> {
         let gone = gone
             .chain(process.and_then(|process| process.refused_at))
             .chain(next_process.map(|it| it.first));
-        era.finish_work(
-            process,
-            own,
-            gone.chain([era.led_until.after(timeout)]).min().unwrap_or(own),
-        );
+        let stopped = gone.fold(era.led_until.after(timeout), Moment::min);
+        era.finish_work(process, own, stopped);
         era
     }
 }

@@ -132,10 +132,7 @@ impl IncidentContext<'_> {
                     format!("{member} last heard from leader {leader}, and declared it lost {after} later")
                 }
                 Fact::PeerLost { peer, cause, .. } if peer == member => {
-                    format!(
-                        "last sign of {member}; leader {by} lost contact {after} later ({})",
-                        plain(cause)
-                    )
+                    let cause = plain(cause); format!("last sign of {member}; leader {by} lost contact {after} later ({cause})")
                 }
                 Fact::Paused { lag } if is_own => format!("{member} stalled for {}", spoken(*lag)),
                 Fact::Stopped { .. } if is_own => format!("{member} stopped"),
@@ -158,11 +155,8 @@ impl IncidentContext<'_> {
         let noticed = self.events.iter().find_map(|event| match &event.record.fact {
             Fact::LeaderLost { leader, cause, .. } if leader == name => {
                 let after = spoken(event.at.since(self.incident.from));
-                Some(format!(
-                    "; {} noticed the loss {after} later ({})",
-                    event.node(),
-                    plain(cause)
-                ))
+                let (by, cause) = (event.node(), plain(cause));
+                Some(format!("; {by} noticed the loss {after} later ({cause})"))
             }
             _ => None,
         });
@@ -178,11 +172,8 @@ impl IncidentContext<'_> {
             if !era.has_beginning {
                 text += ", since an election that is not in the evidence";
             } else if let Some(exclusive) = era.exclusive {
-                let _ = write!(
-                    text,
-                    ", exclusive {} after its election",
-                    spoken(exclusive.since(era.since))
-                );
+                let after = spoken(exclusive.since(era.since));
+                let _ = write!(text, ", exclusive {after} after its election");
             }
             if let Some(run) = era.runs.all.first().filter(|run| run.has_start) {
                 let _ = write!(text, ", work began at {}", run.from.clock());
@@ -216,10 +207,8 @@ impl History {
         }
         notes.extend(outage.map(|outage| {
             let signs = self.members.interval().map(|interval| {
-                format!(
-                    ", though a running member records a sign of life every {}",
-                    spoken(interval)
-                )
+                let interval = spoken(interval);
+                format!(", though a running member records a sign of life every {interval}")
             });
             let (unobserved, signs) = (spoken(outage.unobserved), signs.unwrap_or_default());
             format!(
@@ -228,9 +217,9 @@ impl History {
         }));
         let silent = history.silent();
         if !silent.is_empty() {
+            let silent = list(&silent);
             notes.push(format!(
-                "there are no records from {}: they could change the diagnosis",
-                list(&silent)
+                "there are no records from {silent}: they could change the diagnosis"
             ));
         }
         if let Some((node, offset)) = history.offsets(at).largest()
@@ -243,10 +232,8 @@ impl History {
             ));
         }
         if history.left_out > 0 {
-            notes.push(format!(
-                "{} records were left out: too old, or without a time",
-                history.left_out
-            ));
+            let count = history.left_out;
+            notes.push(format!("{count} records were left out: too old, or without a time"));
         }
         notes
     }
@@ -293,11 +280,8 @@ impl Explanation {
         let gap =
             self.workless.map(|workless| format!("Gap: no work for up to {}.\n", spoken(workless)));
         let (causes, closing) = (self.causes(in_full), self.closing(&self.cause.advice()));
-        format!(
-            "{}{causes}\n{closing}\n\n{}",
-            gap.unwrap_or_default(),
-            self.election(in_full, None)
-        )
+        let (gap, election) = (gap.unwrap_or_default(), self.election(in_full, None));
+        format!("{gap}{causes}\n{closing}\n\n{election}")
     }
 
     /// In full, with a line for each piece of evidence.
@@ -375,11 +359,8 @@ impl Explanation {
                 }
             }
             (None, Some(lasted)) if self.is_leaderless => {
-                format!(
-                    "No leader for {}{}",
-                    if is_partial { "up to " } else { "" },
-                    spoken(lasted)
-                )
+                let bound = if is_partial { "up to " } else { "" };
+                format!("No leader for {bound}{}", spoken(lasted))
             }
             (None, Some(lasted)) => {
                 format!("It lasted {}; the leader did not change", spoken(lasted))

@@ -89,13 +89,9 @@ impl History {
         let era = self.eras().last().filter(|era| era.until.is_none() && era.is_established());
         let recent = self.during(at.before(interval.map_or(SILENCE_MAX, |i| 2 * i)), at);
         let voters = self.members.voters(at);
+        let absent = self.absent.iter().map(|(node, _)| node);
         let missing: BTreeSet<&Name> = match era {
-            Some(era) => self
-                .absent
-                .iter()
-                .map(|(node, _)| node)
-                .filter(|node| **node != era.leader)
-                .collect(),
+            Some(era) => absent.filter(|node| **node != era.leader).collect(),
             None => voters.iter().filter(|node| self.is_down(node, recent)).collect(),
         };
         let has_left = |node: &&Name| {

@@ -165,13 +165,8 @@ impl GroupRecords {
 
 /// What matters for the clocks and for nothing else here.
 fn is_replication(fact: &Fact) -> bool {
-    matches!(
-        fact,
-        Fact::Accepted { .. }
-            | Fact::Appended { .. }
-            | Fact::Committed { .. }
-            | Fact::Adopted { .. }
-    )
+    use Fact::{Accepted, Adopted, Appended, Committed};
+    matches!(fact, Accepted { .. } | Appended { .. } | Committed { .. } | Adopted { .. })
 }
 
 impl History {

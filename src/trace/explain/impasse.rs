@@ -79,17 +79,12 @@ pub(super) fn state_histories(history: &History, at: Moment) -> BTreeMap<Name, S
 
 /// Follows from each member whom it waits for.
 fn deadlocks(histories: &BTreeMap<Name, StateHistory>, at: Moment) -> Vec<Impasse> {
-    let waits: BTreeMap<&Name, (&Name, Moment)> = histories
-        .iter()
-        .filter_map(|(node, histories)| {
-            let target = histories.last()?.1.waits_for.as_ref()?;
-            let same = histories
-                .iter()
-                .rev()
-                .take_while(|(_, state)| state.waits_for.as_ref() == Some(target));
-            Some((node, (target, same.last()?.0)))
-        })
-        .collect();
+    let waits = histories.iter().filter_map(|(node, history)| {
+        let target = history.last()?.1.waits_for.as_ref()?;
+        let same = history.iter().rev().take_while(|(_, it)| it.waits_for.as_ref() == Some(target));
+        Some((node, (target, same.last()?.0)))
+    });
+    let waits: BTreeMap<&Name, (&Name, Moment)> = waits.collect();
     let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
     for first in waits.keys() {
         let mut path: Vec<&Name> = Vec::new();

@@ -73,7 +73,7 @@ impl Incident {
     pub(super) fn is_start(&self, history: &History) -> bool {
         let IncidentKind::Change { before, .. } = self.kind else { return false };
         let is_contested = |era: &Era| {
-            let process = history.members.process_at(&era.leader, era.since).0;
+            let process = history.members.process(&era.leader, era.since);
             era.end.as_deref() == Some("higher_term")
                 && era.led_until().since(era.since) < history.members.timeout(era.since) / 2
                 && process.is_some_and(|process| process.has_start)
@@ -263,7 +263,7 @@ impl<'h> MemberIncidents<'h> {
                 let from = if at.since(era.since) <= sign.interval { era.since } else { at };
                 for peer in &sign.peers {
                     // A peer counts as in contact for a moment after its end, and after an election.
-                    let process = self.history.members.process_at(&peer.node, at).0;
+                    let process = self.history.members.process(&peer.node, at);
                     let has_answered = peer.round_trip.is_some()
                         && process.is_none_or(|process| at <= process.last);
                     match peer.in_contact {

@@ -175,20 +175,14 @@ fn leaderless(history: &History, incident: &Incident, until: Moment) -> Vec<(Mom
         if before_start.any(|event| event.record.fact.finds_gone(node)) {
             edges.extend([(from, 1), (start, -1)]);
         }
-        for (place, process) in processes
-            .iter()
-            .enumerate()
-            .skip(first)
-            .take_while(|(_, process)| process.first <= until)
-        {
+        let later = processes.iter().enumerate().skip(first);
+        for (place, process) in later.take_while(|(_, process)| process.first <= until) {
             edges.extend(
                 process.observed.iter().flat_map(|(from, until)| [(*from, 1), (*until, -1)]),
             );
             let next = processes.get(place + 1).map_or(until, |next| next.first).max(process.last);
-            let down = process
-                .is_stopped
-                .then_some(process.last)
-                .or(process.refused_at.map(|at| at.before(members.timeout(at))));
+            let refused = process.refused_at.map(|at| at.before(members.timeout(at)));
+            let down = process.is_stopped.then_some(process.last).or(refused);
             if let Some(down) = down {
                 edges.extend([(down.clamp(process.last, next), 1), (next, -1)]);
             }

@@ -108,12 +108,11 @@ impl<'h> IncidentContext<'h> {
 
     /// Whether a member provably ran while a call that failed was under way.
     fn ran(&self, node: &Name, at: Moment, since: Moment) -> bool {
-        let Some(process) = self.members.process_at(node, since).0 else { return false };
+        let Some(process) = self.members.process(node, since) else { return false };
         // Under a leader, a recording without signs of life has nothing of members that are well.
         let is_quiet = process.interval.is_none() && !self.is_change() && !process.is_stopped;
         let is_there = process.last >= at
-            || is_quiet
-                && self.members.process_at(node, at).0.is_some_and(|l| l.first == process.first);
+            || is_quiet && self.members.process(node, at).is_some_and(|l| l.first == process.first);
         // Connections take a while after a start within the incident.
         let is_settled = !process.has_start
             || process.first.after(2 * self.timeout) < self.from
@@ -169,11 +168,8 @@ impl<'h> IncidentContext<'h> {
         let all: BTreeSet<&Name> = links.iter().flat_map(|(one, other)| [*one, *other]).collect();
         let others: Vec<&Name> = all.into_iter().filter(|node| !side.contains(node)).collect();
         let (one, other) = if others.is_empty() { side.split_at(1) } else { (&*side, &*others) };
-        let text = format!(
-            "{} lost contact with {}, while all of them were running",
-            list(one),
-            list(other)
-        );
+        let (near, far) = (list(one), list(other));
+        let text = format!("{near} lost contact with {far}, while all of them were running");
         if last.at == first.at && self.before.is_some_and(|era| era.leader == *first.by) {
             let text = format!(
                 "{} received no acknowledgements in time, and no other fault is recorded",
@@ -182,9 +178,8 @@ impl<'h> IncidentContext<'h> {
             let decides =
                 "to find out, check packet loss and CPU pressure on the hosts at that time";
             let finding = self.finding(Cause::Unknown, &side, text);
-            return Some(
-                finding.one_of(&[Cause::Cut, Cause::FlappingLink, Cause::Paused], decides),
-            );
+            let candidates = [Cause::Cut, Cause::FlappingLink, Cause::Paused];
+            return Some(finding.one_of(&candidates, decides));
         }
         let finding = |cause| self.finding(cause, &side, text.clone());
         let (from, to) = match self.directions(&links, one, first.at, last.at) {
@@ -248,10 +243,7 @@ impl<'h> IncidentContext<'h> {
     /// Running members refuse each other, and have never been in contact.
     fn refusals(&self, broken: &[ContactFailure<'h>], side: &[&Name]) -> Option<Finding> {
         let has_reached = |one: &Name, other: &Name, at| {
-            self.members
-                .process_at(one, at)
-                .0
-                .is_some_and(|process| process.reached.contains(other))
+            self.members.process(one, at).is_some_and(|process| process.reached.contains(other))
         };
         let is_refused = |miss: &ContactFailure<'h>| {
             miss.cause == REFUSED
@@ -268,10 +260,8 @@ impl<'h> IncidentContext<'h> {
             "check the peer addresses and ports of {}, and any firewall that rejects connections.",
             list(side)
         );
-        Some(finding.one_of(
-            &[Cause::Misconfigured, Cause::Cut],
-            "to find out, check the peer addresses in their configuration",
-        ))
+        let decides = "to find out, check the peer addresses in their configuration";
+        Some(finding.one_of(&[Cause::Misconfigured, Cause::Cut], decides))
     }
 
     /// Whether messages crossed these links from one side, and from the other, while they failed.
@@ -288,21 +278,16 @@ impl<'h> IncidentContext<'h> {
             return (true, true);
         }
         // A link that heals lets the stale messages of one direction through first.
-        let healed = answered.or(self
-            .incident
-            .until
-            .filter(|until| !self.is_change() || until.since(first) > 4 * self.timeout));
+        let is_long = |until: &Moment| !self.is_change() || until.since(first) > 4 * self.timeout;
+        let healed = answered.or(self.incident.until.filter(is_long));
         let limit =
             healed.map(|at| first.after(at.since(first) / 2).min(at.before(self.timeout * 2 / 3)));
-        let early = delivered
-            .iter()
-            .filter(|(at, ..)| *at <= limit.unwrap_or(self.until.after(self.timeout / 2)));
+        let limit = limit.unwrap_or(self.until.after(self.timeout / 2));
+        let early = delivered.iter().filter(|(at, ..)| *at <= limit);
         let senders: Vec<&Name> =
             early.map(|(_, from, _)| *from).chain(self.leader_heard_until_lapse()).collect();
-        (
-            senders.iter().any(|from| one.contains(from)),
-            senders.iter().any(|from| !one.contains(from)),
-        )
+        let has_sent = |side: bool| senders.iter().any(|from| one.contains(from) == side);
+        (has_sent(true), has_sent(false))
     }
 
     /// The messages that crossed these links: when, from whom, and whether it answered a request.
@@ -339,9 +324,8 @@ impl<'h> IncidentContext<'h> {
             }
             _ => None,
         });
-        contacts
-            .any(|contact| self.incident.from.since(contact) < self.timeout / 2)
-            .then_some(&era.leader)
+        let is_recent = |contact| self.incident.from.since(contact) < self.timeout / 2;
+        contacts.any(is_recent).then_some(&era.leader)
     }
 }
 
@@ -351,10 +335,8 @@ fn vertex_cover<'h>(links: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTree
     let (mut links, mut ends) = (all.clone(), BTreeSet::<&'h Name>::new());
     loop {
         let mut degrees: BTreeMap<&Name, usize> = BTreeMap::new();
-        links
-            .iter()
-            .flat_map(|(one, other)| [one, other])
-            .for_each(|node| *degrees.entry(node).or_default() += 1);
+        let nodes = links.iter().flat_map(|(one, other)| [one, other]);
+        nodes.for_each(|node| *degrees.entry(node).or_default() += 1);
         match degrees.iter().max_by_key(|(node, degree)| (**degree, Some(**node) == suspect)) {
             Some((node, 2..)) => {
                 links.retain(|(one, other)| one != node && other != node);
@@ -366,16 +348,11 @@ fn vertex_cover<'h>(links: &BTreeSet<Link<'h>>, suspect: Option<&Name>) -> BTree
                     ends.iter().any(|end| all.contains(&(node.min(*end), node.max(*end))))
                 };
                 let near = |&(one, other): &Link<'h>| {
-                    [(one, other), (other, one)]
-                        .into_iter()
-                        .filter(|(node, far)| !is_across(node) || is_across(far))
+                    let pairs = [(one, other), (other, one)].into_iter();
+                    pairs.filter(|(node, far)| !is_across(node) || is_across(far))
                 };
-                return links
-                    .iter()
-                    .flat_map(near)
-                    .map(|(node, _)| node)
-                    .chain(ends.iter().copied())
-                    .collect();
+                let rest = links.iter().flat_map(near).map(|(node, _)| node);
+                return rest.chain(ends.iter().copied()).collect();
             }
         }
     }

@@ -127,9 +127,8 @@ impl<'h> IncidentContext<'h> {
             return (process.has_lost_disk && is_relevant)
                 .then(|| Finding::new(Cause::LostDisk, &[node], process.first, text));
         }
-        let back = next
-            .map(|next| format!(", and restarted at {}", next.first.clock()))
-            .unwrap_or_default();
+        let back = next.map(|next| format!(", and restarted at {}", next.first.clock()));
+        let back = back.unwrap_or_default();
         if process.is_stopped {
             let text = format!("{node} shut down cleanly{back}");
             return Some(Finding::new(Cause::Planned, &[node], at, text));
@@ -138,10 +137,8 @@ impl<'h> IncidentContext<'h> {
         let may_have_stopped =
             if self.is_lost_leader(node) { self.has_resigned() } else { process.is_incomplete };
         if may_have_stopped {
-            let text = format!(
-                "{node} exited{back}, but its records end earlier, at {}",
-                process.last.clock()
-            );
+            let last = process.last.clock();
+            let text = format!("{node} exited{back}, but its records end earlier, at {last}");
             let finding = Finding::new(Cause::Unknown, &[node], at, text);
             let decides = "to find out, add its complete journal";
             return Some(finding.one_of(&[Cause::Crash, Cause::Planned], decides));
@@ -169,9 +166,8 @@ impl<'h> IncidentContext<'h> {
         let processes = self.members.processes(node);
         let first =
             processes.partition_point(|process| process.last < self.from.before(RESTARTS_WITHIN));
-        let near = processes[first..]
-            .windows(2)
-            .take_while(|pair| pair[1].first <= self.until.after(RESTARTS_WITHIN));
+        let horizon = self.until.after(RESTARTS_WITHIN);
+        let near = processes[first..].windows(2).take_while(|pair| pair[1].first <= horizon);
         let starts: Vec<_> =
             near.filter(|pair| !pair[0].is_stopped).map(|pair| pair[1].first).collect();
         let within = spoken(starts.last()?.since(starts[0]));
@@ -197,17 +193,13 @@ impl<'h> IncidentContext<'h> {
             return Some(self.finding(Cause::FailedDisk, &[node], text));
         }
         let stall = own().find(|event| matches!(event.record.fact, Fact::PersistStalled { .. }));
-        let took = self
-            .slow_writes()
-            .remove(node)
-            .filter(|took| stall.is_some() || *took >= self.timeout)?;
+        let took = self.slow_writes().remove(node);
+        let took = took.filter(|took| stall.is_some() || *took >= self.timeout)?;
         // A write also takes long while its process stalls.
         let stalls = self.members.stalls(node, self.from, self.until);
         let text = format!("a disk write on {node} was pending for {}", spoken(took));
-        stalls
-            .iter()
-            .all(|stall| stall.lag < took / 2)
-            .then(|| self.finding(Cause::SlowDisk, &[node], text))
+        let is_running = stalls.iter().all(|stall| stall.lag < took / 2);
+        is_running.then(|| self.finding(Cause::SlowDisk, &[node], text))
     }
 
     fn stall_finding(&self, node: &Name) -> Option<Finding> {
@@ -217,11 +209,8 @@ impl<'h> IncidentContext<'h> {
             || self.before.is_some_and(|era| era.leader == *node);
         let stalls = stalls.iter().filter(|stall| stall.is_exact || is_involved);
         let stall = stalls.max_by_key(|stall| stall.lag)?;
-        let near = self.members.stalls(
-            node,
-            self.from.before(STALLS_WITHIN),
-            self.until.after(STALLS_WITHIN),
-        );
+        let (from, until) = (self.from.before(STALLS_WITHIN), self.until.after(STALLS_WITHIN));
+        let near = self.members.stalls(node, from, until);
         let longest = spoken(near.iter().map(|stall| stall.lag).max()?);
         // Brief stalls of a busy host do not turn one long pause into starvation.
         let (cause, text) = match near.iter().filter(|other| other.lag * 4 >= stall.lag).count() {

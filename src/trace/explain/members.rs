@@ -96,10 +96,8 @@ impl Members {
                 heard(peer, event.at.before(*silent), Duration::ZERO);
             }
             Fact::Alive(sign) => {
-                let peers = sign
-                    .peers
-                    .iter()
-                    .filter(|peer| peer.round_trip.is_some() && peer.in_contact == Some(true));
+                let peers = sign.peers.iter().filter(|peer| peer.round_trip.is_some());
+                let peers = peers.filter(|peer| peer.in_contact == Some(true));
                 peers.for_each(|peer| heard(&peer.node, event.at, sign.election_timeout));
             }
             _ => {}
@@ -244,6 +242,10 @@ impl Members {
         (before.last(), after.first())
     }
 
+    pub(super) fn process(&self, node: &Name, at: Moment) -> Option<&Process> {
+        self.process_at(node, at).0
+    }
+
     /// The process of a member before its newest one.
     pub(super) fn former(&self, node: &Name, at: Moment) -> Option<&Process> {
         let processes = self.processes(node);
@@ -285,7 +287,7 @@ impl Members {
             for ((_, old), (at, new)) in changes.iter().zip(changes.iter().skip(1)) {
                 let what = if *new == Some("drained") { "drained" } else { "undrained" };
                 let is_start =
-                    self.process_at(node, *at).0.is_some_and(|it| at.since(it.first).as_secs() < 1);
+                    self.process(node, *at).is_some_and(|it| at.since(it.first).as_secs() < 1);
                 let is_drain = [*old, *new].contains(&Some("drained")) && !is_start;
                 found.extend(is_drain.then(|| (*at, format!("{node} was {what}"))));
             }

@@ -61,10 +61,8 @@ pub struct Review {
 /// Nothing of that kind is in the trace.
 pub fn explain(history: &History, wanted: Wanted) -> Result<Explanation, String> {
     review(history, wanted)?.explanation.ok_or_else(|| {
-        format!(
-            "{}/{}: no election and no member fault in the evidence",
-            history.cluster, history.group
-        )
+        let History { cluster, group, .. } = history;
+        format!("{cluster}/{group}: no election and no member fault in the evidence")
     })
 }
 
@@ -105,10 +103,9 @@ pub fn review(history: &History, wanted: Wanted) -> Result<Review, String> {
     review.explain(history, subject);
     let Some(explanation) = &mut review.explanation else { return Ok(review) };
     if let Some(moment) = moment.filter(|_| distance > NEAR && matches!(wanted, Wanted::At(_))) {
-        let note = format!(
-            "there is no incident at {moment} UTC; this is the nearest, {} away",
-            spoken(distance)
-        );
+        let away = spoken(distance);
+        let note =
+            format!("there is no incident at {moment} UTC; this is the nearest, {away} away");
         explanation.notes.insert(0, note);
     }
     Ok(review)
@@ -149,11 +146,8 @@ impl Review {
         }
         // Failures may have preceded the idleness that is the gap's cause.
         let failures = gap.and_then(|gap| history.failure_finding(gap));
-        failures
-            .filter(|it| Some(it) != finding.as_ref())
-            .into_iter()
-            .chain(finding)
-            .for_each(|it| self.put_first(it));
+        let failures = failures.filter(|it| Some(it) != finding.as_ref());
+        failures.into_iter().chain(finding).for_each(|it| self.put_first(it));
         for other in neighbours(history, from, until, self.is_newest) {
             if Some(other) != incident {
                 let other = &history.incidents()[other];
@@ -337,14 +331,8 @@ impl Review {
             Cause::NoQuorum => !is_over,
             _ => !finding.is_routine(),
         };
-        let mut actions: Vec<String> = self
-            .causes
-            .iter()
-            .chain(&self.also)
-            .filter(is_due)
-            .map(|finding| finding.advice.clone())
-            .take(2)
-            .collect();
+        let due = self.causes.iter().chain(&self.also).filter(is_due);
+        let mut actions: Vec<String> = due.map(|finding| finding.advice.clone()).take(2).collect();
         let is_vague = self.state.status == Status::Unknown && self.state.silent_for.is_none();
         actions.extend(self.state.advice().filter(|_| actions.is_empty() || !is_vague));
         actions.dedup();
@@ -383,15 +371,12 @@ impl Review {
     }
 
     fn text(&self, in_full: bool) -> String {
-        let head = format!(
-            "{}/{} at the end of the evidence, {} UTC\n{}\n",
-            self.cluster, self.group, self.state.at, self.state
-        );
+        let Review { cluster, group, state, .. } = self;
+        let head =
+            format!("{cluster}/{group} at the end of the evidence, {} UTC\n{state}\n", state.at);
         let Some(explanation) = &self.explanation else {
-            return format!(
-                "{head}No election and no member fault in the evidence.\nDo: {}",
-                self.advice()
-            );
+            let advice = self.advice();
+            return format!("{head}No election and no member fault in the evidence.\nDo: {advice}");
         };
         let is_routine = self.causes.iter().chain(&self.also).all(Finding::is_routine)
             && self.dropped.is_empty();

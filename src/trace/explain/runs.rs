@@ -90,7 +90,7 @@ impl Runs {
                 return self.idle.push((at, false));
             }
             Fact::Alive(sign) if sign.role == Role::Leader => {
-                self.apply_sign_of_life(known, at, sign)
+                self.apply_sign_of_life(known, at, sign);
             }
             _ => return,
         }
@@ -136,9 +136,8 @@ impl Runs {
 
     fn apply_sign_of_life(&mut self, known: Moment, at: Moment, sign: &SignOfLife) {
         let holds = |code: &str| sign.conditions.iter().any(|condition| **condition == *code);
-        self.idle.extend(
-            holds("leads_without_work").then(|| (at, sign.idle.as_deref() == Some("finished"))),
-        );
+        let has_finished = sign.idle.as_deref() == Some("finished");
+        self.idle.extend(holds("leads_without_work").then_some((at, has_finished)));
         let is_stalled = self.all.last().is_some_and(|run| run.end == End::Stalled);
         self.is_masked &= !is_stalled || holds("work_stalled") || at.since(known) <= SAME_END;
         let is_working = sign.is_working && !self.is_masked;

@@ -158,22 +158,14 @@ impl Objective {
         let Share { least, most, is_final, told } = match self.measure.evaluate(stats) {
             Ok(share) => share,
             Err(told) => {
-                return Judged {
-                    name,
-                    is_met: false,
-                    told: format!("{told}; {asked}"),
-                    budget_used: 0.0,
-                };
+                let told = format!("{told}; {asked}");
+                return Judged { name, is_met: false, told, budget_used: 0.0 };
             }
         };
         let is_met = least >= self.share && is_final;
         if !is_met && most >= self.share {
-            return Judged {
-                name,
-                is_met,
-                told: format!("{UNDECIDED}{told}; {asked}"),
-                budget_used: 0.0,
-            };
+            let told = format!("{UNDECIDED}{told}; {asked}");
+            return Judged { name, is_met, told, budget_used: 0.0 };
         }
         let budget_used =
             if least < 1.0 { ((1.0 - least) / (1.0 - self.share)).min(f64::MAX) } else { 0.0 };
@@ -257,17 +249,13 @@ fn within<T: Copy + PartialOrd>(spread: &Spread<T>, limit: T, told: &str) -> Res
 }
 
 fn outages(spread: &Spread, limit: Duration) -> Result<Share, String> {
-    let bounds = spread
-        .1
-        .as_deref()
-        .filter(|bounds| !bounds.at_least.is_empty())
-        .ok_or("no failover was measured")?;
+    let bounds = spread.1.as_deref().filter(|bounds| !bounds.at_least.is_empty());
+    let bounds = bounds.ok_or("no failover was measured")?;
     let (good, all) = (spread.within(limit), bounds.at_least.len());
     let perhaps = bounds.at_least.iter().filter(|least| **least <= limit).count();
     let mut told = format!("{good} of {all} within {}", spoken(limit));
-    told.extend(
-        bounds.ongoing.map(|lasted| format!(", the last still ongoing after {}", spoken(lasted))),
-    );
+    let ongoing = bounds.ongoing.map(spoken);
+    told.extend(ongoing.map(|lasted| format!(", the last still ongoing after {lasted}")));
     let (least, most) = (good as f64 / all as f64, perhaps as f64 / all as f64);
     Ok(Share { least, most, is_final: bounds.ongoing.is_none(), told })
 }
@@ -294,10 +282,9 @@ fn available(stats: &Stats, of: Available) -> Result<Share, String> {
     let share = |part: Duration| part.div_duration_f64(total).min(1.0);
     let (least, unobserved) = (share(good), share(unobserved.saturating_sub(opening)));
     let mut told = format!("{:.3} % of the time", least * 100.0);
-    told.extend(
-        (unobserved >= 0.000_005)
-            .then(|| format!(", and {:.3} % is unobserved", unobserved * 100.0)),
-    );
+    if unobserved >= 0.000_005 {
+        told += &format!(", and {:.3} % is unobserved", unobserved * 100.0);
+    }
     told.extend(ongoing.map(|_| ", and an outage is ongoing"));
     let most = share(good + perhaps.saturating_sub(opening));
     Ok(Share { least, most, is_final: ongoing.is_none(), told })

@@ -80,10 +80,8 @@ impl MemberState {
         let has_left = at > process.last && (next.is_some() || is_absent || is_overdue);
         let is_unobserved =
             has_left || at > process.last && (process.is_overdue(at) || at > history.span().1);
-        let era = history
-            .eras()
-            .iter()
-            .rfind(|era| Some(era.term) == self.term && era.leader == self.node);
+        let mut eras = history.eras().iter();
+        let era = eras.rfind(|era| Some(era.term) == self.term && era.leader == self.node);
         let leads = era.is_some_and(|era| at <= era.led_until());
         let is_deposed = self.role == Some(Role::Leader)
             && era.and_then(|era| era.until).is_some_and(|until| until < at);

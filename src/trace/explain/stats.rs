@@ -160,7 +160,7 @@ impl Stats {
             self.leaderless.add(until.since(incident.from));
             let era = &history.eras()[*before];
             let gave_up = era.ended_voluntarily() || era.end.as_deref() == Some("storage_stalled");
-            let process = history.members.process_at(&era.leader, era.since).0;
+            let process = history.members.process(&era.leader, era.since);
             self.false_elections +=
                 u64::from(!gave_up && process.is_some_and(|process| process.last > until));
         }
@@ -201,13 +201,10 @@ impl Stats {
         (self.worked, bounds.unrecorded) = (of(Work::Running), of(Work::Unrecorded));
         bounds.work_unobserved = bounds.unrecorded + of(Work::Unobserved);
         let tails = history.eras().iter().map(|era| era.may_work_until.since(era.led_until()));
-        bounds.perhaps_worked = bounds
-            .work_unobserved
-            .min(bounds.unrecorded + bounds.perhaps_led + tails.sum::<Duration>());
-        let opening = history
-            .work
-            .iter()
-            .take_while(|one| matches!(one.work, Work::Unrecorded | Work::Unobserved));
+        let possible = bounds.unrecorded + bounds.perhaps_led + tails.sum::<Duration>();
+        bounds.perhaps_worked = bounds.work_unobserved.min(possible);
+        let is_unknown = |one: &&Stretch| matches!(one.work, Work::Unrecorded | Work::Unobserved);
+        let opening = history.work.iter().take_while(is_unknown);
         let opening: Duration = opening.map(Stretch::lasted).sum();
         if history.members.interval().is_some_and(|interval| opening <= interval) {
             bounds.opening = opening;
@@ -264,11 +261,8 @@ impl Stats {
         let middle = |(node, mut latency): (_, Vec<Duration>)| {
             latency.sort_unstable();
             let write = self.writes.get(node).and_then(|writes| writes.percentile(50));
-            (
-                node,
-                latency.get(latency.len() / 2).copied().unwrap_or_default()
-                    + write.unwrap_or_default(),
-            )
+            let median = latency.get(latency.len() / 2).copied().unwrap_or_default();
+            (node, median + write.unwrap_or_default())
         };
         nodes.into_iter().map(middle).max_by_key(|(_, took)| *took)
     }

@@ -58,12 +58,9 @@ pub(super) fn timeline(history: &History) -> Vec<Stretch> {
     let mut edges = vec![(last, 0, 0)];
     let mut add = |work: Work, from: Moment, until: Moment| {
         let (from, until) = (from.max(first), until.min(last));
-        edges.extend(
-            (from < until)
-                .then_some([(from, work as usize, 1), (until, work as usize, -1)])
-                .into_iter()
-                .flatten(),
-        );
+        if from < until {
+            edges.extend([(from, work as usize, 1), (until, work as usize, -1)]);
+        }
     };
     for era in history.eras().iter().filter(|era| era.is_established()) {
         let runs = era.runs.all.iter().filter(|run| run.is_work());
@@ -186,6 +183,7 @@ impl WorkStatus {
         let leading = history.eras().last().filter(|era| era.until.is_none());
         let runs = leading.iter().flat_map(|era| &era.runs.all);
         let asked = era.and_then(|era| era.revoked.as_ref()).filter(|_| state == "running");
+        let has_returned = |gap: &Gap| gap.failures.iter().all(|(_, run)| run.end == End::Returned);
         WorkStatus {
             stopping: asked.map(|(at, _)| (*at, end.since(*at))),
             finished: runs.filter(|run| run.end == End::Finished).count(),
@@ -195,13 +193,7 @@ impl WorkStatus {
             has_beginning: began.is_some_and(|(_, has_beginning)| has_beginning),
             lasted: began.map_or(Duration::ZERO, |(since, _)| end.since(since)),
             failures: gap.filter(|_| state == "failing").map_or(0, |gap| gap.failures.len()),
-            verb: if gap
-                .is_some_and(|gap| gap.failures.iter().all(|(_, run)| run.end == End::Returned))
-            {
-                "ended"
-            } else {
-                "failed"
-            },
+            verb: if gap.is_some_and(has_returned) { "ended" } else { "failed" },
         }
     }
 

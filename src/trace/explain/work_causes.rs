@@ -49,10 +49,9 @@ impl History {
         let (leader, at) = (&era.leader, idle_until(era));
         // The drain that lets the work resume is recorded a moment before that.
         let at = if gap.after.is_some() { at.before(PASSING / 2).max(era.since) } else { at };
-        let ran = eras
-            .iter()
-            .rev()
-            .find_map(|era| Some((era, era.runs.all.iter().rfind(|run| run.until <= at)?)));
+        let mut newest = eras.iter().rev();
+        let ran =
+            newest.find_map(|era| Some((era, era.runs.all.iter().rfind(|run| run.until <= at)?)));
         let finished = ran.filter(|(_, run)| run.end == End::Finished);
         let standby = self.members.standby(leader, at);
         if standby.is_none() && (reports(era, true) || finished.is_some()) {

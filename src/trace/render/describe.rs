@@ -239,11 +239,8 @@ fn event(fact: &Fact, in_term: &str) -> String {
         }
         Fact::LeadershipEnded { term, cause, lasted, missing, .. } => {
             let missing = clause(", no response from: ", missing.first().map(|_| list(missing)));
-            format!(
-                "leadership of T{term} ends after {}: {}{missing}",
-                spoken(*lasted),
-                plain(cause)
-            )
+            let (lasted, cause) = (spoken(*lasted), plain(cause));
+            format!("leadership of T{term} ends after {lasted}: {cause}{missing}")
         }
         Fact::Resigned { term } => format!("resigns from T{term}"),
         Fact::LeaderKnown { leader } => format!("follows leader {leader}{in_term}"),
@@ -253,11 +250,8 @@ fn event(fact: &Fact, in_term: &str) -> String {
             spoken(*contact_age)
         ),
         Fact::Leaderless { lasted, cause, leader, .. } => {
-            format!(
-                "was without a leader for {} ({}), until {leader} led",
-                spoken(*lasted),
-                plain(cause)
-            )
+            let (lasted, cause) = (spoken(*lasted), plain(cause));
+            format!("was without a leader for {lasted} ({cause}), until {leader} led")
         }
         Fact::TransferStarted { to, cause } => {
             format!("hands over to {to}{}", after_colon(cause.as_ref()))
